@@ -63,6 +63,17 @@ export const cases = {
     among: beside,
     must: { factor: 10 }
   }),
+  "qos1-one-pair": throughput({
+    title: "one pair, QoS 1, one message in flight",
+    qos: 1,
+    publishers: 1,
+    subscribers: 1,
+    topics: 1,
+    window: 1,
+    groupWindow: 2,
+    among: beside,
+    must: { factor: 1 }
+  }),
   "qos1-devices": throughput({
     title: "2,000 pairs, QoS 1, one message in flight",
     qos: 1,

@@ -12,8 +12,7 @@ import type { ReadCallback } from "@effectmq/messaging/log/MessageLog"
 import type { SharedGroup } from "@effectmq/messaging/shared/SharedGroup"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { parseFilter } from "@effectmq/messaging/core/TopicFilter"
-import { thresholds } from "@effectmq/schemas/Thresholds"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { inSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
@@ -21,7 +20,7 @@ import { Delivery, handOutGate, messageGate, notStored, retainedSource } from ".
 import type { Session } from "./core/Session.js"
 import type { SessionContext } from "./core/SessionPorts.js"
 import { readOrigin, readWillOrigin, type StoredDelivery, type StoredWill } from "./core/SessionRecords.js"
-import { DormantSessions, mayStayDormant } from "./internal/DormantSessions.js"
+import { DormantSessions } from "./internal/DormantSessions.js"
 import type { RestoreParked } from "./internal/handover/CarriedSessions.js"
 import { makeSession, noLimits } from "./internal/makeSession.js"
 import type { SessionRegistry } from "./SessionRegistry.js"
@@ -41,9 +40,7 @@ export const restoreSessions = (
   context: SessionContext<Session>,
   registry: SessionRegistry,
   opened: OpenedSessions,
-  restoreParked?: RestoreParked,
-  /** Whether most sessions may be left dormant, if there are many. */
-  mayDefer = false
+  restoreParked?: RestoreParked
 ): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
     const { space } = context
@@ -60,13 +57,13 @@ export const restoreSessions = (
       if (places.length > 0) finishers.push(() => restoreInflight(space, session, places, unwritten))
       return session
     }
-    const defers = mayDefer && opened.sessionsByClientId.size > thresholds.sessionsAtOnce
-    if (defers) registry.sessionsByClientId.dormant = new DormantSessions(context, opened.sessionsByClientId, rebuild)
-    yield* visitInSteps(opened.sessionsByClientId, ([clientId, loaded]) => {
-      if (!defers) rebuild(clientId, loaded)
-      else if (mayStayDormant(loaded)) registry.passIncarnation(loaded.header?.incarnation ?? 0)
-      else registry.get(clientId)
-    })
+    yield* visitInSteps(opened.sessionsByClientId, ([clientId, loaded]) => rebuild(clientId, loaded))
+    if (opened.undecoded !== undefined && opened.undecoded.size > 0) {
+      const dormant = new DormantSessions(context, opened.undecoded, rebuild)
+      registry.sessionsByClientId.dormant = dormant
+      registry.passIncarnation(opened.undecoded.incarnationMax)
+      yield* inSteps(dormant.wakeUrgent.bind(dormant))
+    }
     yield* fetchAll(space, wanted)
     yield* visitInSteps(finishers, (finish) => finish())
 

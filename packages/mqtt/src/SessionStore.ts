@@ -31,28 +31,20 @@ import { isOvertaken } from "./core/SessionProgress.js"
 import {
   checkpointKey,
   decodeCheckpoint,
-  decodeHeader,
-  decodeProgress,
   decodeReleased,
   decodeSessionKey,
-  decodeSubscription,
   decodeWill,
   encodeCheckpoint,
   type SessionKey,
-  type StoredHeader,
   type StoredProgress,
-  type StoredSubscription,
   type StoredWill
 } from "./core/SessionRecords.js"
+import { applyRecord, emptySession, type LoadedSession } from "./internal/LoadedSession.js"
+import { SessionIndex } from "./internal/SessionIndex.js"
 import { sessionSet } from "./internal/sessionSet.js"
 import { SessionWriter } from "./SessionWriter.js"
 
-/** One session as the topic holds it. */
-export interface LoadedSession {
-  header: StoredHeader | undefined
-  readonly subscriptionsByFilter: Map<string, StoredSubscription>
-  progress: StoredProgress | undefined
-}
+export type { LoadedSession }
 
 export interface SessionStoreOptions {
   readonly engine: EngineName
@@ -265,13 +257,15 @@ export class TenantSessionStore implements SessionJournal<Session>, LogHolder, T
 export interface OpenedSessions {
   readonly store: TenantSessionStore
   readonly sessionsByClientId: ReadonlyMap<string, LoadedSession>
+  /** The sessions beyond `decodedMax`, which are not in the map. */
+  readonly undecoded?: SessionIndex | undefined
   /** Wills whose publishing had begun. */
   readonly willsByOrigin: ReadonlyMap<string, StoredWill>
 }
 
 export interface SessionStoreService {
   /** Opens the tenant's topic and reads what it holds. Once per tenant, and again after the tenant was retired. */
-  open(tenant: string): Effect.Effect<OpenedSessions, StorageError>
+  open(tenant: string, decodedMax?: number): Effect.Effect<OpenedSessions, StorageError>
   /** Removes the topic of a retired tenant, which has no sessions and no wills. Without it, no tenant is retired. */
   remove?(tenant: string): Effect.Effect<void, StorageError>
   /** Tenants that have been opened before. */
@@ -290,7 +284,7 @@ export const layer = (
       SessionStore,
       () => Effect.flatMap(groupTime(time), (own) => make(liveOf(given), own)),
       (groups) => ({
-        open: (tenant) => Effect.flatMap(firstOf(groups), (first) => first.open(tenant)),
+        open: (tenant, decodedMax) => Effect.flatMap(firstOf(groups), (first) => first.open(tenant, decodedMax)),
         tenants: Effect.flatMap(firstOf(groups), ({ tenants }) => tenants)
       })
     )
@@ -332,8 +326,11 @@ const make = (live: Live<Partial<SessionStoreOptions>>, time: Time) =>
         for (let partition = 0; partition < count; partition++) yield* engine.remove({ tenant, topic, partition })
       })
     const service: SessionStoreService = {
-      open: (tenant) =>
-        Effect.tap(open(engines, now(), time, tenant), ({ store }) => void shardCountsByTenant.set(tenant, store.shardCount)),
+      open: (tenant, decodedMax = Number.POSITIVE_INFINITY) =>
+        Effect.tap(
+          open(engines, now(), time, tenant, decodedMax),
+          ({ store }) => void shardCountsByTenant.set(tenant, store.shardCount)
+        ),
       remove,
       tenants
     }
@@ -355,20 +352,29 @@ const openShards = (engines: typeof ShardEngines.Service, options: SessionStoreO
     )
   })
 
-const open = (engines: typeof ShardEngines.Service, options: SessionStoreOptions, time: Time, tenant: string) =>
+const open = (
+  engines: typeof ShardEngines.Service,
+  options: SessionStoreOptions,
+  time: Time,
+  tenant: string,
+  decodedMax: number
+) =>
   Effect.gen(function* () {
     const shards = yield* openShards(engines, options, tenant)
-    const loaded: Loaded = { sessionsByClientId: new LargeMap(), willsByOrigin: new LargeMap(), checkpoint: [] }
+    const loaded: Loaded = { sessionsByClientId: new LargeMap(), willsByOrigin: new LargeMap(), checkpoint: [], decodedMax }
     for (const shard of shards) yield* load(shard, loaded)
     yield* visitInSteps(loaded.sessionsByClientId, ([clientId, session]) => {
       // Parts of a session whose header is gone: it had ended.
       if (session.header === undefined) loaded.sessionsByClientId.delete(clientId)
     })
     const store = new TenantSessionStore(shards, time, loaded.checkpoint, loaded.released)
-    return { store, sessionsByClientId: loaded.sessionsByClientId, willsByOrigin: loaded.willsByOrigin }
+    const { sessionsByClientId, undecoded, willsByOrigin } = loaded
+    return { store, sessionsByClientId, undecoded, willsByOrigin }
   }).pipe(Effect.catchTag("OffsetOutOfRange", (error) => Effect.die(error)))
 
 interface Loaded {
+  readonly decodedMax: number
+  undecoded?: SessionIndex
   released?: ReadonlyArray<number>
   readonly sessionsByClientId: Map<string, LoadedSession>
   readonly willsByOrigin: Map<string, StoredWill>
@@ -387,7 +393,9 @@ const load = (shard: Shard, loaded: Loaded): Effect.Effect<void, StorageError | 
       shard.startOffset(),
       (batch, fromOffset) =>
         forEachRecord(batch, (record) => {
-          if (record.offset >= fromOffset)
+          const { decodedMax, sessionsByClientId } = loaded
+          if (sessionsByClientId.size >= decodedMax) loaded.undecoded ??= new SessionIndex(sessionsByClientId.keys())
+          if (record.offset >= fromOffset && loaded.undecoded?.add(record) !== true)
             take(loaded, decodeSessionKey(record.bytes, record.keyStart, record.keyEnd), record.value)
         }),
       unpausedBytes
@@ -399,7 +407,7 @@ const sessionOf = (loaded: Loaded, clientId: string): LoadedSession => {
   if (loaded.latest?.clientId === clientId) return loaded.latest.session
   let session = loaded.sessionsByClientId.get(clientId)
   if (session === undefined) {
-    session = { header: undefined, subscriptionsByFilter: new Map(), progress: undefined }
+    session = emptySession()
     loaded.sessionsByClientId.set(clientId, session)
   }
   loaded.latest = { clientId, session }
@@ -417,9 +425,5 @@ const take = (loaded: Loaded, key: SessionKey, value: Buffer | undefined): void 
     else loaded.willsByOrigin.set(key.origin, decodeWill(value))
     return
   }
-  const session = sessionOf(loaded, key.clientId)
-  if (key.part === "header") session.header = value && decodeHeader(value)
-  else if (key.part === "progress") session.progress = value && decodeProgress(value)
-  else if (value === undefined) session.subscriptionsByFilter.delete(key.filter)
-  else session.subscriptionsByFilter.set(key.filter, decodeSubscription(value))
+  applyRecord(sessionOf(loaded, key.clientId), key, value)
 }

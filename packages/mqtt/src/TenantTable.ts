@@ -12,6 +12,7 @@ import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import { fixed, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { thresholds } from "@effectmq/schemas/Thresholds"
 import { runInSteps } from "@effectmq/schemas/Ticks"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -312,7 +313,9 @@ export class TenantTable {
   private make(tenant: string): Effect.Effect<OpenTenant, StorageError> {
     return Effect.gen(this, function* () {
       const space: TenantSpace = yield* borrowSpace(this.messaging, tenant, this.holder)
-      const opened = yield* this.sessions.open(tenant)
+      // A quota of subscriptions needs their exact number, so no session may stay dormant.
+      const mayDefer = this.quotas.quota(tenant).subscriptionsMax === undefined
+      const opened = yield* this.sessions.open(tenant, mayDefer ? thresholds.sessionsAtOnce : undefined)
       const { options, clocks } = this
       const { nowMs } = this.clock
       const slow = new SlowSubscribers(options.slowSubscribers)
@@ -355,9 +358,7 @@ export class TenantTable {
       }
       space.log.hold(opened.store)
       space.log.recorder = opened.store
-      // A quota of subscriptions needs their exact number.
-      const mayDefer = this.quotas.quota(tenant).subscriptionsMax === undefined
-      yield* restoreSessions(context, registry, opened, this.restoreParked, mayDefer)
+      yield* restoreSessions(context, registry, opened, this.restoreParked)
       const { nodeName, softwareVersion: version } = options
       const sys = new SysTopics(space, { nodeName, version, uptimeMs: () => clocks.uptimeMs() - this.startedMs }, nowMs)
       const tellEvents = ({ sysIntervalMs }: MqttOptions) => {

@@ -95,7 +95,7 @@ export const run = (
         const sqlite = yield* SqliteDriver.available
         const sqliteLibrary = yield* SqliteDriver.library
         const tcpCarrier = yield* Effect.provide(TcpCarrier.inUse, context)
-        if (beganAtMs === 0) yield* offerCompiledCode
+        yield* offerCompiledCode
         state.startMs = Math.round(performance.now() - beganAtMs)
         state.phase = "serving"
         if (!isQuiet && beganAtMs === 0) yield* print(bannerLines(settings, state, protocols))
@@ -117,7 +117,7 @@ export const run = (
     return yield* Effect.forever(Effect.suspend(() => serveUntilRestart(performance.now())))
   }).pipe(
     Effect.scoped,
-    Effect.onInterrupt(() => Effect.logInfo("stopped")),
+    Effect.onInterrupt(() => Effect.zipRight(offerCompiledCode, Effect.logInfo("stopped"))),
     Effect.provide(Log.layer({ level, format: settings["log.format"] }))
   )
 }

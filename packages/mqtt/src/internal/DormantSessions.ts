@@ -6,67 +6,68 @@ import { addStandIn } from "@effectmq/messaging/StandIn"
 import { Steps } from "@effectmq/schemas/Ticks"
 import type { Session } from "../core/Session.js"
 import type { SessionContext } from "../core/SessionPorts.js"
-import type { LoadedSession } from "../SessionStore.js"
+import type { LoadedSession } from "./LoadedSession.js"
+import type { SessionIndex } from "./SessionIndex.js"
 import type { Dormant, SessionOwner } from "./SessionTable.js"
-
-/**
- * A session may stay dormant if nothing but its own client depends on it. That excludes a will, unfinished exchanges, and filters that
- * begin with `$`: shared and exclusive subscriptions concern other clients, and the stand-in does not match such topics.
- */
-export const mayStayDormant = ({ header, progress, subscriptionsByFilter }: LoadedSession): boolean => {
-  if (header?.will !== undefined || (progress !== undefined && progress.inflight.length + progress.uses.length > 0)) return false
-  for (const [text, { filter, replay }] of subscriptionsByFilter)
-    if (replay || text[0] === "$" || filter?.[0] === "$") return false
-  return true
-}
 
 /** The background work waits this long, so that it does not slow the opening of the listeners. */
 const beginningMs = 500
+const slotsPerLook = 1024
 
 export class DormantSessions implements Dormant<Session> {
-  size: number
   private readonly releaseStandIn: () => void
   private isStopped = false
 
   constructor(
     private readonly context: SessionContext<Session>,
-    /** A session that has been rebuilt stays in this map, without its header. */
-    private readonly loadedByClientId: ReadonlyMap<string, LoadedSession>,
+    private readonly index: SessionIndex,
     private readonly rebuild: (clientId: string, loaded: LoadedSession) => Session
   ) {
-    this.size = loadedByClientId.size
     this.releaseStandIn = addStandIn(context.space)
   }
 
-  clientIds(): IterableIterator<string> {
-    return this.loadedByClientId.keys()
+  get size(): number {
+    return this.index.size
+  }
+
+  *clientIds(): Generator<string> {
+    for (let slot = 0; slot < this.index.slotCount; slot++) yield this.index.clientIdOf(slot)
   }
 
   wasStored(clientId: string): boolean {
-    return this.loadedByClientId.has(clientId)
+    return this.index.slotOf(clientId) >= 0
   }
 
   ownerOf(clientId: string): SessionOwner | undefined {
-    const header = this.loadedByClientId.get(clientId)?.header
+    const header = this.index.headerOf(this.index.slotOf(clientId))
     return header && { clientId, user: header.user, external: header.external }
   }
 
-  wake(clientId: string, loaded = this.loadedByClientId.get(clientId)): Session | undefined {
-    if (loaded?.header === undefined) return undefined
-    const records = { ...loaded }
-    loaded.header = loaded.progress = undefined
-    this.size--
-    return this.rebuild(clientId, records)
+  wake(clientId: string): Session | undefined {
+    return this.wakeSlot(this.index.slotOf(clientId))
+  }
+
+  private wakeSlot(slot: number): Session | undefined {
+    const loaded = this.index.take(slot)
+    return loaded && this.rebuild(this.index.clientIdOf(slot), loaded)
+  }
+
+  /** Rebuilds the sessions that others depend on. */
+  *wakeUrgent(): Generator<undefined, void> {
+    for (let slot = 0; slot < this.index.slotCount; slot++) {
+      const woken = this.index.isUrgent(slot) ? this.wakeSlot(slot) : undefined
+      if (woken !== undefined || slot % slotsPerLook === 0) yield
+    }
   }
 
   wakeAll(done: () => void): void {
     const { log, time } = this.context.space
-    const entries = this.loadedByClientId.entries()
+    let slot = 0
     const steps = new Steps()
     const wakeSome = (): void => {
       if (this.isStopped) return
-      for (let next = entries.next(); next.done !== true; next = entries.next()) {
-        this.wake(...next.value)
+      while (slot < this.index.slotCount) {
+        this.wakeSlot(slot++)
         if (steps.isDue()) return pause()
       }
       this.releaseStandIn()

@@ -1,8 +1,8 @@
 /**
- * Runs the bundled command with the code that an earlier run has compiled. A broker stores that code once it serves, and any other command
- * when it ends. This module must not load anything of the broker.
+ * Runs the bundled command with the code that an earlier run has compiled. A broker stores that code once it serves or is stopped,
+ * and any other command when it ends. This module must not load anything of the broker.
  */
-import { subscribe } from "node:diagnostics_channel"
+import { channel } from "node:diagnostics_channel"
 import { readFileSync } from "node:fs"
 import { createRequire } from "node:module"
 import process from "node:process"
@@ -10,6 +10,8 @@ import { fileURLToPath } from "node:url"
 import { cachedDataVersionTag } from "node:v8"
 import { Script } from "node:vm"
 import { attempt, CodeCache } from "./CodeCache.js"
+
+const compiled = channel("effectmq:compiled")
 
 export const runScript = (url: URL, buildId: string): void => {
   const filename = fileURLToPath(url)
@@ -21,8 +23,11 @@ export const runScript = (url: URL, buildId: string): void => {
   const cachedData = cache?.read(name)
   const script = new Script(readFileSync(filename, "latin1"), { filename, ...(cachedData && { cachedData }) })
   if (cache !== undefined && script.cachedDataRejected !== false) {
-    const store = () => attempt(() => cachedDataVersionTag() === tag && cache.write(name, script.createCachedData()))
-    if (isBroker) subscribe("effectmq:compiled", store)
+    const store = () => {
+      compiled.unsubscribe(store)
+      attempt(() => cachedDataVersionTag() === tag && cache.write(name, script.createCachedData()))
+    }
+    if (isBroker) compiled.subscribe(store)
     else process.once("exit", store)
   }
   script.runInThisContext()(createRequire(url), url.href, fileURLToPath(new URL(".", url)))

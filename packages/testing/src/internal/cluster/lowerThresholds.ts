@@ -14,7 +14,7 @@ const choices: Readonly<Record<keyof typeof thresholds, ReadonlyArray<number>>> 
   promptShards: [1, 4],
   shortTails: [2, 8],
   itemsPerStep: [2, 3, 7],
-  sessionsAtOnce: [0]
+  sessionsAtOnce: [0, 1]
 }
 
 /** Returns a function that restores them. */
