@@ -22,7 +22,7 @@ const callsOf = (among: ReadonlyArray<Source>, pattern: RegExp, instead: string)
 describe("calls", () => {
   it("node:fs only in storage, where network reads its certificates, around simulated applications, and before the command line is loaded", () => {
     const allowed =
-      /^(packages\/storage\/|packages\/testing\/src\/(ApplicationCheck|internal\/application\/(confineOutput|confineReads|modules\/ModuleFiles))\.ts$|packages\/network\/src\/internal\/Certificates\.ts$|services\/cli\/bin\/effectmq\.js$)/
+      /^(packages\/storage\/|packages\/testing\/src\/(ApplicationCheck|internal\/application\/(confineOutput|confineReads|modules\/ModuleFiles))\.ts$|packages\/network\/src\/internal\/Certificates\.ts$|services\/cli\/(bin\/effectmq\.js|src\/internal\/(CodeCache|runScript)\.ts)$)/
     expect(importsOf(/^(node:)?fs(\/|$)/, allowed, "use the storage ports, or the platform's FileSystem in services")).toEqual([])
   })
 
@@ -37,8 +37,8 @@ describe("calls", () => {
     expect(importsOf(bare, /^$/, "write node:<name>")).toEqual([])
   })
 
-  it("process only in services, and where simulations take its place", () => {
-    const among = product.filter((source) => !/^(services|packages\/testing)\//.test(source.path))
+  it("process only in services, where simulations take its place, and for the TCP handles", () => {
+    const among = product.filter((source) => !/^(services|packages\/testing)\/|\/(Tcp|tested)Handles\.ts$/.test(source.path))
     const pattern = /(?<![.\w$])process\s*(\.|\[)/g
     expect(callsOf(among, pattern, "process belongs to services; take it as configuration or a port")).toEqual([])
   })

@@ -4,7 +4,6 @@
  * Like a socket, a paused connection goes on reading a little. It therefore notices that its peer has gone, and a short pause costs no system call.
  */
 import { Buffer } from "node:buffer"
-import process from "node:process"
 import type { Carrier, PeerAddress } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { socketTurns } from "./ReadTurns.js"
@@ -79,7 +78,7 @@ class CarriedHandle implements HandleOwner {
   resume(): void {
     this.flags &= ~paused
     // A handler is never called from within a call that it makes.
-    if (this.held !== undefined) process.nextTick(() => this.releaseHeld())
+    if (this.held !== undefined) void Promise.resolve().then(() => this.releaseHeld())
   }
 
   private releaseHeld(): void {
