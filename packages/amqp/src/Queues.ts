@@ -18,7 +18,7 @@ import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import { AmqpError } from "./codec/ReplyCode.js"
 import type { Policy, QueueDefinition } from "./exchanges/Definitions.js"
-import { deletedHostTest } from "./internal/deletedHostTest.js"
+import { wasHostDeleted } from "./internal/wasHostDeleted.js"
 import { MemoryBudget } from "./queue/MemoryBudget.js"
 import { MessageQueue } from "./queue/MessageQueue.js"
 import { NodeQueues } from "./queue/NodeQueues.js"
@@ -109,7 +109,7 @@ const ofGroup = (
       durability: options.durability,
       run,
       streams,
-      wasDeleted: streams && deletedHostTest(streams.metadata.image()),
+      wasDeleted: streams && wasHostDeleted(streams.metadata.image()),
       time,
       pressure
     })

@@ -11,7 +11,7 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
-import { deletedHostTest } from "../src/internal/deletedHostTest.js"
+import { wasHostDeleted } from "../src/internal/wasHostDeleted.js"
 import { NodeQueues } from "../src/queue/NodeQueues.js"
 import type { Queue } from "../src/queue/Queue.js"
 import { declarationOf } from "../src/queue/QueueArguments.js"
@@ -117,7 +117,7 @@ it("a start frees the shards of a deleted virtual host, but not those that the m
   await run(before.close)
 
   const value = JSON.stringify([
-    [hostDigestOf("deleted"), Date.now() + 60_000],
+    [hostDigestOf("deleted"), Date.now() + 600_000],
     [hostDigestOf("newer"), Date.now() - 600_000]
   ])
   const image = apply(emptyImage, {
@@ -128,7 +128,7 @@ it("a start frees the shards of a deleted virtual host, but not those that the m
     revision: 1,
     value
   })
-  await run(NodeQueues.open({ engine, run: fork, wasDeleted: deletedHostTest(image) }))
+  await run(NodeQueues.open({ engine, run: fork, wasDeleted: wasHostDeleted(image) }))
   const tenants = async () =>
     (await run(engine.list)).flatMap(({ tenant, topic }) => (topic.startsWith("__amqp.") ? [tenant] : [])).sort()
   await expect.poll(tenants).toEqual(["newer", "unknown"])

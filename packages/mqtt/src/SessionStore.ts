@@ -361,8 +361,8 @@ const open = (
 ) =>
   Effect.gen(function* () {
     const shards = yield* openShards(engines, options, tenant)
-    const loaded: Loaded = { sessionsByClientId: new LargeMap(), willsByOrigin: new LargeMap(), checkpoint: [], decodedMax }
-    for (const shard of shards) yield* load(shard, loaded)
+    let loaded = yield* loadAll(shards, decodedMax)
+    if (loaded.undecoded?.isWasteful === true) loaded = yield* loadAll(shards, Number.POSITIVE_INFINITY)
     yield* visitInSteps(loaded.sessionsByClientId, ([clientId, session]) => {
       // Parts of a session whose header is gone: it had ended.
       if (session.header === undefined) loaded.sessionsByClientId.delete(clientId)
@@ -386,12 +386,21 @@ interface Loaded {
 /** The records are small, so a mebibyte of them takes too long for one turn. */
 const unpausedBytes = 64 * 1024
 
+/** The result is incomplete if its index has become wasteful. */
+const loadAll = (shards: ReadonlyArray<Shard>, decodedMax: number) =>
+  Effect.gen(function* () {
+    const loaded: Loaded = { sessionsByClientId: new LargeMap(), willsByOrigin: new LargeMap(), checkpoint: [], decodedMax }
+    for (const shard of shards) if (loaded.undecoded?.isWasteful !== true) yield* load(shard, loaded)
+    return loaded
+  })
+
 const load = (shard: Shard, loaded: Loaded): Effect.Effect<void, StorageError | OffsetOutOfRange> =>
   Effect.suspend(() =>
     replayShard(
       shard,
       shard.startOffset(),
       (batch, fromOffset) =>
+        loaded.undecoded?.isWasteful === true ||
         forEachRecord(batch, (record) => {
           const { decodedMax, sessionsByClientId } = loaded
           if (sessionsByClientId.size >= decodedMax) loaded.undecoded ??= new SessionIndex(sessionsByClientId.keys())

@@ -44,7 +44,15 @@ const recordOf = (random: SeededRandom, clientId: string, at: number): readonly 
     return [Records.headerKey(clientId), Records.encodeHeader({ ...header, incarnation: at, will: rarely(will)[0] })]
   if (random.chance(0.5)) {
     const key = Records.subscriptionKey(clientId, rarely("$share/g/a")[0] ?? random.pick(["a", "b/$"]))
-    return [key, Records.encodeSubscription({ ...subscription, since: [at % 40], filter: rarely("$rewritten")[0] })]
+    return [
+      key,
+      Records.encodeSubscription({
+        ...subscription,
+        ...rarely({ qos: 2, replay: true } as const)[0],
+        since: [at % 40],
+        filter: rarely("$rewritten")[0]
+      })
+    ]
   }
   const open = { uses: rarely({ packetId: 1, use: 1, received: true }), inflight: rarely(delivery) }
   return [
@@ -76,6 +84,7 @@ it("finds each session with its latest records, and knows which are urgent", () 
     expect([index.take(slot), index.take(slot)]).toEqual([session.header && session, undefined])
     if (session.header === undefined || index.isUrgent(slot)) continue
     dormantCount++
+    expect([...session.subscriptionsByFilter.values()].some(({ replay }) => replay)).toBe(false)
     const filters = [...session.subscriptionsByFilter].flatMap(([text, { filter = "" }]) => [text, filter])
     const { inflight = [], uses = [] } = session.progress ?? {}
     expect([session.header.will, ...inflight, ...uses, ...filters.filter((text) => text.startsWith("$"))]).toEqual([undefined])

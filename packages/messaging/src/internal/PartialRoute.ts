@@ -11,7 +11,7 @@ export class PartialRoute {
 
   constructor(private readonly route: Route) {}
 
-  /** A subscriber of this route keeps its match, even if it has subscribed again with another QoS. */
+  /** A subscriber of this route keeps its match, even if it has subscribed again with another QoS. A `LateCrowd` has no matches to keep. */
   loggedMatchOf(later: Match, offset: number): Match | undefined {
     const { crowd, direct, source } = this.route
     this.matchesBySubscriber ??= new Map(direct.map((match) => [match.subscriber, match]))

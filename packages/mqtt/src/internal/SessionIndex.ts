@@ -16,6 +16,9 @@ const Slot = { hash: 0, batch: 1, idStart: 2, idEnd: 3, flags: 4, header: 5, pro
 const Flag = { urgentHeader: 1, urgentProgress: 2, urgentSubscription: 4, excluded: 8 } as const
 const [headerKind, progressKind, subscriptionKind] = Buffer.from("hpf")
 
+const recordsPerSessionMax = 16
+const spareRecords = 500_000
+
 export class SessionIndex {
   /** The number of sessions that exist and have not been taken. */
   size = 0
@@ -71,6 +74,11 @@ export class SessionIndex {
     }
     slots.set(slot, Slot.flags, flags)
     return true
+  }
+
+  /** The index keeps superseded records too. With very many of them, it takes more memory than the decoded sessions would. */
+  get isWasteful(): boolean {
+    return this.places.count > spareRecords + recordsPerSessionMax * this.slots.count
   }
 
   /** The numbers of all sessions are below this one. That includes ended, taken and excluded sessions. */

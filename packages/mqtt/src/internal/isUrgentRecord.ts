@@ -9,6 +9,8 @@ import { decodeSubscription } from "../core/SessionRecords.js"
 
 const dollar = 0x24
 const hasWill = 2
+/** If these retained messages were looked up later, a newer one would arrive twice: with them, and from the log. */
+const replaysAtQos2 = 32 | 2
 
 /** Leaves the reader at the incarnation. */
 export const isUrgentHeader = (reader: ByteReader): boolean => {
@@ -25,7 +27,8 @@ export const isUrgentProgress = (reader: ByteReader): boolean => {
 }
 
 export const isUrgentSubscription = ({ buffer, end, position }: ByteReader, firstByteOfFilter: number): boolean => {
-  if (firstByteOfFilter === dollar || buffer[position] !== 1) return true
+  if (firstByteOfFilter === dollar || buffer[position] !== 1 || (buffer[position + 1] & replaysAtQos2) === replaysAtQos2)
+    return true
   for (let at = position; at < end; at++)
     if (buffer[at] === dollar) return decodeSubscription(buffer.subarray(position, end)).filter?.[0] === "$"
   return false

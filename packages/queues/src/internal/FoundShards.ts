@@ -82,7 +82,13 @@ export class FoundShards {
       })
       yield* this.erase(dead, this.unlisted.size === 0 ? [...journal.removedQueues] : [], [])
       if (this.unlisted.size === 0) yield* journal.clear()
-      if (ofDeletedHosts.length > 0) this.run(Effect.ignoreLogged(this.remove(ofDeletedHosts)))
+      if (ofDeletedHosts.length === 0) return
+      const tenants = [...new Set(ofDeletedHosts.map(({ id }) => id.tenant))]
+      yield* Effect.annotateLogs(Effect.logInfo("removing the queues of deleted virtual hosts"), {
+        tenants,
+        shards: ofDeletedHosts.length
+      })
+      this.run(Effect.ignoreLogged(this.remove(ofDeletedHosts)))
     })
   }
 

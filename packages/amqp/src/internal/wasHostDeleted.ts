@@ -6,8 +6,11 @@ import * as Definitions from "@effectmq/metadata/Definitions"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { deletedHosts, deletedHostsName, hostDigestOf } from "@effectmq/schemas/metadata/DeletedHosts"
 
-/** A shard is kept if it is newer than the deletion, or if a tenant of that name exists again. */
-export const deletedHostTest = (image: Image): ((tenant: string, atMs: number) => boolean) => {
+const clockMarginMs = 60_000
+
+/** A shard is kept unless it is clearly older than the deletion, and also if a tenant of that name exists again. */
+export const wasHostDeleted = (image: Image): ((tenant: string, atMs: number) => boolean) => {
   const deletedAtMsByDigest = new Map(Definitions.get(image, deletedHosts, defaultTenant, deletedHostsName)?.value)
-  return (tenant, atMs) => !image.tenantsById.has(tenant) && atMs < (deletedAtMsByDigest.get(hostDigestOf(tenant)) ?? 0)
+  return (tenant, atMs) =>
+    !image.tenantsById.has(tenant) && atMs + clockMarginMs < (deletedAtMsByDigest.get(hostDigestOf(tenant)) ?? 0)
 }
