@@ -1,8 +1,8 @@
 /**
- * Cluster mirrors on a node: they copy topics from another Kafka-compatible cluster at equal offsets. The layer stands above the protocols
- * and adds `/mirrors` to their resources. It needs `ShardLifecycle` below them, which keeps mirrored topics read-only.
+ * Runs the cluster mirrors of a node. A mirror copies topics from another Kafka-compatible cluster and preserves their offsets.
  *
- * The engine is loaded with the first mirror.
+ * This layer depends on the protocol layers, and adds `/mirrors` to the admin API. The protocol layers must be built with `ShardLifecycle`,
+ * which keeps mirrored topics read-only. The code that copies is loaded only when the first mirror is defined.
  */
 import { ServedProtocols } from "@effectmq/admin/Protocol"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
@@ -31,9 +31,9 @@ import { KafkaServer } from "./KafkaServer.js"
 export interface ClusterMirrorsOptions {
   readonly dial: Dial
   readonly copySchemas: CopySchemas
-  /** `Rules.jobReports`. Without it, a second site is told of no rules and connectors. */
+  /** Pass `Rules.jobReports`, so that a second site can take over this cluster's rules and connectors. By default, none are reported. */
   readonly jobReports?: JobReports
-  /** Runs an `import()`. */
+  /** Runs the dynamic `import()` of a module that is loaded on demand. */
   load<A>(module: () => Promise<A>): Promise<A>
 }
 
@@ -92,7 +92,7 @@ const make = ({ copySchemas, dial, jobReports = () => Effect.succeed([]), load }
     return new Map([...served, ["mirrors", { resources: mirrorResources(engine, rights) }]])
   })
 
-/** On a node that does not serve Kafka, it does nothing. */
+/** The layer has no effect on a node that does not serve Kafka. */
 export const layer = (
   options: ClusterMirrorsOptions
 ): Layer.Layer<ServedProtocols, never, EngineNeeds | Authenticator | Authorizer | ServedProtocols | ServerSettings> =>

@@ -67,10 +67,10 @@ const make = Effect.gen(function* () {
       Runtime.runPromise(runtime)(connector === undefined ? createTopic(tenant, name) : createOwnTopic(tenant, name, connector)),
     adaptCopy: (...given: Parameters<typeof adaptCopy>) => Runtime.runPromise(runtime)(adaptCopy(...given))
   }
-  const { accessEvents } = yield* Messaging
+  const messaging = yield* Messaging
   const loaded = yield* Deferred.make<LoadedEngine>()
   const load = yield* Effect.promise(() => import("./internal/Engine.js")).pipe(
-    Effect.flatMap(({ start }) => Scope.extend(start(parts, accessEvents), scope)),
+    Effect.flatMap(({ start }) => Scope.extend(start(parts, messaging), scope)),
     Effect.tap((engine) => Deferred.succeed(loaded, engine)),
     Effect.cached,
     Effect.map(Effect.uninterruptible)

@@ -123,7 +123,9 @@ export const MirrorMark = Schema.Struct({
   /** All zeros for a source without topic ids. */
   sourceTopicId: Schema.String,
   /** The source is not EffectMQ and has no MQTT filters, so the topic may be bound here. */
-  hasOwnFilter: Schema.optional(Schema.Boolean)
+  hasOwnFilter: Schema.optional(Schema.Boolean),
+  /** The topic has a name like that of a connector's own topic, and is known not to be one. */
+  isOrdinary: Schema.optional(Schema.Boolean)
 })
 export type MirrorMark = typeof MirrorMark.Type
 

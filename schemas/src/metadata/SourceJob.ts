@@ -14,6 +14,8 @@ export const JobPosition = Schema.Struct({
   /** Only for the connectors whose target knows their run. */
   run: Schema.optional(Schema.String.pipe(Schema.pattern(/^[\da-f]{1,32}$/))),
   checksumsFrom: Schema.optional(offset),
+  /** For a connector that copies a remote Kafka topic: the last record that it has copied. */
+  last: Schema.optional(Schema.Struct({ offset, checksum: Schema.Int })),
   /** The node that answered does not read the partition, so this is only where the job began. */
   isInitial: Schema.optional(Schema.Boolean)
 })
@@ -25,16 +27,30 @@ export const JobReport = Schema.Struct({
   id: Schema.String.pipe(Schema.pattern(/^[\da-f]{16}$/)),
   /** Such as `connector lake`. */
   title: Schema.optional(Schema.String.pipe(Schema.maxLength(128))),
-  /** It is empty for a rule that reads MQTT filters. */
+  /** It is empty for a job without positions of its own: a rule that reads MQTT filters, or an inbound bridge or shovel. */
   topic: Schema.String.pipe(Schema.maxLength(255)),
   /** By partition. */
   positions: Schema.Array(JobPosition),
   /** If both sites run the job at the same time, its target gets records twice. */
   mayRepeat: Schema.Boolean,
   /** The stored topics that it writes. `*` stands for a name that a template chooses. */
-  outputs: Schema.Array(Schema.String)
+  outputs: Schema.Array(Schema.String),
+  /** The job reads another system. Its positions are those in the remote partitions, and `topic` is the topic that it writes. */
+  isInbound: Schema.optional(Schema.Boolean),
+  /** The reporting site follows another site itself, so no site waits for this job. Otherwise two sites could wait for each other. */
+  isStandby: Schema.optional(Schema.Boolean),
+  /** Only for `filterRulesId`: the age of the oldest message whose outputs this node has yet to store. */
+  busyMs: Schema.optional(Schema.Number),
+  /** What the operator must know if the other site has this job too. */
+  caution: Schema.optional(Schema.String)
 })
 export type JobReport = typeof JobReport.Type
+
+/** The rules that read MQTT filters share one position in each partition of a bound topic, which is reported under this id. */
+export const filterRulesId = "0".repeat(16)
+
+/** The offset of such a position while no node has reported one. */
+export const unknownOffset = Number.MAX_SAFE_INTEGER
 
 export const SourceJob = Schema.Struct({
   sourceTopicId: Schema.String,

@@ -41,3 +41,33 @@ it.runIf(hasRelease(commit))("a mirror continues after an upgrade, and can be pr
   expect(await target.admin("POST", "mirrors/old/promote", {})).toMatchObject({ state: "promoted" })
   expect(await change({ retentionMs: 3_600_000 })).toBe(200)
 })
+
+it.runIf(hasRelease(commit))("an upgrade closes the unmarked copy of a connector's own topic", { timeout: 120_000 }, async () => {
+  const source = await Broker.start({ "auth.allowAnonymous": true })
+  const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
+  const target = new Broker(await BrokerProcess.prepare({ hasAllProtocols: true, settings }))
+  onTestFinished(async () => void (await Promise.all([source.remove(), target.remove()])))
+  const endOf = (topic: string) =>
+    expect.poll(() => target.offset(topic, 0, -1).catch(String), { timeout: 30_000, interval: 200 })
+  await source.admin("PUT", "users/copier", { password: "secret", superuser: true })
+  await source.admin("PUT", "connectors/hook", { type: "webhook", url: source.process.adminUrl, isPaused: true })
+  await source.createTopic("connector.of-a-user")
+
+  target.process.bin = await bundleRelease(commit)
+  await target.process.start()
+  const sasl = { mechanism: "PLAIN", username: "copier", password: "secret" }
+  await target.admin("PUT", "mirrors/old", { brokers: [source.address], topics: ["*"], sasl })
+  for (const topic of ["connector.hook", "connector.of-a-user"]) await endOf(topic).toBe(0)
+  await Promise.all([source.process.stop(), target.process.stop()])
+
+  target.process.bin = undefined
+  await target.process.start()
+  await expect(target.offset("connector.hook", 0, -1)).rejects.toThrow("error 29")
+  await source.process.start()
+  await endOf("connector.of-a-user").toBe(0)
+  await until(
+    async () => JSON.stringify(await target.admin("GET", "topics/connector.hook")).includes("effectmq.connector"),
+    "the copy has the mark"
+  )
+  await endOf("connector.hook").toContain("error 29")
+})

@@ -89,7 +89,7 @@ const callingNodeOf = (request: Buffer): number => {
 }
 
 /** Three KRaft nodes. Brokers and controllers reach each other through `links`, and clients reach them directly. */
-export const startKafkaCluster = async () => {
+export const startKafkaCluster = async (release?: string) => {
   const nodeIds = [1, 2, 3]
   const links = new LinkProxy(nodeIds, callingNodeOf)
   const folder = mkdtempSync(join(tmpdir(), "effectmq-kafka-data-"))
@@ -119,12 +119,14 @@ export const startKafkaCluster = async () => {
     writeFileSync(fileOf(nodeId), properties.join("\n"))
   }
   await Promise.all(
-    nodeIds.map((nodeId) => runTool("kafka.tools.StorageTool", ["format", "-t", "ZWZmZWN0bXEtcGVlci0wMQ", "-c", fileOf(nodeId)]))
+    nodeIds.map((nodeId) =>
+      runTool("kafka.tools.StorageTool", ["format", "-t", "ZWZmZWN0bXEtcGVlci0wMQ", "-c", fileOf(nodeId)], "", release)
+    )
   )
   const peersByNode = new Map<number, PeerProcess>()
   const clientPortOf = (nodeId: number) => nodes[nodeId - 1]?.client ?? 0
   const start = async (nodeId: number) => {
-    const args = [...javaArguments(), "kafka.Kafka", fileOf(nodeId)]
+    const args = [...javaArguments(release), "kafka.Kafka", fileOf(nodeId)]
     peersByNode.set(
       nodeId,
       await startPeer("kafka", () => ({ command: "java", args, isReady: () => isListening(clientPortOf(nodeId)) }))

@@ -156,6 +156,60 @@ it("takes every topic config of Kafka 3, and shows the same ones as set", async 
   expect(await same((site) => ownConfigsOf(site, "configured"))).toEqual(all)
 })
 
+/** These have the defaults of Kafka 4, or our own. docs/reference/protocols/kafka.md lists them. */
+const otherDefaults =
+  /^((log\.)?(segment\.bytes|message\.timestamp\.after\.max\.ms)|fetch\.max\.bytes|group\.max\.size|log\.(retention|roll)\.ms|broker\.rack)$/
+/** These describe the node and its listeners. */
+const ofNode = /listener|^(broker\.id|node\.id|process\.roles|sasl\..*|effectmq\..*)$/
+
+it("gives the configs of topics and brokers the values, types, sources and synonyms of Kafka", async () => {
+  const compare = async (resourceType: number, resourceName: string) => {
+    const describe = async (site: Site): Promise<ReadonlyArray<Fields>> => {
+      const resources = [{ resourceType, resourceName, configurationKeys: null }]
+      return (await site.call("DescribeConfigs", 4, { resources, includeSynonyms: true })).results[0].configs
+    }
+    const names = (await describe(ours)).map(({ name }) => name).filter((name) => !ofNode.test(name))
+    const lineOf = ({ configSource, configType, name, synonyms, value }: Fields) => {
+      const shown = (text: string) => (otherDefaults.test(name) ? "" : text)
+      return `${name}=${shown(value)} type ${configType} from ${configSource} ${synonyms.map((one: Fields) => `${one.source}:${one.name}=${shown(one.value)}`)}`
+    }
+    const lines = await same(async (site) =>
+      (await describe(site))
+        .filter(({ name }) => names.includes(name))
+        .map(lineOf)
+        .sort()
+    )
+    expect(lines.length).toBeGreaterThan(30)
+  }
+  const setLimit = async (value: string | null) => {
+    const configs = [{ name: "message.max.bytes", configOperation: value === null ? 1 : 0, value }]
+    await sameAnswer("IncrementalAlterConfigs", 1, { resources: [{ resourceType: 4, resourceName: "", configs }] })
+    for (const site of [kafka, ours])
+      await expect
+        .poll(() => site.configs("plain"), { timeout: 10_000 })
+        .toMatchObject({ "max.message.bytes": value ?? "1048588" })
+  }
+  for (const limit of ["2000000", null]) {
+    await setLimit(limit)
+    await compare(2, "plain")
+    await compare(2, "configured")
+    await compare(4, "1")
+  }
+})
+
+it("serves the calls that Terraform's provider and Telegraf's consumer make through Sarama", async () => {
+  const [cwd, env] = [installed("sarama"), { ...process.env, CGO_ENABLED: "0" }]
+  await promisify(execFile)("go", ["build", "-o", "tools", beside("tools.go")], { cwd, env })
+  const tool = (name: string) => same((site) => run(join(cwd, "tools"), [name, addressOf(site)]))
+  expect(await tool("terraform")).toContain("map[retention.ms:604800000]\n3\n")
+  await same((site) => site.createTopic("telegraf"))
+  for (const [offset, codec] of (["none", "gzip", "lz4"] as const).entries()) {
+    await same((site) => site.produce("telegraf", 0, [], { codec, records: [[codec, 20, timestampMs]] }))
+    // Each run continues at the offset that the run before it has committed.
+    expect(await tool("telegraf")).toBe(`${offset} ${codec} 20 ${timestampMs}\n`)
+  }
+}, 300_000)
+
 it("moves from Kafka only with consent to open rights, and back with the groups' offsets", async () => {
   await kafka.createTopic("orders", 1, { "retention.ms": "-1" })
   await kafka.produce("orders", 0, ["a", "b", "c"])

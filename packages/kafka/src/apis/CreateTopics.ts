@@ -10,10 +10,12 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int8, nullable, optional, since, string, tagged, uuid, zeroUuid } from "../codec/Field.js"
+import { withTopicSources } from "../internal/admin/configSources.js"
 import { answerList } from "../internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
 import { forEachInTurns } from "../internal/turns.js"
 import { untilServed } from "../internal/untilServed.js"
+import type { ConfigFields } from "../topics/ConfigDefinition.js"
 import { showTopicConfigs } from "../topics/describeConfigs.js"
 import { isRefusedByName, mayCreate } from "../topics/rights.js"
 import { fieldsOf, mqttFilterName, withConfigs } from "../topics/topicConfigs.js"
@@ -144,6 +146,9 @@ export const createTopics = api(
     const maker = yield* TopicMaker
     const metadata = yield* Metadata
 
+    const configsOf = (topic: ConfigFields) =>
+      withTopicSources(metadata.image(), options.current, showTopicConfigs(topic, options.current))
+
     const made = (name: string, { client }: Call): TopicAnswer => {
       const topic = client.topics.get(name)
       if (topic === undefined) return refused(name, ErrorCode.unknownServerError, "the topic was deleted again")
@@ -153,7 +158,7 @@ export const createTopics = api(
         errorCode: ErrorCode.none,
         numPartitions: topic.partitions,
         replicationFactor: topic.replicas ?? (topic.engine === "memory" ? 1 : broker.replicationFactor()),
-        configs: showTopicConfigs(topic, options.current)
+        configs: configsOf(topic)
       }
     }
 
@@ -188,7 +193,7 @@ export const createTopics = api(
         errorMessage: null,
         numPartitions: wish.partitions ?? options.current.partitions,
         replicationFactor: wish.replicas ?? wish.assignment?.[0]?.length ?? broker.replicationFactor(),
-        configs: showTopicConfigs(fieldsOf(texts, options.current), options.current)
+        configs: configsOf(fieldsOf(texts, options.current))
       })
       return Effect.match(maker.create(client.principal.tenant, name, { ...wish, configs: texts, validateOnly }), {
         onSuccess: () => asVisible(validateOnly ? validated() : made(name, call), call),

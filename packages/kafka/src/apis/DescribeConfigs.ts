@@ -9,6 +9,7 @@ import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, bool, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
 import { Administration } from "../internal/admin/Administration.js"
+import { withTopicSources } from "../internal/admin/configSources.js"
 import { resourceConfigs } from "../internal/admin/resourceConfigs.js"
 import { answerList } from "../internal/answerList.js"
 import { showConnectorMark } from "../internal/mirror/connectorMark.js"
@@ -81,8 +82,8 @@ export const describeConfigs = api(
       if (topic !== undefined && maySeeConfigs(client, topic)) {
         const isNamed = (key: string) => wanted.configurationKeys?.includes(key) === true
         return [
-          ...showTopicConfigs(topic, options.current),
-          ...showConnectorMark(topic),
+          ...withTopicSources(metadata.image(), options.current, showTopicConfigs(topic, options.current)),
+          ...showConnectorMark(metadata.image(), topic),
           ...(isNamed(originConfigName) ? showOrigin(metadata.image(), topic) : []),
           ...(isNamed(historyConfigName) ? [showHistories(client.topics, topic)] : [])
         ]
@@ -114,8 +115,12 @@ export const describeConfigs = api(
             resourceName,
             configs: shown.map(({ documentation, ...config }) => ({
               ...config,
-              isDefault: config.configSource === source.default,
-              synonyms: includeSynonyms ? [{ name: config.name, value: config.value, source: config.configSource }] : [],
+              // Version 0 tells only whether the resource itself sets the config.
+              isDefault:
+                resourceType === resource.topic ? config.configSource !== source.topic : config.configSource === source.default,
+              synonyms: includeSynonyms
+                ? (config.synonyms ?? [{ name: config.name, value: config.value, source: config.configSource }])
+                : [],
               documentation: includeDocumentation ? documentation : null
             }))
           }

@@ -50,11 +50,11 @@ export interface TopicWish extends PartitionsWish {
 
 export interface TopicMakerService {
   create(tenant: string, name: string, wish?: TopicWish): Effect.Effect<void, MetadataError>
-  /** Replaces all configs of a topic. Fails if they are no longer those of `topic`: see `isConflict`. */
+  /** Replaces all configs of a topic, and adds the `settings`. Fails if they are no longer those of `topic`: see `isConflict`. */
   configure(
     topic: Topic,
     configs: ReadonlyMap<string, string>,
-    wish?: Omit<PartitionsWish, "assignment">
+    wish?: Omit<PartitionsWish, "assignment"> & Pick<TopicWish, "settings">
   ): Effect.Effect<void, MetadataError>
   /** `owners`: of those that are new. */
   addPartitions(
@@ -152,7 +152,7 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
       configure: (topic, configs, wish = {}) =>
         Effect.gen(function* () {
           const { name, tenant } = topic
-          const fields = fieldsOf(configs, options.current, topic.settings)
+          const fields = fieldsOf(configs, options.current, [...(topic.settings ?? []), ...(wish.settings ?? [])])
           const { cleanup, durability, mqttFilter = null, retentionBytes = null, retentionMs = null, settings = [] } = fields
           const { engine, replicas } = yield* storageOfTopic(
             metadata.image(),

@@ -11,6 +11,12 @@ export const resource = { topic: 2, broker: 4, group: 32 } as const
 /** Where a value comes from, by the protocol's numbers. */
 export const source = { topic: 1, cluster: 3, broker: 4, default: 5, group: 8 } as const
 
+export interface Synonym {
+  readonly name: string
+  readonly value: string
+  readonly source: number
+}
+
 export interface ShownConfig {
   readonly name: string
   readonly value: string
@@ -19,6 +25,8 @@ export interface ShownConfig {
   readonly isSensitive: boolean
   readonly configType: number
   readonly documentation: string
+  /** The values that apply, in the order of their precedence. By default, the config is its only synonym. */
+  readonly synonyms?: ReadonlyArray<Synonym>
 }
 
 export const showTopicConfigs = (topic: ConfigFields, options: KafkaOptions): ReadonlyArray<ShownConfig> => {
@@ -33,6 +41,14 @@ export const showTopicConfigs = (topic: ConfigFields, options: KafkaOptions): Re
     configType: type,
     documentation: doc
   }))
+}
+
+const longBrokerConfigs: ReadonlySet<string> = new Set(["connections.max.idle.ms", "log.retention.ms"])
+
+/** The type that Kafka gives a broker config, unless the value is too large for it. */
+export const brokerConfigTypeOf = (name: string, value: number | boolean): number => {
+  if (typeof value === "boolean") return configType.boolean
+  return longBrokerConfigs.has(name) || value >= 2 ** 31 ? configType.long : configType.int
 }
 
 /** They are changed by `effectmq config set`, or where the broker is composed. */
@@ -53,7 +69,7 @@ export const showBrokerConfigs = (options: KafkaOptions, replicationFactor = 1):
     readOnly: true,
     configSource: source.broker,
     isSensitive: false,
-    configType: typeof value === "boolean" ? configType.boolean : configType.long,
+    configType: brokerConfigTypeOf(name, value),
     documentation
   }))
 }

@@ -220,6 +220,12 @@ export class Streams {
     }
   }
 
+  /** The offset before which all records have been relayed and their results stored. It is undefined if another group has the partition. */
+  relayedUntil({ name, topicId }: Topic, partition: number): number | undefined {
+    const bound = this.boundByTopic.get(name)
+    return bound?.topic.topicId === topicId ? bound.partitions[partition]?.settled : undefined
+  }
+
   /** Writes how far subscribers have been given what others appended. */
   save(): void {
     const { following } = this

@@ -21,6 +21,14 @@ export interface Commit {
   readonly metadata: string
 }
 
+export interface Takeover {
+  /** The mirror had copied all records before this position. */
+  readonly position: CopyPosition | undefined
+  readonly isDone: boolean
+  /** The topic has grown since, and the remote partition belongs to another local one, which cannot know whether it `isDone`. */
+  readonly hasMoved: boolean
+}
+
 /** The state of the local partition that stores the copied records. */
 export interface Destination {
   /** Names the local partition, whatever its history. */
@@ -34,6 +42,8 @@ export interface Destination {
   readonly hasLostRecords: boolean
   /** Its records are in a shared store, so other shard groups may have continued the copy. */
   readonly isShared: boolean
+  /** Present if a mirror has copied the partition from a site with the same connector. */
+  readonly takeover?: Takeover | undefined
 }
 
 export const commitOf = ({ forkId, log }: Destination, { last, next }: CopyPosition): Commit => ({
@@ -49,8 +59,13 @@ const readCommit = ({ metadata, offset }: Commit) => {
 
 /** The positions to try, the best first. If the remote log has none of them, it is copied from its beginning. */
 export const positionsToTry = (destination: Destination, commit: Commit | undefined): ReadonlyArray<CopyPosition> => {
-  const { hasForked, stored } = destination
+  const { hasForked, stored, takeover } = destination
   if (destination.hasLostRecords) return []
+  if (takeover?.isDone === false && (!takeover.hasMoved || commit === undefined)) {
+    // The other site may have committed records to a shared group that the mirror has not copied.
+    const position = takeover.position ?? stored
+    return position === undefined ? [] : [position]
+  }
   if (commit === undefined) return stored === undefined ? [] : [stored]
   const { forkId, log, position } = readCommit(commit)
   const isOwn = log === destination.log
@@ -59,6 +74,8 @@ export const positionsToTry = (destination: Destination, commit: Commit | undefi
     const mayBeAhead = isOwn ? !isSameHistory : log === undefined && hasForked
     return mayBeAhead ? [] : [position]
   }
+  // The other site still runs, or has come back, and commits to the same group.
+  if (!isOwn && log !== undefined && takeover !== undefined) return [stored]
   // An operator has reset the group, or an earlier release has continued the copy.
   if (!isOwn) return [hasForked ? stored : position]
   // A remote cluster that was restored has its earlier offsets too.

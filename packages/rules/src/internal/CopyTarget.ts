@@ -5,6 +5,7 @@
  * together. Remote partition `r` belongs to the local partition `r` modulo the number of local partitions.
  */
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
+import type { JobPosition } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { PartitionHistory } from "@effectmq/storage/PartitionHistory"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -15,6 +16,7 @@ import type { CopyPosition, Destination } from "../core/copyPositions.js"
 import { commonForks, divergenceOf, forksAfter } from "../core/forks.js"
 import { type Outage, outageOf } from "./Connector.js"
 import type { JobSettings } from "./Job.js"
+import type { InboundHandover } from "./secondSite.js"
 
 interface LocalPartition {
   readonly shard: Shard
@@ -30,14 +32,16 @@ export class CopyTarget {
     private readonly localByIndex: ReadonlyMap<number, LocalPartition>,
     private readonly isShared: boolean,
     private readonly positions: StreamPositions,
-    private readonly settings: JobSettings
+    private readonly settings: JobSettings,
+    private readonly handover: InboundHandover | undefined
   ) {}
 
   static open(
     topic: Topic,
     partitions: ReadonlyArray<number>,
     positions: StreamPositions,
-    settings: JobSettings
+    settings: JobSettings,
+    handover?: InboundHandover
   ): Effect.Effect<CopyTarget, Outage, ShardEngines> {
     return Effect.gen(function* () {
       const engines = yield* ShardEngines
@@ -47,7 +51,7 @@ export class CopyTarget {
         const shard = yield* openPartitionIn(engine, topic, partition)
         localByIndex.set(partition, { shard, history: engines.historyOf?.(topic.topicId, partition) })
       }
-      return new CopyTarget(topic, localByIndex, engine.isShared === true, positions, settings)
+      return new CopyTarget(topic, localByIndex, engine.isShared === true, positions, settings, handover)
     }).pipe(Effect.mapError(outageOf))
   }
 
@@ -57,10 +61,9 @@ export class CopyTarget {
 
   destinationOf(source: number, remote: number): Destination {
     const { createdAtMs, partitions, topicId } = this.topic
-    const get = (field: Field) => this.positions.get(topicId, remote % partitions, this.keyOf(remote, field))
+    const get = (field: Field) => this.get(remote, field)
     const forks = commonForks(this.localOf(remote).history?.forks() ?? [])
-    const [next, offset, checksum] = [get("source") === source ? get("next") : undefined, get("last"), get("checksum")]
-    const last = offset === undefined || checksum === undefined ? undefined : { offset, checksum }
+    const [next, last] = [get("source") === source ? get("next") : undefined, this.lastOf(remote)]
     const { revision = 0 } = this.settings
     const news = next === undefined ? forks.filter(({ version }) => version >= revision) : forksAfter(forks, get("fork"))
     return {
@@ -69,7 +72,8 @@ export class CopyTarget {
       stored: next === undefined ? undefined : { next, last },
       hasForked: news.length > 0,
       hasLostRecords: next !== undefined && divergenceOf(news) < (get("end") ?? 0),
-      isShared: this.isShared
+      isShared: this.isShared,
+      takeover: this.takeoverOf(remote)
     }
   }
 
@@ -85,6 +89,48 @@ export class CopyTarget {
         this.positions.set(this.topic.topicId, shard.id.partition, values[field], this.keyOf(remote, field))
       }
     })
+  }
+
+  /** Ends the takeover from another site. The position must have been stored here and in the remote group. */
+  confirmTakeover(remote: number): void {
+    const { handover, positions, topic } = this
+    if (handover !== undefined) positions.set(topic.topicId, remote % topic.partitions, handover.id, this.takeoverKeyOf(remote))
+  }
+
+  /** For the same connector at a second site. */
+  *report(): Generator<readonly [remote: number, position: JobPosition]> {
+    for (const local of this.localByIndex.keys()) {
+      for (let remote = local; ; remote += this.topic.partitions) {
+        const offset = this.get(remote, "next")
+        if (offset === undefined) break
+        yield [remote, { offset, last: this.lastOf(remote), logId: "0" }]
+      }
+    }
+  }
+
+  private takeoverOf(remote: number): Destination["takeover"] {
+    const { handover, positions, topic } = this
+    if (handover === undefined) return undefined
+    const local = remote % topic.partitions
+    const position = handover.positions.at(remote)
+    return {
+      isDone: positions.get(topic.topicId, local, this.takeoverKeyOf(remote)) === handover.id,
+      hasMoved: local !== remote % handover.localPartitions,
+      position: position === undefined || position.isInitial === true ? undefined : { next: position.offset, last: position.last }
+    }
+  }
+
+  private takeoverKeyOf(remote: number): string {
+    return `site-${this.settings.inboundId}/${remote}`
+  }
+
+  private lastOf(remote: number): CopyPosition["last"] {
+    const [offset, checksum] = [this.get(remote, "last"), this.get(remote, "checksum")]
+    return offset === undefined || checksum === undefined ? undefined : { offset, checksum }
+  }
+
+  private get(remote: number, field: Field): number | undefined {
+    return this.positions.get(this.topic.topicId, remote % this.topic.partitions, this.keyOf(remote, field))
   }
 
   private localOf(remote: number): LocalPartition {

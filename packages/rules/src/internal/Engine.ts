@@ -3,7 +3,7 @@
  */
 import type { Arrival } from "@effectmq/admin/Protocol"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
-import type { AccessEvents } from "@effectmq/messaging/core/AccessEvents"
+import type { MessagingService } from "@effectmq/messaging/Messaging"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -18,8 +18,6 @@ import {
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
 import { type Rule, rules } from "@effectmq/schemas/metadata/Rule"
-import type { JobReport } from "@effectmq/schemas/metadata/SourceJob"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -30,13 +28,14 @@ import { tryRule, tryRuleWithJq } from "../core/tryRule.js"
 import { attempt, Outage, outageOf } from "./Connector.js"
 import { credentialsFor } from "./connectors/openBucket.js"
 import { Job, type JobHost } from "./Job.js"
+import { inboundIdOf, sharedIdOfConnector, sharedIdOfRule } from "./jobIdentity.js"
 import { runJq } from "./jq/runJq.js"
 import { mayReadSources } from "./mayReadSources.js"
 import { readAccessEvents } from "./readAccessEvents.js"
-import { reportJob } from "./reportJob.js"
+import { reportJobs } from "./reportJobs.js"
 import { resolveSecrets } from "./resolveSecrets.js"
 import { RunningRule } from "./RunningRule.js"
-import { awaitedMirrorOf, sharedIdOfConnector, sharedIdOfRule } from "./secondSite.js"
+import { awaitedMirrorOf, inboundAwaitedMirrorOf } from "./secondSite.js"
 import { type Placement, serveGroup, type Work, type WorkList } from "./serveGroup.js"
 import type { JobKind } from "./Tallies.js"
 import { tryReaders } from "./tryReaders.js"
@@ -128,7 +127,8 @@ const workOfConnector = (
     topic === undefined || feedOf(options) !== undefined
       ? () => false
       : mayReadSources(host.metadata, tenant, [{ is: "topic", name: topic }])
-  const settings = { run, startOffsets, revision, deadLetterTopic, isPaused, user, sharedId: sharedIdOfConnector(name, options) }
+  const ids = { sharedId: sharedIdOfConnector(name, options), inboundId: inboundIdOf(name, options) }
+  const settings = { run, startOffsets, revision, deadLetterTopic, isPaused, user, ...ids }
   const job = new Job(host, "connector", tenant, name, settings, mayRead)
   return {
     job,
@@ -144,7 +144,8 @@ const showingWait = (work: Work): Work => {
   tally.awaitedMirror = () => {
     const image = host.metadata.image()
     const topics = work.topics.flatMap((name) => topicOf(image, tenant, name) ?? [])
-    return topics.flatMap((topic) => awaitedMirrorOf(image, topic, settings) ?? []).at(0)
+    const ofTopics = topics.flatMap((topic) => awaitedMirrorOf(image, topic, settings) ?? [])
+    return ofTopics.at(0) ?? inboundAwaitedMirrorOf(image, tenant, settings, work.into)
   }
   return work
 }
@@ -155,7 +156,7 @@ const compile = (...rule: ConstructorParameters<typeof CompiledRule>): Either.Ei
     catch: (error) => (error instanceof RuleError ? error.message : "the rule is too complex")
   })
 
-export const start = (parts: Omit<JobHost, "environmentOf">, accessEvents: AccessEvents | undefined) =>
+export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<MessagingService, "accessEvents" | "spaces">) =>
   Effect.gen(function* () {
     const { metadata } = parts
     const codecs = SchemaCodecs.of(metadata)
@@ -210,16 +211,18 @@ export const start = (parts: Omit<JobHost, "environmentOf">, accessEvents: Acces
         return () => void listeners.delete(listener)
       }
     }
-    if (accessEvents !== undefined) stops.push(readAccessEvents(accessEvents, works))
+    if (messaging.accessEvents !== undefined) stops.push(readAccessEvents(messaging.accessEvents, works))
     return {
       serve: (group: ActiveGroup) => serveGroup(group, works),
       compile,
       reports: (tenant: string) =>
-        Effect.suspend(() => {
-          const reports: Array<JobReport> = []
-          const visit = (work: Work) => work.job.tenant === tenant && reports.push(...reportJob(work))
-          return Effect.as(visitInSteps([...byKey.values()], visit), reports)
-        }),
+        Effect.suspend(() =>
+          reportJobs(
+            metadata.image(),
+            [...byKey.values()].filter(({ job }) => job.tenant === tenant),
+            messaging.spaces().filter((space) => space.tenant === tenant)
+          )
+        ),
       tryReaders: (tenant: string, arrival: Arrival) =>
         tryReaders(
           [...byKey.values()].filter(({ job }) => job.tenant === tenant),

@@ -68,8 +68,7 @@ export class FilterTaker implements MessageTaker {
 
   private isRefused(): boolean {
     const { job } = this.rule
-    const { filter, text } = this.source
-    const refusal = job.refusalToRead(`"${text}"`, (permissions) => (permissions.quietly ?? permissions).subscribe(filter))
+    const refusal = this.rule.refusalOfFilter(this.source)
     if (refusal === undefined) return false
     job.tally.failed++
     job.note(refusal)
@@ -83,16 +82,21 @@ export class FilterTaker implements MessageTaker {
     const isAbandoned = () => space.streams.isStopped
     const chain = rule.job.chainOf(input.header(chainHeader), payload)
     const letter = { key: Buffer.from(message.topic), value: payload, headers }
+    const take = { sinceMs: performance.now() }
+    rule.openTakes.add(take)
+    const stored = () => {
+      rule.openTakes.delete(take)
+      pending?.done(undefined)
+    }
     const failed = (error: unknown) => {
+      rule.openTakes.delete(take)
       const outage = outageOf(error)
       rule.job.noteOutage(outage)
       if (pending?.isAccepted === true) return this.takeLater(message, pending)
       rule.job.tally.failed++
       pending?.done(definiteError({ reason: "full", message: `rule ${rule.job.name}: ${outage.message}` }))
     }
-    rule
-      .act(frame, evaluated, { letter, source: message.topic, chain, isAccepted, isAbandoned })
-      .then(() => pending?.done(undefined), failed)
+    rule.act(frame, evaluated, { letter, source: message.topic, chain, isAccepted, isAbandoned }).then(stored, failed)
     if (rule.isCongested()) space.streams.noteCongested(message.publisher, rule)
   }
 

@@ -51,6 +51,8 @@ export interface JobSettings {
   readonly revision?: number | undefined
   /** It is equal for the same job at another site. */
   readonly sharedId?: string | undefined
+  /** The same, for the part of a connector that reads another system. */
+  readonly inboundId?: string | undefined
   readonly user?: string | undefined
   readonly deadLetterTopic?: string | undefined
   readonly isPaused?: boolean | undefined
@@ -73,6 +75,8 @@ export class Job {
   readonly environment: Environment
   /** Where it is in the partitions that this node reads, by `<topic id>/<partition>`. */
   readonly positionsByPartition = new Map<string, () => JobPosition>()
+  /** Each returns the positions in the remote Kafka partitions that one shard group of this node copies. */
+  readonly remotePositions = new Set<() => Iterable<readonly [partition: number, position: JobPosition]>>()
   /** Its definition has changed or is gone. */
   isStopped = false
   /** Undefined for a job without a user, which has all rights in its tenant. */

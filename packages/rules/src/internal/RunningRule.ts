@@ -59,6 +59,8 @@ const notEvaluated = "the SQL or a template failed on a message"
 const notAccepted = "the destination rejected an output"
 
 export class RunningRule {
+  /** The messages of MQTT filters whose outputs are not stored yet, oldest first. Times are those of the monotonic clock. */
+  readonly openTakes = new Set<{ readonly sinceMs: number }>()
   private readonly room = new OutputRoom(() => this.job.host.currentSettings()[outputSetting])
   /** Includes the messages that are admitted and have not continued yet, so that no later message overtakes them. */
   private waitingCount = 0
@@ -69,6 +71,11 @@ export class RunningRule {
     readonly job: Job,
     readonly compiled: CompiledRule
   ) {}
+
+  /** Why its user may not read this MQTT filter now. */
+  refusalOfFilter({ filter, text }: { readonly filter: string; readonly text: string }): string | undefined {
+    return this.job.refusalToRead(`"${text}"`, (permissions) => (permissions.quietly ?? permissions).subscribe(filter))
+  }
 
   isCongested(): boolean {
     return this.room.isCongested
@@ -135,7 +142,7 @@ export class RunningRule {
   }
 
   /** For its stored topics, and for its queues. */
-  connector(queues: ReadonlyArray<string>, isAbandoned: () => boolean): Connector {
+  connector(queues: ReadonlyArray<string>, isAbandoned: () => boolean, fieldsOfRecord = fieldsOf): Connector {
     const take = (letter: Letter, fields: Fields, source: string, isOver: () => boolean, place?: string) => {
       const input = new StoredInput(letter.value, letter.headers, fields)
       const frame = this.frameOf(input)
@@ -176,7 +183,7 @@ export class RunningRule {
             for (const record of records) {
               const source = `${name}/${record.partition}/${record.offset}`
               // An offset is used again if its record was lost, for example by a restore.
-              const taken = take(record, fieldsOf(record), source, isAbandoned, `${logId}/${source}/${record.timestampMs}`)
+              const taken = take(record, fieldsOfRecord(record), source, isAbandoned, `${logId}/${source}/${record.timestampMs}`)
               if (taken !== undefined) open.push(taken)
               if (!this.isCongested() && performance.now() - sinceMs < turnMsMax) continue
               await Promise.all([...open, new Promise((resolve) => setImmediate(resolve))])

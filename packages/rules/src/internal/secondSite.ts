@@ -4,13 +4,10 @@
  * It then sends the rest of the copied records under the names that the source's job uses in the target, and later records under its own.
  * A target that stores positions therefore gets each record once, even if the source still runs or comes back.
  */
-import { createHash } from "node:crypto"
 import { type Image, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { clusterMirrors, mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
-import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
-import type { Rule } from "@effectmq/schemas/metadata/Rule"
 import {
   type JobPosition,
   type SourceJob,
@@ -18,11 +15,9 @@ import {
   sourceJobs,
   sourceJobsSince
 } from "@effectmq/schemas/metadata/SourceJob"
-import { stableJson } from "@effectmq/schemas/metadata/StableJson"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { connectorInWords } from "../core/connectorInWords.js"
-import { withoutSecrets } from "../core/secrets.js"
 import type { JobSettings } from "./Job.js"
+import { digestOf } from "./jobIdentity.js"
 
 type Identity = Pick<JobSettings, "revision" | "sharedId">
 
@@ -33,20 +28,6 @@ export interface Handover extends JobPosition {
   readonly until: number
   /** The version of the metadata that recorded that end. */
   readonly version: number
-}
-
-const digestOf = (...parts: ReadonlyArray<string>): string =>
-  createHash("sha256").update(JSON.stringify(parts)).digest("hex").slice(0, 16)
-
-export const sharedIdOfRule = (name: string, { actions, sql }: Rule): string =>
-  digestOf("rule", name, sql, stableJson(JSON.parse(JSON.stringify(actions))))
-
-/** Each site may have its own login. The positions in an Iceberg table do not depend on the connector's name. */
-export const sharedIdOfConnector = (name: string, options: AnyConnectorOptions): string => {
-  // The path of a webhook is hidden from viewers, but it tells two targets apart.
-  const place = options.type === "webhook" ? options.url.split("?")[0] : connectorInWords(withoutSecrets(options)).target
-  const target = place.replace(/\/\/[^/]*@/, "//")
-  return digestOf(options.type, options.type === "parquet" && options.iceberg !== undefined ? "" : name, target)
 }
 
 /** A topic with records that its source lacks has nothing to do with the source's positions. */
@@ -71,13 +52,53 @@ export const awaitedMirrorOf = (image: Image, topic: Topic, job: Identity): stri
   return mirror && (sourceJobOf(image, topic, job) !== undefined || isUnasked(image, topic, job)) ? mirror.name : undefined
 }
 
+/** The mirrors that make this cluster a second site. A cluster that copies only some topics has clients of its own. */
+export const siteMirrorsOf = (image: Image, tenant: string) =>
+  Definitions.list(image, clusterMirrors, tenant).filter(
+    ({ value }) => value.isPromoted !== true && value.jobsAskedAtVersion !== undefined && value.options.topics.includes("*")
+  )
+
+/** Whether the source of the mirror has this job, which is one without positions of its own. */
+export const runsAtSource = (image: Image, tenant: string, mirrorId: string, jobId = ""): boolean =>
+  Definitions.get(image, sourceJobs, tenant, sourceJobName(mirrorId, "", jobId)) !== undefined
+
+/** The name of the mirror that keeps a connector from reading another system now. `into` is the stored topic that it writes. */
+export const inboundAwaitedMirrorOf = (
+  image: Image,
+  tenant: string,
+  { inboundId, revision = 0 }: Pick<JobSettings, "inboundId" | "revision">,
+  into: string | undefined
+): string | undefined => {
+  if (inboundId === undefined) return undefined
+  if (into !== undefined) {
+    const topic = topicOf(image, tenant, into)
+    return topic && activeMirrorOf(image, topic)?.name
+  }
+  return siteMirrorsOf(image, tenant).find(
+    ({ value: { id, jobsAskedAtVersion = 0 } }) =>
+      runsAtSource(image, tenant, id, inboundId) || (jobsAskedAtVersion < revision && isEveryNodeAtLeast(image, sourceJobsSince))
+  )?.name
+}
+
+const handoverIdOf = (mirrorId: string): number => Number.parseInt(digestOf(mirrorId).slice(0, 12), 16)
+
+/** The positions in a remote Kafka topic up to which the source's connector had filled the local topic. */
+export const inboundHandoverOf = (image: Image, topic: Topic, inboundId: string | undefined) => {
+  const positions = sourceJobOf(image, topic, { sharedId: inboundId })?.positions
+  const state = positions && mirrorStateOf(image, topic)
+  if (positions === undefined || state?.seals === undefined || state.unchecked !== undefined) return undefined
+  return { id: handoverIdOf(state.mirrorId), positions, localPartitions: state.seals.length }
+}
+
+export type InboundHandover = NonNullable<ReturnType<typeof inboundHandoverOf>>
+
 export const handoverOf = (image: Image, topic: Topic, partition: number, job: Identity): Handover | undefined => {
   const position = sourceJobOf(image, topic, job)?.positions.at(partition)
   const state = position && Definitions.get(image, mirroredTopics, topic.tenant, topic.name)
   const until = state?.value.seals?.[partition]?.endOffset
   if (position === undefined || state === undefined || until === undefined || state.value.unchecked !== undefined)
     return undefined
-  return { ...position, id: Number.parseInt(digestOf(state.value.mirrorId).slice(0, 12), 16), until, version: state.revision }
+  return { ...position, id: handoverIdOf(state.value.mirrorId), until, version: state.revision }
 }
 
 /** For a rule that reads MQTT filters: whether a record of a bound topic was copied from a site that has the same rule. */
@@ -91,8 +112,7 @@ export const isHandledAtSource = (
   const topic = topicOf(image, tenant, record.topic)
   const state = topic && mirrorStateOf(image, topic)
   if (topic === undefined || state === undefined) return false
-  if (Definitions.get(image, sourceJobs, tenant, sourceJobName(state.mirrorId, "", job.sharedId ?? "")) === undefined)
-    return isUnasked(image, topic, job) && "unknown"
+  if (!runsAtSource(image, tenant, state.mirrorId, job.sharedId)) return isUnasked(image, topic, job) && "unknown"
   return activeMirrorOf(image, topic) !== undefined || record.offset < (state.seals?.[record.partition]?.endOffset ?? 0)
 }
 

@@ -25,13 +25,13 @@ import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
 import { type Connector, type Outage, outageOf } from "./Connector.js"
 import { CopyTarget } from "./CopyTarget.js"
+import { filterRules, finishHandover } from "./filterHandover.js"
 import { FilterTaker } from "./FilterTaker.js"
 import { OutcomeReaders } from "./OutcomeReaders.js"
 import { followPartition } from "./followPartition.js"
 import type { Job } from "./Job.js"
 import { type LogLife, lifeKey } from "./LogLife.js"
-import type { RunningRule } from "./RunningRule.js"
-import { haveMirrorsChanged } from "./secondSite.js"
+import { haveMirrorsChanged, inboundHandoverOf, sourceJobOf } from "./secondSite.js"
 import { type Placed, type Share, shareOf, signatureOf } from "./shareOf.js"
 
 export interface Placement {
@@ -44,7 +44,6 @@ export interface Placement {
 /** A rule or a connector as it is defined now. */
 export interface Work extends Placed {
   readonly job: Job
-  readonly rule?: RunningRule
   open(placement: Placement): Effect.Effect<Connector, Outage, Scope | Metadata>
 }
 
@@ -132,8 +131,9 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
 
     const savers = new Set<() => void>()
     const lives = new WeakMap<Shard, LogLife>()
-    const hasPositions = ({ name, tenant }: Topic) =>
+    const isUsed = ({ name, tenant }: Topic) =>
       [...works.byKey.values()].some(({ into, job, topics }) => job.tenant === tenant && (into === name || topics.includes(name)))
+    const hasPositions = (topic: Topic) => isUsed(topic) || sourceJobOf(metadata.image(), topic, filterRules) !== undefined
     group.carry?.("readers", {
       save: (topic, partition) =>
         Effect.gen(function* () {
@@ -161,8 +161,8 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         })
     })
 
-    const run = (work: Work, { copy, isHome, partitions }: Share) => {
-      const { job } = work
+    const run = (work: Work, { copy, handedOver = [], isHome, partitions }: Share) => {
+      const { job, rule } = work
       const started = Effect.repeat(Effect.void, { until: () => job.host.publisher.isStarted, schedule: Schedule.spaced(50) })
       return job.retried((working) =>
         Effect.gen(function* () {
@@ -171,16 +171,28 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
           yield* started
           // Opening a partition also sets its options, so it needs the topic as it is now.
           const into = copy && (topicWithId(metadata.image(), job.tenant, copy.topic.name, copy.topic.topicId) ?? copy.topic)
-          const copyTarget = into && (yield* CopyTarget.open(into, copy.partitions, yield* positions.open, job.settings))
+          const handover = into && inboundHandoverOf(metadata.image(), into, job.settings.inboundId)
+          const copyTarget =
+            into && (yield* CopyTarget.open(into, copy.partitions, yield* positions.open, job.settings, handover))
+          if (copyTarget !== undefined) {
+            const report = () => copyTarget.report()
+            yield* Effect.addFinalizer(() => Effect.sync(() => job.remotePositions.delete(report)))
+            job.remotePositions.add(report)
+          }
           const { feed, sink } = yield* work.open({ groupId: group.groupId, isHome, copyTarget, isLeft: () => isLeft })
           const kept =
-            partitions.length === 0
+            partitions.length + handedOver.length === 0
               ? undefined
               : { positions: yield* positions.open, savers, lives, witness: witness.open, opening, isLost: () => group.isLost() }
           working()
           const readers = sink && kept ? partitions.map(([topic, at]) => followPartition(job, sink, topic, at, kept)) : []
           const feeds = feed !== undefined && isHome && job.settings.isPaused !== true ? [job.retried(feed)] : []
-          yield* Effect.all([...readers, ...feeds], { concurrency: "unbounded", discard: true })
+          const handovers = Effect.forEach(handedOver, ([topic, at]) =>
+            rule && kept ? job.retried(() => finishHandover(rule, topic, at, { ...kept, isLeft: () => isLeft })) : Effect.void
+          )
+          yield* Effect.all([...readers, ...feeds, handovers], { concurrency: "unbounded", discard: true })
+          // A paused copy keeps reporting its positions.
+          if (copyTarget !== undefined) yield* Effect.never
         }).pipe(Effect.scoped)
       )
     }
@@ -201,7 +213,7 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
       for (const [key, work] of works.byKey) {
         if (running.has(key)) continue
         const share = shareNow(work)
-        if (!share.isHome && share.partitions.length === 0) continue
+        if (!share.isHome && share.partitions.length + (share.handedOver?.length ?? 0) === 0) continue
         running.set(key, { work, signature: signatureOf(share), fiber: yield* Effect.fork(run(work, share)) })
       }
       // Only now: a reader that ends saves its position.

@@ -8,11 +8,14 @@ import { runsSingleJobs } from "@effectmq/metadata/core/Groups"
 import { type Image, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
 import { has, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { handedOverTopicsOf } from "./filterHandover.js"
 import type { JobSettings } from "./Job.js"
-import { awaitedMirrorOf } from "./secondSite.js"
+import type { RunningRule } from "./RunningRule.js"
+import { awaitedMirrorOf, inboundAwaitedMirrorOf } from "./secondSite.js"
 
 export interface Placed {
   readonly job: { readonly tenant: string; readonly settings?: JobSettings }
+  readonly rule?: RunningRule
   /** The stored topics that it reads. */
   readonly topics: ReadonlyArray<string>
   readonly feed: "of-queue" | "remote" | undefined
@@ -22,6 +25,8 @@ export interface Placed {
 
 export interface Share {
   readonly partitions: ReadonlyArray<readonly [Topic, number]>
+  /** The partitions of bound topics in which a rule on MQTT filters takes over from another site. */
+  readonly handedOver?: Share["partitions"]
   readonly isHome: boolean
   readonly copy?: { readonly topic: Topic; readonly partitions: ReadonlyArray<number> }
 }
@@ -29,12 +34,15 @@ export interface Share {
 /** Earlier releases copy all partitions in the group of the single jobs. */
 const dividedCopiesSince = "0.7.1"
 
-export const signatureOf = ({ copy, isHome, partitions }: Share): string =>
-  `${isHome} ${partitions.map(([{ topicId }, at]) => `${topicId}/${at}`)} ${copy?.topic.topicId} ${copy?.topic.partitions} ${copy?.partitions}`
+const namesOf = (partitions: Share["partitions"] = []) => partitions.map(([{ topicId }, at]) => `${topicId}/${at}`)
 
-export const shareOf = (image: Image, groupId: number, { feed, into, job, topics }: Placed): Share => {
+export const signatureOf = ({ copy, handedOver, isHome, partitions }: Share): string =>
+  `${isHome} ${namesOf(partitions)} ${namesOf(handedOver)} ${copy?.topic.topicId} ${copy?.topic.partitions} ${copy?.partitions}`
+
+export const shareOf = (image: Image, groupId: number, { feed, into, job, rule, topics }: Placed): Share => {
   const ownPartitionsOf = (topic: Topic) => [...Array(topic.partitions).keys()].filter((at) => has(image, groupId, topic, at))
-  const copied = into === undefined ? undefined : topicOf(image, job.tenant, into)
+  const isWaiting = inboundAwaitedMirrorOf(image, job.tenant, job.settings ?? {}, into) !== undefined
+  const copied = into === undefined || isWaiting ? undefined : topicOf(image, job.tenant, into)
   if (copied !== undefined && isEveryNodeAtLeast(image, dividedCopiesSince)) {
     const own = ownPartitionsOf(copied)
     return { partitions: [], isHome: own.length > 0, copy: { topic: copied, partitions: own } }
@@ -49,5 +57,8 @@ export const shareOf = (image: Image, groupId: number, { feed, into, job, topics
     if (feed === "of-queue") return hostGroupOf(image, job.tenant) === groupId
     return topics.length > 0 ? partitions.some(([, at]) => at === 0) : runsSingleJobs(image, groupId)
   }
-  return { partitions, isHome: feed !== undefined && isHome() }
+  const handedOver = (rule === undefined ? [] : handedOverTopicsOf(image, rule)).flatMap((topic) =>
+    ownPartitionsOf(topic).map((at) => [topic, at] as const)
+  )
+  return { partitions, handedOver, isHome: feed !== undefined && !isWaiting && isHome() }
 }

@@ -3,6 +3,7 @@
  */
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { topicsWhere } from "@effectmq/metadata/core/topicSummaries"
+import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { connectorSetting, anyConnectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
@@ -17,10 +18,21 @@ const markedTopics = topicsWhere(hasConnectorMark)
 
 const hasMarkedTopic = (image: Image, tenant: string): boolean => markedTopics(image).some((topic) => topic.tenant === tenant)
 
+/** Releases before 0.9.0 neither show nor copy the mark. So a copy from EffectMQ is closed until its source has said that it is ordinary. */
+const mayBeUnmarkedCopy = (image: Image, topic: Topic | undefined): boolean => {
+  const state = topic && mirrorStateOf(image, topic)
+  return state !== undefined && state.hasOwnFilter !== true && state.isOrdinary !== true
+}
+
 /** Also before the topic is created, and after its connector is deleted. While there is one, so is a topic that may hold its copies. */
 export const isConnectorTopic = (image: Image, tenant: string, name: string): boolean => {
   if (!mayBeConnectorTopic(name)) return false
   const { byName } = image.definitions.setOf(anyConnectors.kind, tenant)
   if (holdsCopies(name)) return byName.size > 0 || hasMarkedTopic(image, tenant)
-  return byName.has(name.slice(ownTopicPrefix.length).replace(/\.dead$/, "")) || hasConnectorMark(topicOf(image, tenant, name))
+  const topic = topicOf(image, tenant, name)
+  return (
+    byName.has(name.slice(ownTopicPrefix.length).replace(/\.dead$/, "")) ||
+    hasConnectorMark(topic) ||
+    mayBeUnmarkedCopy(image, topic)
+  )
 }

@@ -1,5 +1,5 @@
 /**
- * The configs of a broker that tools read and cannot change here: its identity, its listeners, and the defaults of topics.
+ * The configs of a broker that tools read and cannot change here: its identity, its listeners and the limits of transactions.
  */
 import { kafkaListener } from "@effectmq/metadata/core/Placement"
 import type { Connection } from "@effectmq/network/Connection"
@@ -8,23 +8,6 @@ import type { BrokerService } from "../../Broker.js"
 import { mechanisms } from "../../Sasl.js"
 import { configType } from "../../topics/ConfigDefinition.js"
 import { type ShownConfig, source } from "../../topics/describeConfigs.js"
-import { configDefinitions } from "../../topics/topicConfigs.js"
-
-/** Kafka's names for the broker's default of a topic config. */
-const brokerNameByTopicName: ReadonlyMap<string, string> = new Map([
-  ["cleanup.policy", "log.cleanup.policy"],
-  ["compression.type", "compression.type"],
-  ["delete.retention.ms", "log.cleaner.delete.retention.ms"],
-  ["max.compaction.lag.ms", "log.cleaner.max.compaction.lag.ms"],
-  ["message.timestamp.type", "log.message.timestamp.type"],
-  ["min.cleanable.dirty.ratio", "log.cleaner.min.cleanable.ratio"],
-  ["min.compaction.lag.ms", "log.cleaner.min.compaction.lag.ms"],
-  ["min.insync.replicas", "min.insync.replicas"],
-  ["retention.bytes", "log.retention.bytes"],
-  ["segment.bytes", "log.segment.bytes"],
-  ["segment.ms", "log.roll.ms"],
-  ["unclean.leader.election.enable", "unclean.leader.election.enable"]
-])
 
 export interface BrokerView {
   readonly broker: Pick<BrokerService, "addressFor" | "nodeId" | "options" | "replicationFactor">
@@ -38,7 +21,7 @@ export interface BrokerView {
 const inUrl = (host: string) => (host.includes(":") ? `[${host}]` : host)
 
 export const fixedBrokerConfigs = ({ broker, connection, node, rack, usesSasl }: BrokerView): ReadonlyArray<ShownConfig> => {
-  const { boolean, int, list, long, string } = configType
+  const { boolean, int, list, string } = configType
   const options = broker.options.current
   // A listener takes clients with and without SASL, so it is named as this client uses it.
   const nameOf = (transport: string) => `${usesSasl ? "SASL_" : ""}${transport === "tls" ? "SSL" : "PLAINTEXT"}`
@@ -80,14 +63,10 @@ export const fixedBrokerConfigs = ({ broker, connection, node, rack, usesSasl }:
           [
             "transactional.id.expiration.ms",
             options.transactions.idRetentionMs,
-            long,
+            int,
             "An unused transactional id is forgotten after this."
           ]
-        ] as const)),
-    ...configDefinitions.flatMap(({ fallback, name, type }) => {
-      const brokerName = brokerNameByTopicName.get(name)
-      return brokerName === undefined ? [] : [[brokerName, fallback(options), type, `The default of a topic's ${name}.`] as const]
-    })
+        ] as const))
   ]
   return rows.map(([name, value, type, documentation]) => ({
     name,

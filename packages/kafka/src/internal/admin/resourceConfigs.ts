@@ -10,12 +10,13 @@ import { Broker } from "../../Broker.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { mayDoWithGroup } from "../../groups/groupRights.js"
 import { operation } from "../../topics/alterTopic.js"
-import { canonicalText, configType } from "../../topics/ConfigDefinition.js"
-import { resource, type ShownConfig, showBrokerConfigs, source } from "../../topics/describeConfigs.js"
+import { canonicalText } from "../../topics/ConfigDefinition.js"
+import { brokerConfigTypeOf, resource, type ShownConfig, showBrokerConfigs, source } from "../../topics/describeConfigs.js"
 import { groupConfigs, groupTexts } from "../groups/groupConfigs.js"
 import { repeatsIn } from "../repeats.js"
 import { Administration, failed, notAdministrator, type Outcome, succeeded } from "./Administration.js"
 import { brokerConfigs } from "./brokerConfigs.js"
+import { showTopicDefaults, withBrokerSource } from "./configSources.js"
 import { fixedBrokerConfigs } from "./fixedBrokerConfigs.js"
 
 interface Resource {
@@ -64,7 +65,9 @@ export const resourceConfigs = Effect.gen(function* () {
     const usesSasl = client.principal.user !== undefined && connection.peerCertificate === undefined
     const fixed = fixedBrokerConfigs({ broker, node, rack, connection, usesSasl })
     const shownByName = new Map(
-      [...showBrokerConfigs(options.current, replicationFactor()), ...fixed].map((config) => [config.name, config])
+      [...showTopicDefaults(options.current), ...showBrokerConfigs(options.current, replicationFactor()), ...fixed].map(
+        (config) => [config.name, config]
+      )
     )
     for (const { key, name, read } of brokerConfigs) {
       const value = read(options.current)
@@ -72,13 +75,14 @@ export const resourceConfigs = Effect.gen(function* () {
         name,
         value: String(value),
         readOnly: admin.judgeSetting === undefined,
-        configSource: admin.image().configByKey.has(key) ? source.cluster : source.broker,
+        configSource: source.broker,
         isSensitive: false,
-        configType: typeof value === "boolean" ? configType.boolean : configType.long,
+        configType: brokerConfigTypeOf(name, value),
         documentation: `${shownByName.get(name)?.documentation ?? ""} The key ${key} of effectmq config.`.trim()
       })
     }
-    return [...shownByName.values()].filter(({ configSource }) => name !== "" || configSource === source.cluster)
+    const shown = Array.from(shownByName.values(), (config) => withBrokerSource(admin.image(), config))
+    return shown.filter(({ configSource }) => name !== "" || configSource === source.cluster)
   }
 
   const alterGroup = (name: string, changes: Changes, validateOnly: boolean, call: Call): Effect.Effect<Outcome> | Outcome => {

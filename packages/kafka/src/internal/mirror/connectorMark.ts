@@ -1,14 +1,20 @@
 /**
  * The mark of a connector's own topic keeps ordinary clients out. DescribeConfigs shows it, so that a mirror's copy is closed to them too.
+ * Its value is empty for an ordinary topic that only has such a name.
  */
-import { connectorSetting } from "@effectmq/schemas/metadata/Connector"
+import type { Image } from "@effectmq/metadata/core/Image"
+import { connectorSetting, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
 import type { Topic, TopicSetting } from "@effectmq/schemas/metadata/Topic"
+import { isConnectorTopic } from "@effectmq/security/core/connectorTopics"
 import { configType, settingOf } from "../../topics/ConfigDefinition.js"
 import { type ShownConfig, source } from "../../topics/describeConfigs.js"
 import type { SourceConfig } from "./core/copiedConfigs.js"
 
-export const showConnectorMark = (topic: Topic): ReadonlyArray<ShownConfig> => {
-  const value = settingOf(topic, connectorSetting)
+export const isOrdinaryNamesake = (image: Image, { name, tenant }: Topic): boolean =>
+  name.startsWith(ownTopicPrefix) && !isConnectorTopic(image, tenant, name)
+
+export const showConnectorMark = (image: Image, topic: Topic): ReadonlyArray<ShownConfig> => {
+  const value = settingOf(topic, connectorSetting) ?? (isOrdinaryNamesake(image, topic) ? "" : undefined)
   const fixed = { readOnly: true, configSource: source.default, isSensitive: false, configType: configType.string }
   return value === undefined
     ? []
@@ -16,4 +22,7 @@ export const showConnectorMark = (topic: Topic): ReadonlyArray<ShownConfig> => {
 }
 
 export const connectorMarkIn = (configs: ReadonlyArray<SourceConfig>): ReadonlyArray<TopicSetting> =>
-  configs.flatMap(({ name, value }) => (name === connectorSetting && value !== null ? [{ key: name, value }] : []))
+  configs.flatMap(({ name, value }) => (name === connectorSetting && value ? [{ key: name, value }] : []))
+
+export const isOrdinaryIn = (configs: ReadonlyArray<SourceConfig>): boolean =>
+  configs.some(({ name, value }) => name === connectorSetting && value === "")

@@ -4,6 +4,7 @@
  */
 import { Controller, randomId, stamp } from "@effectmq/metadata/Controller"
 import type { MirrorDifference } from "@effectmq/schemas/metadata/ClusterMirror"
+import { filterRulesId } from "@effectmq/schemas/metadata/SourceJob"
 import * as Effect from "effect/Effect"
 import { compareSides } from "./comparison/compareSides.js"
 import { listed } from "./comparison/differences.js"
@@ -106,12 +107,18 @@ const checked = ({ differences = [], problems }: Findings): ReadonlyArray<Mirror
 const awaitJobs = async (context: MirrorContext, ends: ReadonlyArray<SourceEnd>, deadlineMs: number) => {
   const jobs = new JobCopy(context)
   const endsByName = new Map(ends.map((end) => [nameOf(end), end.endOffset]))
+  // The positions of rules on MQTT filters hold only from the second round on.
+  checked(await jobs.round())
   for (const lastMs = Math.min(deadlineMs, performance.now() + jobsWaitMsMax); ; await sleep(10 * pollMs)) {
     const differences = checked(await jobs.round())
     const behind = jobs.shared
       .filter(
-        ({ mayRepeat, positions, topic }) =>
-          mayRepeat && positions.some(({ offset }, partition) => offset < (endsByName.get(nameOf({ topic, partition })) ?? 0))
+        ({ id, mayRepeat, positions, topic }) =>
+          mayRepeat &&
+          positions.some(
+            ({ isInitial, offset }, partition) =>
+              (id === filterRulesId && isInitial === true ? 0 : offset) < (endsByName.get(nameOf({ topic, partition })) ?? 0)
+          )
       )
       .map(
         ({ title = "job", topic }): MirrorDifference => ({

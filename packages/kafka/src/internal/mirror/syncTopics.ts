@@ -15,11 +15,12 @@ import {
 } from "@effectmq/schemas/metadata/ClusterMirror"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { hasConnectorMark } from "@effectmq/security/core/connectorTopics"
 import { mayCreate } from "../../topics/rights.js"
 import { topicNameProblem } from "../../topics/TopicMaker.js"
 import { fieldsOf, mqttFilterName, textsOf } from "../../topics/topicConfigs.js"
 import { naming } from "./comparison/differences.js"
-import { connectorMarkIn } from "./connectorMark.js"
+import { connectorMarkIn, isOrdinaryIn, isOrdinaryNamesake } from "./connectorMark.js"
 import { copiedConfigs, lacksFilters, type SourceConfig } from "./core/copiedConfigs.js"
 import { choosesTopic } from "./core/patterns.js"
 import { mayCopyInto } from "./Fetchers.js"
@@ -60,18 +61,20 @@ const createOrConfigure = async (context: MirrorContext, source: SourceMetadata,
   const { current } = host.options
   const { state, topic } = context.copiedTopics().get(remote.name) ?? {}
   const hasOwnFilter = lacksFilters(configs) || undefined
-  if (topic !== undefined && state?.hasOwnFilter !== hasOwnFilter)
-    await context.changeTopics([topic], (copied) => ({ ...copied.state, hasOwnFilter }))
+  const isOrdinary = isOrdinaryIn(configs) || state?.isOrdinary
+  const missingMark = hasConnectorMark(topic) ? [] : connectorMarkIn(configs)
+  if (topic !== undefined && (state?.hasOwnFilter !== hasOwnFilter || state?.isOrdinary !== isOrdinary))
+    await context.changeTopics([topic], (copied) => ({ ...copied.state, hasOwnFilter, isOrdinary }))
   const own = topic === undefined ? new Map<string, string>() : textsOf(topic, current)
   const { texts, ...remarks } = copiedConfigs(own, configs, current)
   const isEqual = JSON.stringify([...textsOf(fieldsOf(texts, current), current)]) === JSON.stringify([...own])
-  if (!context.isCopying || (topic !== undefined && isEqual)) return remarks
+  if (!context.isCopying || (topic !== undefined && isEqual && missingMark.length === 0)) return remarks
   checkRights(context, remote.name, texts.get(mqttFilterName))
-  if (topic !== undefined) await host.run(host.maker.configure(topic, texts, { mirrorId: identity.id }))
+  if (topic !== undefined) await host.run(host.maker.configure(topic, texts, { mirrorId: identity.id, settings: missingMark }))
   else {
     const settings = [
-      { key: mirrorMarkSetting, value: JSON.stringify({ ...markOf(context, source, remote), hasOwnFilter }) },
-      ...connectorMarkIn(configs)
+      { key: mirrorMarkSetting, value: JSON.stringify({ ...markOf(context, source, remote), hasOwnFilter, isOrdinary }) },
+      ...missingMark
     ]
     const wish = { partitions: remote.partitions.length, configs: texts, settings }
     await host.run(host.maker.create(identity.tenant, remote.name, wish)).catch((error) => {
@@ -116,7 +119,8 @@ const adopt = async (context: MirrorContext, source: SourceMetadata, remote: Sou
   if (refusal !== undefined) throw new Error(refusal)
   const unchecked = Array.from({ length: topic.partitions }, (_, index) => shared.endOffsets[index] ?? 0)
   const completeAtMs = unchecked.map(() => Math.min(shared.completeAtMs ?? topic.createdAtMs, Math.floor(agreedNowMs())))
-  const state = { topicId: topic.topicId, ...markOf(context, source, remote), unchecked, completeAtMs }
+  const isOrdinary = isOrdinaryNamesake(image, topic) || undefined
+  const state = { topicId: topic.topicId, ...markOf(context, source, remote), isOrdinary, unchecked, completeAtMs }
   const steps = [
     Definitions.put(mirroredTopics, topic.name, state, stored?.revision ?? 0),
     Definitions.unchanged(clusterMirrors, identity.name, mirror.revision)

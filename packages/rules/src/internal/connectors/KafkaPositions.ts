@@ -70,6 +70,7 @@ export class KafkaPositions {
     const positions = new Map<number, CopyPosition>()
     for (const partition of partitions) positions.set(partition, await this.find(partition, commits.get(partition)))
     await this.save(positions)
+    for (const partition of partitions) this.target?.confirmTakeover(partition)
     return positions
   }
 

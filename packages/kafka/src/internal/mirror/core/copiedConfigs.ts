@@ -34,11 +34,14 @@ const isTuning = (name: string): boolean => /^(segment|index|file)\./.test(name)
  * remain. A default that both sides have is not set on the topic, because tools such as Terraform would take it for a change.
  */
 export const copiedConfigs = (own: ReadonlyMap<string, string>, configs: ReadonlyArray<SourceConfig>, options: KafkaOptions) => {
-  const isKept = (name: string) => isLocal(name) || (name === mqttFilterName && lacksFilters(configs))
+  const isOfSite = !lacksFilters(configs)
+  const isKept = (name: string) => isLocal(name) || (name === mqttFilterName && !isOfSite)
   let texts: ReadonlyMap<string, string> = new Map([...own].filter(([name]) => isKept(name)))
   const [leftOut, differences]: Array<Array<string>> = [[], []]
   for (const { configSource, name, value } of configs) {
-    const [isOwn, isDefault] = [configSource === source.topic, configSource === source.default]
+    const isOwn = configSource === source.topic
+    // The settings of an EffectMQ source count as defaults, because each site has its own.
+    const isDefault = configSource === source.default || (!isOwn && isOfSite)
     if (value === null || (isLocal(name) && !isOwn)) continue
     const usual = definitionOf(name)?.fallback(options)
     if (!isLocal(name) && (isOwn || (value !== usual && (!isDefault || retentionNames.has(name))))) {

@@ -10,7 +10,7 @@ import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { clusterMirrors, type MirrorDifference } from "@effectmq/schemas/metadata/ClusterMirror"
 import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
-import { type JobPosition, JobReport, sourceJobName, sourceJobs, sourceJobsSince } from "@effectmq/schemas/metadata/SourceJob"
+import { filterRulesId, JobReport, sourceJobName, sourceJobs, sourceJobsSince } from "@effectmq/schemas/metadata/SourceJob"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -22,15 +22,13 @@ import type { SourceMetadata } from "../source/SourceCluster.js"
 import { copiedEndOf, endsOf, type SourceEnd } from "../sourceEnds.js"
 import type { Findings } from "../syncTopics.js"
 import { askSite, isSite } from "./askSite.js"
+import { FilterPositions, merged, unconfirmed } from "./jobPositions.js"
 
 /** Positions and definitions in one change of the metadata. */
 const changeSizeMax = 500
 const unansweredMsMax = 5 * 60_000
 
-const keyOf = ({ id, topic }: JobReport): string => `${id}/${topic}`
-
-const merged = (before: ReadonlyArray<JobPosition> | undefined, news: ReadonlyArray<JobPosition>) =>
-  news.map((position, index) => (position.isInitial === true ? (before?.[index] ?? position) : position))
+const keyOf = ({ id, topic }: Pick<JobReport, "id" | "topic">): string => `${id}/${topic}`
 
 export class JobCopy {
   /** The source's jobs that this cluster has too, as of the last round. */
@@ -39,11 +37,12 @@ export class JobCopy {
     | { readonly reports: ReadonlyArray<JobReport>; readonly ends: ReadonlyArray<SourceEnd>; readonly version: number }
     | undefined
   failingSinceMs: number | undefined
+  private readonly filterPositions = new FilterPositions()
   private newest = { version: -1, revision: 0 }
 
   constructor(private readonly context: MirrorContext) {}
 
-  /** Whether a job or a topic is newer than the last question to the source. Such a job waits for the next one. */
+  /** Whether the source has never been asked, or a job or a topic is newer than the last question. Such a job waits for the next one. */
   get isAwaited(): boolean {
     const { host, identity } = this.context
     const image = host.metadata.image()
@@ -55,13 +54,17 @@ export class JobCopy {
       if (revision > 0) for (const { topic } of this.context.copiedTopics().values()) revision = Math.max(revision, topic.topicId)
       this.newest = { version: image.version, revision }
     }
-    return this.newest.revision > (this.context.definitionIn(image)?.value.jobsAskedAtVersion ?? 0)
+    return this.newest.revision > (this.context.definitionIn(image)?.value.jobsAskedAtVersion ?? -1)
   }
 
   async round(): Promise<Findings> {
     const { context } = this
     const image = context.host.metadata.image()
-    if (!isSite(context) || !isEveryNodeAtLeast(image, sourceJobsSince)) return { problems: [], warnings: [] }
+    const isOfSite = isSite(context)
+    // Without topics, the source is no longer asked, so new jobs must not wait for its answer.
+    if (!isOfSite && context.definitionIn(image)?.value.jobsAskedAtVersion !== undefined)
+      await context.changeMirror((mirror) => ({ ...mirror, jobsAskedAtVersion: undefined }))
+    if (!isOfSite || !isEveryNodeAtLeast(image, sourceJobsSince)) return { problems: [], warnings: [] }
     const { isAwaited } = this
     this.failingSinceMs ??= performance.now()
     try {
@@ -72,7 +75,7 @@ export class JobCopy {
       // A job that only exports the copy must not wait for ever for a source that is down.
       const givesUp = performance.now() - (this.failingSinceMs ?? Number.POSITIVE_INFINITY) > unansweredMsMax
       if (isAwaited && context.isCopying && (this.failingSinceMs === undefined || givesUp)) {
-        if (givesUp)
+        if (givesUp && this.newest.revision > 0)
           context.log(
             "warn",
             "new rules and connectors read mirrored topics, although the source has not said whether it runs them"
@@ -88,47 +91,54 @@ export class JobCopy {
     const ask = async (broker: SourceMetadata["brokers"][number]) =>
       askSite(context, "/jobs", Schema.Array(JobReport), await context.source.connectionTo(broker))
     const { brokers } = await context.source.metadata([])
+    const askedAtMs = performance.now()
     const answers = await Promise.all(
       brokers.map((broker) => ask(broker).catch((error) => void problems.push(`rules and connectors: ${messageOf(error)}`)))
     )
+    const isComplete = answers.length > 0 && !answers.includes(undefined)
     const byKey = new Map<string, JobReport>()
     for (const report of answers.flatMap((answer) => answer ?? [])) {
-      if (report.topic === "" || context.copiedTopics().has(report.topic) || choosesTopic(context.options, report.topic))
-        byKey.set(keyOf(report), { ...report, positions: merged(byKey.get(keyOf(report))?.positions, report.positions) })
+      if (!this.concerns(report)) continue
+      const { busyMs = 0, positions = [] } = byKey.get(keyOf(report)) ?? {}
+      byKey.set(keyOf(report), {
+        ...report,
+        positions: merged(report.id, positions, report.positions),
+        busyMs: Math.max(busyMs, report.busyMs ?? 0)
+      })
     }
-    const reports = [...byKey.values()]
+    const reports = this.filterPositions.confirm([...byKey.values()], isComplete ? askedAtMs : undefined, performance.now())
     if (reports.length > 0) await this.storeAll(reports, await context.source.metadata(), version)
-    await this.removeStale()
+    await this.removeStale(isComplete ? { keys: byKey, version } : undefined)
     const own = await context.host.run(context.host.jobReports(context.identity.tenant))
     const ownKeys = new Set(own.map(keyOf))
-    const isComplete = answers.length > 0 && !answers.includes(undefined)
-    const warnings = isComplete ? await this.noteGone(own.filter((report) => !byKey.has(keyOf(report)))) : []
+    const warnings = isComplete ? this.abandoned(own.filter((report) => !byKey.has(keyOf(report)))) : []
     this.shared = reports.filter((report) => ownKeys.has(keyOf(report)))
     const texts = reports
-      .filter((report) => !ownKeys.has(keyOf(report)))
-      .map(
-        ({ title = "job", topic }) =>
-          `the source's ${title}, which reads ${topic || "MQTT filters"}, is not defined here with the same name and target`
-      )
+      .filter((report) => !ownKeys.has(keyOf(report)) && report.id !== filterRulesId)
+      .map(({ isInbound, title = "job", topic }) => {
+        const read = isInbound === true ? "another system" : topic || "MQTT filters"
+        return `the source's ${title}, which reads ${read}, is not defined here with the same name and target`
+      })
+    for (const report of own)
+      if (report.caution !== undefined && byKey.has(keyOf(report))) texts.push(`the ${report.title} ${report.caution}`)
     if (problems.length === 0 && answers.includes(undefined))
       texts.push("the source runs a release that does not tell the positions of its rules and connectors")
     return { problems, warnings, differences: texts.map((text): MirrorDifference => ({ area: "jobs", text })) }
   }
 
-  /**
-   * Handles the local jobs that the source has had and no longer has. A rule on MQTT filters runs here from now on. A reader of a stored topic
-   * keeps waiting, because it can take over only when the copy has an end. Returns a warning for each of those.
-   */
-  private async noteGone(onlyHere: ReadonlyArray<JobReport>): Promise<ReadonlyArray<string>> {
+  private concerns({ isInbound, isStandby, topic }: JobReport): boolean {
+    const { context } = this
+    if (topic !== "") return context.copiedTopics().has(topic) || choosesTopic(context.options, topic)
+    return isInbound !== true || (isStandby !== true && context.options.topics.includes("*"))
+  }
+
+  /** Warns of each local reader that the source no longer has. It keeps waiting, because it can take over only when the copy has an end. */
+  private abandoned(onlyHere: ReadonlyArray<JobReport>): ReadonlyArray<string> {
     const { host, identity } = this.context
-    const nameOf = ({ id, topic }: JobReport) => sourceJobName(identity.id, topic, id)
-    const gone = onlyHere.filter(
-      (job) => Definitions.get(host.metadata.image(), sourceJobs, identity.tenant, nameOf(job)) !== undefined
-    )
-    const steps = gone.filter(({ topic }) => topic === "").map((job) => Definitions.remove(sourceJobs, nameOf(job)))
-    if (steps.length > 0) await host.run(Definitions.change(identity.tenant, steps.slice(0, 100)))
-    return gone
-      .filter(({ topic }) => topic !== "")
+    const wasAtSource = ({ id, topic }: JobReport) =>
+      Definitions.get(host.metadata.image(), sourceJobs, identity.tenant, sourceJobName(identity.id, topic, id)) !== undefined
+    return onlyHere
+      .filter((job) => job.topic !== "" && job.id !== filterRulesId && job.isInbound !== true && wasAtSource(job))
       .map(
         ({ title, topic }) =>
           `the ${title} reads ${topic} at neither site: define it alike at both, promote the mirror, or give it another name or table here`
@@ -138,10 +148,6 @@ export class JobCopy {
   private async storeAll(reports: ReadonlyArray<JobReport>, source: SourceMetadata, version: number): Promise<void> {
     const { context } = this
     // The job here must wait from now on, even if the position cannot be stored yet.
-    const unconfirmed = (report: JobReport) => ({
-      ...report,
-      positions: report.positions.map((one) => ({ ...one, offset: 0, isInitial: true }))
-    })
     await this.store(
       reports.map((report) => (report.outputs.length === 0 ? report : unconfirmed(report))),
       source,
@@ -195,7 +201,7 @@ export class JobCopy {
           const { revision = 0, value: before } = Definitions.get(image, sourceJobs, identity.tenant, name) ?? {}
           const after = {
             sourceTopicId,
-            positions: merged(before?.sourceTopicId === sourceTopicId ? before.positions : [], positions)
+            positions: merged(id, before?.sourceTopicId === sourceTopicId ? before.positions : [], positions)
           }
           const isSame =
             before?.sourceTopicId === sourceTopicId && JSON.stringify(after.positions) === JSON.stringify(before.positions)
@@ -208,19 +214,23 @@ export class JobCopy {
     }
   }
 
-  /** Removes what deleted mirrors have left for topics that no longer have their records. */
-  private async removeStale(): Promise<void> {
+  /**
+   * Removes the definitions of deleted mirrors once no topic has their records. With the `current` jobs of the source, it also removes the
+   * rules on MQTT filters, bridges and shovels that the source no longer has. The same jobs of this cluster run from then on.
+   */
+  private async removeStale(current?: { readonly keys: ReadonlyMap<string, unknown>; readonly version: number }): Promise<void> {
     const { host, identity, topics } = this.context
     const image = host.metadata.image()
     const mirrorIds = new Set(Definitions.list(image, clusterMirrors, identity.tenant).map(({ value }) => value.id))
-    const isUnused = ({ name }: { readonly name: string }) => !mirrorIds.has(name.split("/")[0])
-    const left = [...image.definitions.setOf(sourceJobs.kind, identity.tenant).byName.values()].filter(isUnused)
-    if (left.length === 0) return
-    await host.run(visitInSteps(topics.list(), (topic) => mirrorIds.add(mirrorStateOf(image, topic)?.mirrorId ?? "")))
-    const steps = left
-      .filter(isUnused)
-      .slice(0, 100)
-      .map(({ name }) => Definitions.remove(sourceJobs, name))
-    if (steps.length > 0) await host.run(Definitions.change(identity.tenant, steps))
+    const all = [...image.definitions.setOf(sourceJobs.kind, identity.tenant).byName.values()]
+    if (all.some(({ name }) => !mirrorIds.has(name.split("/")[0])))
+      await host.run(visitInSteps(topics.list(), (topic) => mirrorIds.add(mirrorStateOf(image, topic)?.mirrorId ?? "")))
+    const stale = all.filter(({ name, revision }) => {
+      const [mirrorId, id, topic] = name.split("/")
+      if (mirrorId !== identity.id || current === undefined) return !mirrorIds.has(mirrorId)
+      return (topic === "" || id === filterRulesId) && revision <= current.version && !current.keys.has(keyOf({ id, topic }))
+    })
+    const steps = stale.slice(0, 100).map(({ name }) => Definitions.remove(sourceJobs, name))
+    if (steps.length > 0 && this.context.isCopying) await host.run(Definitions.change(identity.tenant, steps))
   }
 }

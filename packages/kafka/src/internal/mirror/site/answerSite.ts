@@ -1,5 +1,6 @@
 /**
- * The source's side of `siteQuestions`. A client is told only about the topics and subjects that it may read.
+ * Answers the questions in `siteQuestions`, which a mirror sends to its EffectMQ source. An answer includes only the topics and subjects
+ * that the asking client may read.
  */
 import { aclRulesOf, type Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -17,7 +18,7 @@ import type { SiteQuestion } from "./siteQuestions.js"
 
 type Site = Pick<MirrorHost, "jobReports" | "metadata" | "rights" | "settings">
 
-/** A string of Kafka's protocol has at most 32,767 bytes. */
+/** An answer is split into parts of this length, because a string in Kafka's protocol is limited to 32,767 bytes. */
 const partLength = 16_000
 
 const accessOf = (site: Site, { client, mayDescribe }: SiteQuestion) =>
@@ -43,12 +44,13 @@ const jobsOf = (site: Site, { client, mayDescribe }: SiteQuestion) => {
       .map((report) => ({
         ...report,
         title: mayDescribe ? report.title : undefined,
+        caution: undefined,
         outputs: report.outputs.filter((name) => name === "*" || isReadable(name))
       }))
   )
 }
 
-/** As in the registry's own API, an anonymous client reads nothing unless the broker has no logins at all. */
+/** Applies the rule of the registry's HTTP API: an anonymous client may read subjects only if the broker has no authentication. */
 const mayReadSubject = (client: Client, subject: string): boolean =>
   client.isManager() || (client.principal.user !== undefined && client.permissions.subscribe(`$schemas/${subject}`))
 

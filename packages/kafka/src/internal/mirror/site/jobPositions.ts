@@ -1,0 +1,51 @@
+/**
+ * Combines the positions that the nodes of a source report, and that they have reported before.
+ */
+import { filterRulesId, type JobPosition, type JobReport } from "@effectmq/schemas/metadata/SourceJob"
+
+type Positions = ReadonlyArray<JobPosition>
+
+/** A known position replaces an initial one. That of the rules on MQTT filters never moves back once it is known. */
+export const merged = (jobId: string, before: Positions, news: Positions): Positions =>
+  Array.from({ length: Math.max(before.length, news.length) }, (_, partition) => {
+    const [old, next] = [before[partition] ?? news[partition], news[partition] ?? before[partition]]
+    if (jobId !== filterRulesId || old.isInitial !== next.isInitial) return next.isInitial === true ? old : next
+    const [lower, higher] = old.offset <= next.offset ? [old, next] : [next, old]
+    return next.isInitial === true ? lower : higher
+  })
+
+/**
+ * The report as it is stored before its outputs are copied. A job then begins with the first record, except for the rules on MQTT filters.
+ * Those have never read the records from before their creation, so they begin at the first position that was reported.
+ */
+export const unconfirmed = (report: JobReport): JobReport => ({
+  ...report,
+  positions: report.positions.map((one) => ({ ...one, offset: report.id === filterRulesId ? one.offset : 0, isInitial: true }))
+})
+
+/**
+ * A rule handles an MQTT message on the node where it arrives, while another node may store it in the bound topic. So a position in that
+ * topic holds only once a later question shows that no node is still busy with a message from before it.
+ */
+export class FilterPositions {
+  private pendingByTopic = new Map<string, { readonly positions: Positions; readonly atMs: number }>()
+
+  /**
+   * Replaces the positions of the rules on MQTT filters by earlier ones that hold. Times are those of the monotonic clock, and `askedAtMs`
+   * is undefined if a node has not answered.
+   */
+  confirm(reports: ReadonlyArray<JobReport>, askedAtMs: number | undefined, answeredAtMs: number): ReadonlyArray<JobReport> {
+    const before = this.pendingByTopic
+    this.pendingByTopic = new Map()
+    return reports.map((report) => {
+      const { busyMs = 0, id, positions, topic } = report
+      if (id !== filterRulesId) return report
+      const pending = before.get(topic)
+      const holds = pending !== undefined && askedAtMs !== undefined && askedAtMs - busyMs >= pending.atMs
+      this.pendingByTopic.set(topic, pending === undefined || holds ? { positions, atMs: answeredAtMs } : pending)
+      // A topic that was created again has lower positions.
+      const isEarlier = ({ offset }: JobPosition, partition: number) => offset <= positions[partition]?.offset
+      return holds && pending.positions.every(isEarlier) ? { ...report, positions: pending.positions } : unconfirmed(report)
+    })
+  }
+}

@@ -1,0 +1,28 @@
+import { filterRulesId, type JobPosition, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
+import { expect, it } from "vitest"
+import { FilterPositions, merged } from "../src/internal/mirror/site/jobPositions.js"
+
+const known = (offset: number): JobPosition => ({ offset, logId: "0" })
+const initial = (offset: number): JobPosition => ({ ...known(offset), isInitial: true })
+
+it("confirms a position of the rules on MQTT filters only when no node is busy with an earlier message", () => {
+  const positions = new FilterPositions()
+  const ask = (atMs: number, offset: number, busyMs: number, isComplete = true) => {
+    const report = { id: filterRulesId, topic: "t", positions: [known(offset)], mayRepeat: true, outputs: [], busyMs }
+    return positions.confirm([report], isComplete ? atMs : undefined, atMs + 10)[0].positions[0]
+  }
+  expect(ask(0, 1, 0)).toEqual(initial(1))
+  expect(ask(100, 2, 95)).toEqual(initial(2))
+  expect(ask(200, 3, 0, false)).toEqual(initial(3))
+  expect(ask(300, 4, 150)).toEqual(known(1))
+  expect(ask(400, 5, 0)).toEqual(known(4))
+})
+
+it("combines the positions of nodes and of rounds", () => {
+  expect(merged("other", [known(5), initial(0), known(7)], [initial(0), known(6)])).toEqual([5, 6, 7].map(known))
+  const [before, news] = [
+    [initial(unknownOffset), initial(2), known(5), known(5)],
+    [initial(3), initial(3), known(4), initial(9)]
+  ]
+  expect(merged(filterRulesId, before, news)).toEqual([initial(3), initial(2), known(5), known(5)])
+})

@@ -1,0 +1,73 @@
+/**
+ * The ids by which two sites recognise the same rule or connector. They must stay the same between releases.
+ */
+import { createHash } from "node:crypto"
+import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
+import type { Rule } from "@effectmq/schemas/metadata/Rule"
+import { stableJson } from "@effectmq/schemas/metadata/StableJson"
+import { connectorInWords } from "../core/connectorInWords.js"
+import { withoutSecrets } from "../core/secrets.js"
+
+export const digestOf = (...parts: ReadonlyArray<string | undefined>): string =>
+  createHash("sha256").update(JSON.stringify(parts)).digest("hex").slice(0, 16)
+
+export const sharedIdOfRule = (name: string, { actions, sql }: Rule): string =>
+  digestOf("rule", name, sql, stableJson(JSON.parse(JSON.stringify(actions))))
+
+/** Each site may have its own login. */
+const withoutLogin = (address: string): string => address.split("?")[0].replace(/\/\/[^/]*@/, "//")
+
+const loginParameter = /^(u|p|code|jwt|application_name)$|user|pass|pwd|key|token|secret|sig|auth|credential|ssl/i
+
+/** A query can choose the database or the table, as in InfluxDB and ClickHouse. */
+const choicesIn = (url: string): ReadonlyArray<string> =>
+  [...new URLSearchParams(/\?.*/s.exec(url)?.[0])]
+    .flatMap(([name, value]) => (loginParameter.test(name) ? [] : [`${name}=${value}`]))
+    .sort()
+
+/** Everything that decides where the records end up. */
+const targetOf = (options: AnyConnectorOptions): ReadonlyArray<string | undefined> => {
+  const address = withoutLogin(connectorInWords(withoutSecrets(options)).target)
+  switch (options.type) {
+    case "webhook":
+      // The description hides the path of a webhook.
+      return [withoutLogin(options.url), ...choicesIn(options.url)]
+    case "postgres":
+      return [address, ...choicesIn(options.url)]
+    case "mqtt":
+      return [address, options.remotePrefix || undefined]
+    case "shovel":
+      return [address, options.to.routingKey]
+    case "parquet":
+      return [
+        address,
+        options.iceberg === undefined ? options.s3 && withoutLogin(options.s3.endpoint) : options.iceberg.warehouse
+      ]
+    case "kafka":
+      return [address]
+  }
+}
+
+/** The positions in an Iceberg table do not depend on the connector's name. */
+export const sharedIdOfConnector = (name: string, options: AnyConnectorOptions): string =>
+  digestOf(options.type, options.type === "parquet" && options.iceberg !== undefined ? "" : name, ...targetOf(options))
+
+/** Identifies the part of a connector that reads another system. It is undefined if there is no such part. */
+export const inboundIdOf = (name: string, options: AnyConnectorOptions): string | undefined => {
+  const sharedId = sharedIdOfConnector(name, options)
+  if (options.type === "mqtt") {
+    const { clientId, localPrefix = "", subscribe = [] } = options
+    return subscribe.length === 0 ? undefined : digestOf(sharedId, clientId, localPrefix, ...[...subscribe].sort())
+  }
+  const isInbound =
+    (options.type === "kafka" && options.intoTopic !== undefined) ||
+    (options.type === "shovel" && options.from?.url !== undefined)
+  return isInbound ? digestOf(sharedId, withoutLogin(connectorInWords(withoutSecrets(options)).source)) : undefined
+}
+
+const relativeHost = /\/\/([\w-]+|127(\.\d+){3}|\[::1\]|[\w.-]+\.(svc|local|localhost))(:\d+)?(\/|,|$)/
+
+/** Whether the same words can name another target at each site: a folder, a local host name, or a reference to a secret. */
+export const hasRelativeTarget = (options: AnyConnectorOptions): boolean =>
+  (options.type === "parquet" && options.iceberg === undefined && options.folder !== undefined) ||
+  targetOf(options).some((part = "") => !part.startsWith("s3://") && (relativeHost.test(part) || /\$\{(env|file):/.test(part)))

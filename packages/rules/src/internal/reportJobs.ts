@@ -1,0 +1,148 @@
+/**
+ * Tells a mirror how far the rules and connectors of this node have read.
+ */
+import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { limits } from "@effectmq/metadata/core/limits"
+import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
+import { anyConnectors, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
+import { type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
+import { filterRulesId, type JobPosition, type JobReport, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { hasConnectorMark } from "@effectmq/security/core/connectorTopics"
+import * as Effect from "effect/Effect"
+import { mayOverlap, mayReadBound } from "./filterHandover.js"
+import { hasRelativeTarget } from "./jobIdentity.js"
+import { firstLifeOf } from "./LogLife.js"
+import type { RunningRule } from "./RunningRule.js"
+import { siteMirrorsOf, sourceJobOf } from "./secondSite.js"
+import type { Work } from "./serveGroup.js"
+
+/** The second site keeps a definition for each of them, and has room for 20,000 in all. */
+const boundTopicsMax = 10_000
+
+const cautions = {
+  relativeTarget:
+    "waits here, because the source has one with the same address. If that address means another target here, give it another name or table",
+  inbound: "must be paused at the source before a switch, or both sites read the other system",
+  session: "needs the same --client-id at both sites, or it misses the messages that arrive during a switch"
+}
+
+/** The stored topics that a rule writes. */
+const outputsOf = (image: Image, { job: { name, tenant } }: Work): ReadonlyArray<string> => {
+  const ofAction = (action: RuleAction): ReadonlyArray<string> => {
+    if (action.to === "connector") return [ownTopicOf(action.connector)]
+    if (action.to === "topic") return [action.topic.includes("${") ? "*" : action.topic]
+    if (action.to !== "mqtt") return []
+    const filter = action.topic.replace(/\$\{.*/s, "#")
+    return topicsWithFilter(image).flatMap((topic) => (topic.tenant === tenant && mayOverlap(topic, filter) ? [topic.name] : []))
+  }
+  return fewOrAll(Definitions.get(image, rules, tenant, name)?.value.actions.flatMap(ofAction) ?? [])
+}
+
+const fewOrAll = (outputs: ReadonlyArray<string>): ReadonlyArray<string> => {
+  const distinct = [...new Set(outputs)]
+  return distinct.length > 32 ? ["*"] : distinct
+}
+
+const byPartition = (count: number, positionOf: (partition: number) => JobPosition): ReadonlyArray<JobPosition> =>
+  Array.from({ length: Math.min(count, limits.partitionsPerMirroredTopicMax) }, (_, partition) => positionOf(partition))
+
+/** A site that waits itself passes on the positions of its own source. */
+const awaitedPositionsOf = (image: Image, topic: Topic | undefined, sharedId: string | undefined) =>
+  topic && activeMirrorOf(image, topic) && sourceJobOf(image, topic, { sharedId })?.positions
+
+const reportInbound = (image: Image, { into, job }: Work): ReadonlyArray<JobReport> => {
+  const { name, settings, tenant } = job
+  const options = Definitions.get(image, anyConnectors, tenant, name)?.value.options
+  if (settings.inboundId === undefined || options === undefined) return []
+  const common = {
+    id: settings.inboundId,
+    title: `connector ${name}`,
+    isInbound: true,
+    mayRepeat: false,
+    caution: cautions.inbound
+  }
+  if (into === undefined) {
+    const lacksSession = options.type === "mqtt" && options.clientId === undefined
+    const caution = lacksSession ? `${cautions.inbound}. It also ${cautions.session}` : cautions.inbound
+    return [{ ...common, caution, topic: "", positions: [], outputs: [], isStandby: siteMirrorsOf(image, tenant).length > 0 }]
+  }
+  const known = new Map([...job.remotePositions].flatMap((report) => [...report()]))
+  const count = [...known.keys()].reduce((most, remote) => Math.max(most, remote + 1), 0)
+  const positions =
+    awaitedPositionsOf(image, topicOf(image, tenant, into), settings.inboundId) ??
+    byPartition(count, (remote) => known.get(remote) ?? { offset: 0, logId: "0", isInitial: true })
+  return [{ ...common, topic: into, positions, outputs: [into] }]
+}
+
+const reportReader = (image: Image, { job, rule, topics }: Work, outputs: ReadonlyArray<string>): ReadonlyArray<JobReport> => {
+  const { kind, name, settings, tenant } = job
+  const options = kind === "connector" ? Definitions.get(image, anyConnectors, tenant, name)?.value.options : undefined
+  const type = options?.type
+  const common = {
+    id: settings.sharedId ?? "",
+    title: `${kind} ${name}`,
+    mayRepeat: settings.isPaused !== true && type !== "parquet" && type !== "postgres",
+    outputs,
+    caution: options !== undefined && hasRelativeTarget(options) ? cautions.relativeTarget : undefined
+  }
+  const positionsIn = (topic: Topic): ReadonlyArray<JobPosition> => {
+    const awaited = awaitedPositionsOf(image, topic, settings.sharedId)
+    if (awaited !== undefined) return awaited
+    return byPartition(topic.partitions, (partition) => {
+      const position: JobPosition = job.positionsByPartition.get(`${topic.topicId}/${partition}`)?.() ?? {
+        offset: settings.startOffsets[topic.topicId]?.[partition] ?? 0,
+        logId: `${firstLifeOf(topic)}${topic.topicId}`,
+        checksumsFrom: 0,
+        isInitial: true
+      }
+      // The run of a rule is secret.
+      return { ...position, run: type === "webhook" || type === "postgres" ? (position.run ?? settings.run) : undefined }
+    })
+  }
+  const readsFilters = rule?.compiled.query.sources.some(({ is }) => is === "filter") === true
+  return [
+    ...topics
+      .flatMap((one) => topicOf(image, tenant, one) ?? [])
+      .map((topic) => ({ ...common, topic: topic.name, positions: positionsIn(topic) })),
+    ...(readsFilters ? [{ ...common, topic: "", positions: [], outputs: [] }] : [])
+  ]
+}
+
+/** `works` and `spaces` are those of one tenant. */
+export const reportJobs = (image: Image, works: ReadonlyArray<Work>, spaces: ReadonlyArray<TenantSpace>) =>
+  Effect.gen(function* () {
+    const reports: Array<JobReport> = []
+    const outputsByRule = new Map<RunningRule, ReadonlyArray<string>>()
+    yield* visitInSteps(works, (work) => {
+      const outputs = work.rule === undefined ? [] : outputsOf(image, work)
+      if (work.rule !== undefined) outputsByRule.set(work.rule, outputs)
+      reports.push(...reportReader(image, work, outputs), ...reportInbound(image, work))
+    })
+    const reportsMax = reports.length + boundTopicsMax
+    yield* visitInSteps(outputsByRule.size === 0 ? [] : topicsWithFilter(image), (topic) => {
+      // A connector's own topic is trimmed as it is sent.
+      if (hasConnectorMark(topic) || reports.length >= reportsMax) return
+      const readers = [...outputsByRule.keys()].filter((rule) => mayReadBound(rule, topic))
+      if (readers.length === 0) return
+      const positionOf = (partition: number): JobPosition => {
+        const offset = Math.min(unknownOffset, ...spaces.flatMap(({ streams }) => streams.relayedUntil(topic, partition) ?? []))
+        return { offset, logId: "0", isInitial: offset === unknownOffset || undefined }
+      }
+      const nowMs = performance.now()
+      reports.push({
+        id: filterRulesId,
+        title: "rule on MQTT filters",
+        topic: topic.name,
+        positions: awaitedPositionsOf(image, topic, filterRulesId) ?? byPartition(topic.partitions, positionOf),
+        mayRepeat: true,
+        outputs: fewOrAll(readers.flatMap((rule) => outputsByRule.get(rule) ?? [])),
+        busyMs: Math.max(...readers.map(({ openTakes: [oldest] }) => nowMs - (oldest?.sinceMs ?? nowMs)))
+      })
+    })
+    return reports
+  })
