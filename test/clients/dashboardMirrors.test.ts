@@ -1,9 +1,14 @@
 /**
- * Mirrors in the dashboard, in a real browser. With EFFECTMQ_TEST_SCREENSHOTS set to a folder, it saves what it sees there.
+ * Mirrors, connectors and the list of topics in the dashboard, in a real browser.
+ * With EFFECTMQ_TEST_SCREENSHOTS set to a folder, it saves what it sees there.
  */
+import { fileURLToPath } from "node:url"
+import { Client } from "@modelcontextprotocol/client"
+import { StdioClientTransport } from "@modelcontextprotocol/client/stdio"
 import type { Browser, Page } from "playwright-core"
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { RawKafkaClient } from "../conformance/RawKafkaClient.js"
+import { freePort } from "../support/BrokerProcess.js"
 import { launchBrowser, stumblingBlocks } from "../support/Browser.js"
 import { Broker, caughtUp } from "../support/MirrorSites.js"
 import { batchAt, first, startSource } from "../support/ScriptedSource.js"
@@ -14,7 +19,7 @@ const screenshots = process.env["EFFECTMQ_TEST_SCREENSHOTS"]
 const markup = "<img src=x onerror=alert(1)>\u202e"
 const shownMarkup = "<img src=x onerror=alert(1)>\\u202e"
 
-describe.runIf(canRun)("mirrors in the dashboard", { timeout: 40_000 }, () => {
+describe.runIf(canRun)("mirrors in the dashboard", { timeout: 90_000 }, () => {
   let source: Broker
   let target: Broker
   let browser: Browser
@@ -28,7 +33,7 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 40_000 }, () => {
       launchBrowser()
     ])
     page = await browser.newPage({ viewport: { width: 1280, height: 1000 } })
-    page.setDefaultTimeout(15_000)
+    page.setDefaultTimeout(30_000)
     page.on("pageerror", (error) => problems.push(String(error)))
   }, 60_000)
   afterEach(() => expect(problems.splice(0)).toEqual([]))
@@ -50,6 +55,12 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 40_000 }, () => {
     onTestFinished(async () => void (await target.api("DELETE", `mirrors/${name}`)))
   }
 
+  const add = async (noun: string, fields: Readonly<Record<string, string>>) => {
+    await page.getByText(`Add a ${noun}`).click()
+    for (const [label, text] of Object.entries(fields)) await page.getByLabel(label, { exact: true }).fill(text)
+    await page.getByRole("button", { name: "Add", exact: true }).click()
+  }
+
   /** The page must show other people's text as text, and must fit a telephone. */
   const look = async (name: string) => {
     await page.locator("[aria-busy=false]").waitFor()
@@ -58,6 +69,7 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 40_000 }, () => {
     expect(await page.locator("main").textContent()).not.toContain("\u202e")
     await page.setViewportSize({ width: 360, height: 700 })
     await expect.poll(() => page.evaluate(stumblingBlocks), { timeout: 5000 }).toEqual({ tooWide: 0, unnamed: [], twice: [] })
+    if (screenshots !== undefined) await page.screenshot({ path: `${screenshots}/mirrors-${name}-phone.png`, fullPage: true })
     await page.setViewportSize({ width: 1280, height: 1000 })
   }
 
@@ -71,18 +83,68 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 40_000 }, () => {
     onTestFinished(() => void member.socket.destroy())
     expect(await member.joined("billing", 60_000)).toBe(0)
     await source.admin("PUT", "users/copier", { password: "very secret" })
-    await mirror("sales", { sasl: { mechanism: "PLAIN", username: "copier", password: "very secret" } })
+    await add("mirror", {
+      Name: "sales",
+      "Source brokers": source.address,
+      "Topics to copy": "sales",
+      User: "copier",
+      Password: "wrong"
+    })
+    await page.getByText("the source has refused the login").waitFor()
+    await page.getByLabel("Password").fill("very secret")
+    await page.getByRole("button", { name: "Add", exact: true }).click()
     await rows("Mirrors").toEqual([`sales copying ${source.address} 1 0 0 s 0 Promote Fail over Delete`])
     await look("list")
     await region("Mirrors").getByRole("link", { name: "sales" }).click()
     await rows("Mirrored topics").toEqual(["sales copying 1 0 0 s"])
-    expect(await page.locator("main").textContent()).toMatch(/"password": "\*\*\*"/)
+    expect(await region("Options").textContent()).toContain("Login password***")
+    await rows("Differences from the source").toContainEqual(expect.stringMatching(/^users .*copier/))
+    await region("Lag").getByText("0 records").waitFor()
     await look("one")
     await confirm("Promote")
     await page.getByText("Mirror sales: the group billing has members at the source").waitFor()
     await rows("Mirrored topics").toEqual(["sales promoted 1 – –"])
     await confirm("Delete")
     await page.getByText("Mirror not found.").waitFor()
+  })
+
+  it("sorts the topics by size and rate, and marks a mirrored one, which an agent sees too", async () => {
+    await source.createTopic("top-mirrored")
+    await source.produce("top-mirrored", 0, [], { records: [["k", 500_000, Date.now()]] })
+    await mirror("top-mirrored", {})
+    for (const name of ["top-idle", "top-quick"]) await target.createTopic(name)
+    await open("topics")
+    await page.getByLabel("Name contains").fill("top-")
+    await page.getByLabel("Sort by").selectOption("size")
+    await rows("Topics").toEqual(
+      [/^top-mirrored mirrored 1 [\d.]+ KiB/, /^top-idle 1/, /^top-quick 1/].map((row) => expect.stringMatching(row))
+    )
+    await page.getByLabel("Sort by").selectOption("rate")
+    const firstRow = () =>
+      target.produce("top-quick", 0, ["a", "b"]).then(() => region("Topics").locator("tbody tr").first().textContent())
+    await expect.poll(firstRow, { timeout: 15_000, interval: 200 }).toContain("top-quick")
+    await look("topics")
+
+    const agent = new Client({ name: "test", version: "1" })
+    onTestFinished(() => agent.close())
+    const bin = fileURLToPath(new URL("../../services/cli/bin/effectmq.js", import.meta.url))
+    await agent.connect(
+      new StdioClientTransport({ command: process.execPath, args: [bin, "mcp", "--admin", target.process.adminUrl] })
+    )
+    const ask = async (given: Record<string, string>) => (await agent.callTool({ name: "mirrors", arguments: given })).content
+    expect(await ask({})).toMatchObject([{ text: expect.stringMatching(/"name":"top-mirrored".*"topicCount":1,"lag":0/) }])
+    expect(await ask({ name: "top-mirrored" })).toMatchObject([{ text: expect.stringContaining('"differences":[') }])
+  })
+
+  it("shows a connector's lag over time, and its problem with the remedy", async () => {
+    await target.createTopic("exported")
+    await open("connectors")
+    await add("connector", { Name: "hook", URL: `http://127.0.0.1:${await freePort()}/`, "Stored topic": "exported" })
+    await page.getByRole("link", { name: "hook" }).click()
+    await target.produce("exported", 0, ["a", "b", "c"])
+    await region("Problems").getByText("Remedy: Start the other system").waitFor()
+    await region("Lag").getByText("3 records").waitFor()
+    await look("connector")
   })
 
   it("says why a promotion is refused, and what a failover has lost", async () => {
@@ -112,6 +174,9 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 40_000 }, () => {
       expect.stringMatching(/^orders stopped 1 – – partition 0: it cannot be decided.*Resume$/)
     ])
     await page.getByText(`topic ${shownMarkup}: the source does not show it`).waitFor()
+    await region("Problems")
+      .getByText(/Remedy: If you know that the source/)
+      .waitFor()
     await look("undecided")
     await confirm("Resume")
     await rows("Mirrored topics").toEqual(["orders copying 1 0 0 s"])

@@ -41,6 +41,14 @@ export const NamesQuery = Schema.Struct({
   limit: Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.between(1, namesMax)))
 })
 
+export const TopicDetailsQuery = Schema.Struct({
+  tenant,
+  ...page,
+  limit: limit(100, 1000),
+  /** `size` and `rate` put the highest first, and have no further pages. */
+  order: Schema.optional(Schema.Literal("name", "size", "rate"))
+})
+
 export const SessionsQuery = Schema.Struct({
   tenant,
   ...page,

@@ -226,6 +226,10 @@ export const routes: Routes = {
   "DELETE /delayed/:id": operator("Cancels one", { query }),
 
   "GET /topics": viewer("Stored topics", { query: Queries.NamesQuery, answer: Topics.TopicList }),
+  "GET /topic-details": viewer("A page of topics with sizes and rates", {
+    query: Queries.TopicDetailsQuery,
+    answer: Topics.TopicDetailsList
+  }),
   "GET /topics/:name": viewer("One topic", { query, answer: Topic }),
   "GET /topics/:name/partitions": viewer("Offsets and size of each partition", { query, answer: Topics.TopicPartitionList }),
   "GET /topics/:name/records": viewer("Stored records", { query: Queries.RecordsQuery, answer: Topics.TopicRecords }),

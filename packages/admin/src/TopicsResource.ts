@@ -36,6 +36,7 @@ import {
 import { checkMayRead, checkMayReadTopic, checkNotDenied, deniesWriting } from "./CallerRights.js"
 import { checkMayConfigure, checkMayCreate } from "./internal/checkTopicRetention.js"
 import { isForwarded } from "./internal/isForwarded.js"
+import { listTopicDetails } from "./internal/listTopicDetails.js"
 import { ServerSettings } from "./ServerSettings.js"
 import { namesOf } from "./NamePages.js"
 import { NamesQuery, RecordsQuery } from "./Queries.js"
@@ -174,6 +175,7 @@ const deleteTopic = Effect.gen(function* () {
 
 export const router = HttpRouter.empty.pipe(
   HttpRouter.get("/topics", listTopics),
+  HttpRouter.get("/topic-details", listTopicDetails),
   HttpRouter.get("/topics/:name", showTopic),
   HttpRouter.get("/topics/:name/partitions", partitionsOfTopic),
   HttpRouter.get("/topics/:name/records", readTopic),

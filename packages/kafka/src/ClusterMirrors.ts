@@ -4,6 +4,7 @@
  * This layer depends on the protocol layers, and adds `/mirrors` to the admin API. The protocol layers must be built with `ShardLifecycle`,
  * which keeps mirrored topics read-only. The code that copies is loaded only when the first mirror is defined.
  */
+import { type LagFigures, LagHistories } from "@effectmq/admin/LagHistories"
 import { ServedProtocols } from "@effectmq/admin/Protocol"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import type { Controller } from "@effectmq/metadata/Controller"
@@ -14,6 +15,7 @@ import { Meters, type MetersService } from "@effectmq/metrics/Meters"
 import type { Dial } from "@effectmq/network/Dial"
 import type { MirroredTopicView } from "@effectmq/schemas/admin/Mirrors"
 import { clusterMirrors } from "@effectmq/schemas/metadata/ClusterMirror"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { actorPorts } from "@effectmq/security/Actor"
 import type { Authenticator } from "@effectmq/security/Authenticator"
 import type { Authorizer } from "@effectmq/security/Authorizer"
@@ -61,6 +63,18 @@ const addGauges = (meters: MetersService, views: MirrorEngine["views"]): void =>
   )
 }
 
+const lagFiguresOf = (topics: ReadonlyArray<MirroredTopicView>): LagFigures => {
+  const figures = { lag: 0, lagSeconds: 0, partitions: 0, knownPartitions: 0 }
+  for (const { lag, lagSeconds, partitions, state, unknownPartitions } of topics) {
+    if (state !== "copying") continue
+    figures.lag += lag
+    figures.lagSeconds = Math.max(figures.lagSeconds, lagSeconds)
+    figures.partitions += partitions
+    figures.knownPartitions += partitions - unknownPartitions
+  }
+  return figures
+}
+
 const make = ({ copySchemas, dial, jobReports = () => Effect.succeed([]), load }: ClusterMirrorsOptions) =>
   Effect.gen(function* () {
     const served = yield* ServedProtocols
@@ -89,7 +103,11 @@ const make = ({ copySchemas, dial, jobReports = () => Effect.succeed([]), load }
     )
     const stop = Definitions.follow(metadata, clusterMirrors, () => void run(engine))
     yield* Effect.addFinalizer(() => Effect.sync(stop))
-    return new Map([...served, ["mirrors", { resources: mirrorResources(engine, rights) }]])
+    const histories = new LagHistories()
+    const figures = () =>
+      (loaded?.views() ?? []).map(({ tenant, view }) => [`${tenant}/${view.name}`, lagFiguresOf(view.topics)] as const)
+    const sample = () => Effect.sync(() => histories.record(figures(), agreedNowMs()))
+    return new Map([...served, ["mirrors", { resources: mirrorResources(engine, rights, histories), sample }]])
   })
 
 /** The layer has no effect on a node that does not serve Kafka. */

@@ -6,6 +6,7 @@
  */
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { JobReport } from "@effectmq/schemas/metadata/SourceJob"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import { type ProtocolAdmin, ServedProtocols } from "@effectmq/admin/Protocol"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
@@ -139,9 +140,10 @@ export const admin: Layer.Layer<ServedProtocols, never, Authenticator | Metadata
       const served = yield* ServedProtocols
       if (served.size === 0) return served
       const context = yield* Effect.context<NodeRules | ShardEngines | Authenticator>()
-      const [{ load }, metadata] = [yield* NodeRules, yield* Metadata]
+      const [{ load, tallies }, metadata] = [yield* NodeRules, yield* Metadata]
       const readers: ProtocolAdmin["readers"] = (tenant, arrival) =>
         !hasJobs(metadata.image(), tenant) ? Effect.succeed([]) : Effect.map(load, (engine) => engine.tryReaders(tenant, arrival))
-      return new Map([...served, ["rules", { resources: resourcesOf(context), readers }]])
+      const sample = () => Effect.sync(() => tallies.sampleConnectors(agreedNowMs()))
+      return new Map([...served, ["rules", { resources: resourcesOf(context), readers, sample }]])
     })
   )

@@ -12,6 +12,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { NodeCallFailed } from "@effectmq/network/NodeCallFailed"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchLayout, batchRecordCount, sealBatch } from "@effectmq/schemas/record/RecordBatch"
@@ -69,6 +70,8 @@ export interface TopicPartitionsService {
   lookAtMany?(topic: Topic, partitions: ReadonlyArray<number>): Effect.Effect<(partition: number) => Shard | undefined>
   /** The offsets of up to a few thousand partitions, in their order, with one call for each shard group. */
   endsOf?(wanted: ReadonlyArray<TopicPartition>): Effect.Effect<ReadonlyArray<PartitionEnds>>
+  /** As `endsOf`, with the sizes, for a few hundred partitions. It waits only briefly for an owner. */
+  sizesOf?(wanted: ReadonlyArray<TopicPartition>): Effect.Effect<ReadonlyArray<PartitionEnds>>
   /** Reads for consumers from the owner of a shard group. undefined while the owner is offline or a node runs 0.6.0. */
   readsAt?(shardGroupId: number | undefined): ConsumerReads | undefined
 }
@@ -85,6 +88,7 @@ export const fetchLimits = { callsMax: 65_536, callTimeoutMs: fetchWaitMsMax + 1
 
 /** How long an append waits for an owner that is offline. */
 const offlineMsMax = 10_000
+const sizesMsMax = 2_000
 const retryMs = 100
 const lateRetryMs = 1_000
 /** The end of a partition is asked for again after this, so that a repeated append has little to search. */
@@ -283,9 +287,18 @@ const make = Effect.gen(function* () {
     )
   }
 
+  const sizesInGroup: typeof endsInGroup = (groupId, wanted) => {
+    const calls = isEveryNodeAtLeast(metadata.image(), endsOfManySince) ? callsAt(groupId) : undefined
+    const unknown = () => wanted.map(([{ name }, partition]) => offline(groupId, name, partition))
+    if (calls === undefined) return Effect.sync(unknown)
+    const asked = endsByCall(wanted, (request) => calls.EndsOfMany({ ...request, withDetails: true }))
+    return Effect.orElseSucceed(Timeouts.timeout(asked, sizesMsMax), unknown)
+  }
+
   const service: TopicPartitionsService = {
     has: () => false,
     endsOf: (wanted) => endsByGroup(wanted, (topic, partition) => ownerOf(metadata.image(), topic, partition), endsInGroup),
+    sizesOf: (wanted) => endsByGroup(wanted, (topic, partition) => ownerOf(metadata.image(), topic, partition), sizesInGroup),
     lookAtMany: (topic, partitions) =>
       detailedEnds(
         topic,

@@ -256,3 +256,18 @@ export const PutAmqpPermissionBody = Schema.Struct({
   withoutTopic: Schema.optional(Schema.String),
   withoutTopics: flag
 })
+
+/** The recent messages with one exchange and routing key that have reached no queue. */
+export const AmqpUnroutable = Schema.Struct({
+  exchange: Schema.String,
+  /** It is absent if the caller may not read such messages. */
+  routingKey: Schema.optional(Schema.String),
+  count: Schema.Int,
+  lastAtMs: Schema.Number,
+  /** The publisher of the last message. */
+  clientId: Schema.String,
+  user: Schema.optional(Schema.String)
+})
+export type AmqpUnroutable = typeof AmqpUnroutable.Type
+
+export const AmqpUnroutableList = Schema.Array(AmqpUnroutable)

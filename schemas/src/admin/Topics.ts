@@ -8,6 +8,20 @@ import { Topic } from "../metadata/Topic.js"
 
 export const TopicList = Schema.Array(Topic)
 
+/** An item of `GET /api/v1/topic-details`. The figures are absent if the owner of a partition has not answered. */
+export const TopicDetails = Schema.Struct({
+  topic: Topic,
+  /** The size of one replica. */
+  sizeBytes: Schema.optional(Schema.Int),
+  /** Appended records, on average since a recent request. The first request for a topic has no rate. */
+  recordsPerSecond: Schema.optional(Schema.Number),
+  /** The mirror that keeps the topic read-only. */
+  mirror: Schema.optional(Schema.String)
+})
+export type TopicDetails = typeof TopicDetails.Type
+
+export const TopicDetailsList = Schema.Array(TopicDetails)
+
 const { engine, partitions, retentionMs, retentionBytes, cleanup, durability, mqttFilter, settings } = CreateTopic.fields
 
 export const CreateTopicBody = Schema.Struct({

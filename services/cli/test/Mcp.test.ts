@@ -6,8 +6,8 @@ import { createServer, type ServerResponse } from "node:http"
 import type { AddressInfo } from "node:net"
 import { join } from "node:path"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
-import { Client } from "@modelcontextprotocol/sdk/client/index.js"
-import { StdioClientTransport } from "@modelcontextprotocol/sdk/client/stdio.js"
+import { Client } from "@modelcontextprotocol/client"
+import { StdioClientTransport } from "@modelcontextprotocol/client/stdio"
 import { connectAsync } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { type Broker, bin, run, startBroker, temporaryDirectory } from "./cliProcess.js"
@@ -27,8 +27,11 @@ const api = async (method: string, path: string, body?: object) => {
   return text === "" ? undefined : JSON.parse(text)
 }
 
-const connect = async (words: ReadonlyArray<string> = [], environment: Record<string, string> = {}) => {
-  const client = new Client({ name: "test", version: "1" })
+const connect = async (words: ReadonlyArray<string> = [], environment: Record<string, string> = {}, revision?: string) => {
+  const client = new Client(
+    { name: "test", version: "1" },
+    revision === undefined ? {} : { versionNegotiation: { mode: { pin: revision } } }
+  )
   clients.push(client)
   const env = { EFFECTMQ_ADMIN_URL: broker.adminUrl, ...environment }
   await client.connect(
@@ -75,7 +78,7 @@ beforeAll(async () => {
   await api("PUT", "users/reader", { password: "secret", role: "viewer" })
   await api("POST", "acl/rules", { effect: "allow", action: "subscribe", filter: "orders", who: { user: "reader" } })
   await api("PUT", "acl/default", { effect: "deny" })
-  agent = await connect(["--allow-publish"])
+  agent = await connect(["--allow-publish"], {}, "2026-07-28")
 })
 
 afterAll(async () => {
@@ -87,7 +90,8 @@ afterAll(async () => {
 describe("the tools", () => {
   it("have plain object schemas, and only one of them writes", async () => {
     const { tools } = await agent.client.listTools()
-    expect(tools).toHaveLength(12)
+    expect(tools).toHaveLength(16)
+    expect(agent.client.getNegotiatedProtocolVersion()).toBe("2026-07-28")
     for (const { inputSchema } of tools) expect(inputSchema).toMatchObject({ type: "object", additionalProperties: false })
     expect(tools.filter(({ annotations }) => annotations?.readOnlyHint !== true).map(({ name }) => name)).toEqual([
       "publish_record"
@@ -128,6 +132,36 @@ describe("the tools", () => {
     await expect
       .poll(() => agent.answer("client_errors", { contains: "lamp" }))
       .toMatchObject({ clients: [{ clientId: login.clientId, errors: [{ what: expect.stringContaining("refused") }] }] })
+  })
+
+  it("show an exchange with its bindings, and the messages that reached no queue", async () => {
+    await api("PUT", "amqp/exchanges/events", { type: "direct" })
+    await api("POST", "amqp/bindings", { source: "events", destination: "jobs", destinationKind: "queue", routingKey: "paid" })
+    for (const routingKey of ["payed", "sent", "payed"])
+      await api("POST", "amqp/publish", { exchange: "events", routingKey, payload: "", properties: {} })
+    expect(await agent.answer("exchanges", { contains: "events" })).toMatchObject({ exchanges: [{ name: "events" }] })
+    expect(await agent.answer("exchanges", { name: "events" })).toMatchObject({
+      exchange: { type: "direct" },
+      bindings: [{ routingKey: "paid" }]
+    })
+    expect(await agent.answer("unroutable", { limit: 1 })).toMatchObject({
+      unroutable: [{ exchange: "events", routingKey: "payed", count: 2 }],
+      more: true
+    })
+  })
+
+  it("show a connector's problem with its remedy, and without its secrets", async () => {
+    const target = createServer((_, response) => response.writeHead(503).end()).listen(0, "127.0.0.1")
+    await once(target, "listening")
+    const url = `http://127.0.0.1:${(target.address() as AddressInfo).port}/hidden-path`
+    await api("PUT", "connectors/hook", { type: "webhook", url, topic: "orders", start: "earliest" })
+    onTestFinished(() => api("DELETE", "connectors/hook").finally(() => target.close().closeAllConnections()))
+    await expect
+      .poll(() => agent.answer("connectors"), { timeout: 15_000 })
+      .toMatchObject({ connectors: [{ name: "hook", lag: 3, remedy: expect.stringContaining("Look at its log") }] })
+    expect(await agent.answer("connectors", { after: "hook" })).toEqual({ connectors: [], more: false })
+    const { text } = await agent.call("connectors", { name: "hook" })
+    expect([text.includes("answered 503"), text.includes("hidden-path")]).toEqual([true, false])
   })
 
   it("publish a record", async () => {
@@ -213,6 +247,10 @@ describe("payloads", () => {
 describe("the login", () => {
   it("of a viewer has only the viewer's rights, also after its sign-in has ended", async () => {
     const viewer = await connect(["--user", "reader", "--allow-publish"], { EFFECTMQ_ADMIN_PASSWORD: "secret" })
+    expect(viewer.client.getNegotiatedProtocolVersion()).toBe("2025-11-25")
+    await enqueue("private-key", Buffer.from("lost"))
+    expect((await agent.answer("unroutable")).unroutable[0]).toHaveProperty("routingKey", "private-key")
+    expect((await viewer.answer("unroutable")).unroutable[0]).not.toHaveProperty("routingKey")
     expect((await viewer.answer("doctor")).checks).toHaveLength(9)
     expect((await viewer.answer("read_records", { topic: "orders" })).records).toHaveLength(3)
     expect(await viewer.error("read_records", { topic: "secrets" })).toContain("not authorized")

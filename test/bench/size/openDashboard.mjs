@@ -27,7 +27,7 @@ const listPages = [
   ["/cluster", "/cluster/groups"],
   "/changes?limit=500",
   ["/config", "/config/mqtt.ws.path"],
-  ...["/sessions", "/topics", "/groups", "/rocketmq-groups", "/schemas", "/users"].flatMap(pagesOf),
+  ...["/sessions", "/topics", "/topic-details", "/groups", "/rocketmq-groups", "/schemas", "/users"].flatMap(pagesOf),
   ...["/amqp/details/queues", "/amqp/exchanges"].flatMap(pagesOf),
   ...["connected=true", "order=traffic"].map((choice) => `/sessions?limit=51&contains=&${choice}`),
   ...["kafka", "amqp", "rocketmq"].flatMap((protocol) => searched(`/connections?protocol=${protocol}&limit=100&`)),

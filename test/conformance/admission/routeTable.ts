@@ -52,7 +52,7 @@ export const tenantRoutes = expand(`
   POST /sessions/:clientId/kick /sessions/:clientId/clear /groups/:group/reset /rocketmq-groups/:group/reset
   GET /amqp/queues /amqp/queues/:name /amqp/exchanges /amqp/bindings /amqp/policies /amqp/operator-policies /amqp/routing
   GET /amqp/details/queue-range /amqp/details/queues /amqp/details/queues/:name /amqp/details/exchanges /amqp/details/exchanges/:name /amqp-connections
-  GET /amqp/details/queues/:name/history
+  GET /amqp/details/queues/:name/history /connectors/:name/history /mirrors/:name/history /topic-details /amqp-unroutable
   GET|PUT|PATCH /amqp-labels
   PUT|DELETE /amqp/policies/:name /rules/:name
   GET /connectors /connectors/:name /mirrors /mirrors/:name

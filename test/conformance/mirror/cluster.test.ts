@@ -1,6 +1,7 @@
 /**
  * A mirror in a cluster of three nodes, and the writers that `copying.test.ts` does not have.
  */
+import { connect } from "amqplib"
 import { afterAll, beforeAll, describe, expect, it, onTestFailed, onTestFinished } from "vitest"
 import { buildBatch } from "../../../packages/kafka/test/support/batches.js"
 import { RemotingClient } from "../../clients/rocketmq/RemotingClient.js"
@@ -10,7 +11,7 @@ import { Broker, caughtUp } from "../../support/MirrorSites.js"
 import { until } from "../../support/Until.js"
 import type { Fields } from "../RawKafkaClient.js"
 
-describe("a mirror's target", { timeout: 60_000 }, () => {
+describe("a mirror's target", { timeout: 120_000 }, () => {
   let source: Broker
 
   beforeAll(async () => {
@@ -42,6 +43,13 @@ describe("a mirror's target", { timeout: 60_000 }, () => {
     const write = (partition: number) =>
       nodes[leaderIds[partition] - 1].send("wide", partition, buildBatch({ records: [["local", 10, Date.now()]] }))
     for (const partition of partitions) expect(await write(partition)).toMatchObject({ errorCode: 44 })
+    const sizes: Array<number> = (await nodes[0].admin("GET", "topics/wide/partitions")).map(({ sizeBytes }: Fields) => sizeBytes)
+    expect(await nodes[2].admin("GET", "topic-details?order=size")).toMatchObject([
+      { topic: { name: "wide" }, mirror: "wide", sizeBytes: sizes.reduce((sum, size) => sum + size) }
+    ])
+    await expect
+      .poll(async () => (await nodes[2].admin("GET", "mirrors/wide/history")).samples.at(-1), { timeout: 30_000, interval: 500 })
+      .toMatchObject({ lag: 0, partitions: 6, knownPartitions: 6 })
 
     for (const partition of partitions) {
       await source.produce("wide", partition, ["last"])
@@ -60,6 +68,28 @@ describe("a mirror's target", { timeout: 60_000 }, () => {
     for (const { leaderId, partitionIndex } of view.partitions)
       for (const { key } of (await nodes[leaderId - 1].read(view.name, partitionIndex)).records.values()) keys.add(key)
     expect(keys.size).toBe(partitions.length)
+
+    for (const { process } of nodes) {
+      const connection = await connect(`amqp://127.0.0.1:${process.amqpPort}`)
+      const channel = await connection.createConfirmChannel()
+      channel.publish("amq.direct", "nowhere", Buffer.from("lost"))
+      await channel.waitForConfirms()
+      await connection.close()
+    }
+    expect(await nodes[1].admin("GET", "amqp-unroutable")).toMatchObject([{ routingKey: "nowhere", count: 3 }])
+
+    // As a source, the cluster reports the positions that its rules on MQTT filters have on all nodes.
+    await nodes[0].admin("PUT", "topics/readings", { partitions: 6, mqttFilter: "plant/#" })
+    const rule = { sql: 'SELECT topic FROM "plant/#"', actions: [{ to: "topic", topic: "alerts" }] }
+    for (const site of [nodes[0], source]) await site.admin("PUT", "rules/alert", rule)
+    await source.admin("PUT", "mirrors/back", { brokers: [nodes[0].address], topics: ["readings"] })
+    await source.shows("back", /"partitions":6,"unknownPartitions":0/)
+    for (let index = 0; index < 12; index++)
+      await nodes[index % 3].admin("POST", "records/readings", { key: `plant/${index}`, payload: "" })
+    const { differences } = await source.admin("POST", "mirrors/back/promote")
+    expect(differences.filter(({ area }: Fields) => area === "jobs")).toEqual([])
+    await source.produce("readings", 0, ["plant/after"])
+    await expect.poll(() => source.offset("alerts", 0, -1), { timeout: 15_000 }).toBe(1)
   })
 
   it("refuses RocketMQ's producers and connectors, and can move a mirrored topic to another engine", async () => {

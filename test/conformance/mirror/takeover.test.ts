@@ -32,7 +32,8 @@ const define = async (site: Broker) => {
 
 const feed = async (keys: ReadonlyArray<string>) => {
   await remote.produce("feed", 0, keys)
-  for (const key of keys) await remote.admin("POST", "amqp/publish", { exchange: "", routingKey: "jobs", payload: btoa(key) })
+  for (const key of keys)
+    await remote.admin("POST", "amqp/publish", { exchange: "", routingKey: "jobs", payload: btoa(key), properties: {} })
 }
 
 const statusOf = async (site: Broker, connector: string) => (await site.admin("GET", `connectors/${connector}`)).status

@@ -18,6 +18,7 @@ import { binderOf } from "../internal/Binders.js"
 import { as091 } from "../internal/Formats.js"
 import { denialOf, passOwn } from "../internal/ownPublish.js"
 import { divert, routeTraced } from "../internal/passMessage.js"
+import { noteUnroutable } from "../internal/unroutable.js"
 import { nameRights } from "../NameRights.js"
 import type { Delivery, Publisher, Queue } from "../queue/Queue.js"
 import { checkedTable } from "./AmqpDeclarations.js"
@@ -105,7 +106,10 @@ const publish = Effect.gen(function* () {
     const count = passed?.trace === undefined ? route(publisher) : routeTraced(passed.trace, publisher, route)
     if (count === 0) done(undefined, false)
   })
-  if (!isRouted) context.counters.unroutable++
+  if (!isRouted) {
+    context.counters.unroutable++
+    noteUnroutable(context, own, exchange.name, original.routingKey)
+  }
   yield* audited(tenantId, "amqp-publish", exchange.name, `routing key ${original.routingKey}`)
   return ok({ routed: isRouted })
 })

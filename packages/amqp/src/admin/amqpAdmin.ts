@@ -23,6 +23,7 @@ import { QueueHistory } from "../internal/admin/QueueHistory.js"
 import * as QueueHistoryResource from "../internal/admin/QueueHistoryResource.js"
 import * as ShovelsResource from "../internal/admin/ShovelsResource.js"
 import { checkHostOfRequest } from "../internal/admin/taggedCallers.js"
+import * as UnroutableResource from "../internal/admin/UnroutableResource.js"
 import * as AmqpDetailsResource from "./AmqpDetailsResource.js"
 import * as AmqpLabelsResource from "./AmqpLabelsResource.js"
 import * as AmqpMessagesResource from "./AmqpMessagesResource.js"
@@ -47,7 +48,8 @@ const router = HttpRouter.concatAll(
   HostsResource.router,
   NodesResource.router,
   ParametersResource.router,
-  ShovelsResource.router
+  ShovelsResource.router,
+  UnroutableResource.router
 )
 
 const query = Queries.TenantQuery
@@ -120,6 +122,7 @@ const routes: Routes = {
     answer: Schema.Array(Details.AmqpConnectionSummary)
   }),
   "DELETE /amqp-connections/:id": operator("Closes one of them", { tag, query, body: CloseConnectionBody }),
+  "GET /amqp-unroutable": viewer("Recent messages that reached no queue", { query, answer: Details.AmqpUnroutableList }),
   "GET /amqp-hosts": viewer("The caller's virtual hosts, with their limits", {
     tag,
     scope: "caller",
@@ -225,7 +228,7 @@ const adminWith = (server: AmqpServerService, history: QueueHistory): ProtocolAd
   resources: {
     routes,
     router: HttpRouter.provideService(HttpRouter.concat(router, QueueHistoryResource.router(history)), AmqpServer, server),
-    lists: { "amqp-connections": {}, "amqp-nodes": {} },
+    lists: { "amqp-connections": {}, "amqp-nodes": {}, "amqp-unroutable": UnroutableResource.list },
     homes: { amqp: homesOf(server) }
   },
   clients: (tenant) => server.clients?.(tenant) ?? [],

@@ -9,6 +9,7 @@ import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
+import { noteUnroutableOf } from "../internal/unroutable.js"
 import type { Delivery, Queue } from "../queue/Queue.js"
 import { divert } from "../internal/passMessage.js"
 import { give } from "../internal/hostPublish.js"
@@ -130,6 +131,7 @@ export class Transaction {
     const one = ({ exchange, hasHeaders, mandatory, message, trace }: Publish): void => {
       if (give(channel, exchange, message, hasHeaders, all, 0, trace) > 0) return
       channel.connection.context.counters.unroutable++
+      noteUnroutableOf(channel.connection, exchange.name, message.routingKey)
       if (mandatory) channel.returned?.(message)
       all.settled(0, mandatory || channel.host.router.mayDropUnroutable, true)
     }

@@ -13,6 +13,7 @@ import type { Exchange } from "../exchanges/Exchange.js"
 import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
 import { divert } from "../internal/passMessage.js"
 import { type PublishingConnection, PublishTarget, type RoutingChannel } from "../internal/ChannelConnection.js"
+import { noteUnroutableOf } from "../internal/unroutable.js"
 import type { Confirms } from "./Confirms.js"
 import { replyAddress } from "./replies.js"
 import { checkCopies, decide, exchangeToPublish, give, pass } from "../internal/hostPublish.js"
@@ -90,6 +91,7 @@ export const publish = (
   const tag = confirms === undefined ? 0 : confirms.next()
   if (give(channel, exchange, message, hasHeaders, confirms, tag, trace) > 0) return
   counters.unroutable++
+  noteUnroutableOf(connection, exchange.name, message.routingKey)
   if (head.mandatory) returnMessage(channel, message)
   confirms?.settled(tag, head.mandatory || channel.host.router.mayDropUnroutable)
 }

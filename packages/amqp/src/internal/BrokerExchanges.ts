@@ -30,6 +30,7 @@ import { as091 } from "./Formats.js"
 import { denialOf, passOwn } from "./ownPublish.js"
 import { fromPlain, toPlain } from "./PlainProperties.js"
 import { fromHeaders, toHeaders } from "./PropertyHeaders.js"
+import { noteUnroutable } from "./unroutable.js"
 
 type Context = NonNullable<AmqpServerService["operatorAccess"]>["context"]
 
@@ -79,7 +80,9 @@ const publish = (
   if (isSourceId(sourceId)) message.sourceId = sourceId
   const settled = (_: number, accepted: boolean, isByRule?: boolean) =>
     done(accepted ? undefined : writeFailed("a queue refused the message", { isOutcomeUnknown: isByRule !== true }))
-  if (host.router.publish(exchange, message, true, { settled }, 0, rights) === 0) settled(0, host.router.mayDropUnroutable)
+  if (host.router.publish(exchange, message, true, { settled }, 0, rights) > 0) return
+  noteUnroutable(context, own, exchange.name, message.routingKey)
+  settled(0, host.router.mayDropUnroutable)
 }
 
 /** Answers how to cancel. @throws where the queue cannot be consumed */

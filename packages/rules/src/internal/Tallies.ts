@@ -1,6 +1,7 @@
 /**
  * The tallies of a node's rules and connectors. One lasts through changes of its definition.
  */
+import { LagHistories } from "@effectmq/admin/LagHistories"
 import type { LabelledValue } from "@effectmq/metrics/Meters"
 import { Tally } from "../core/Tally.js"
 
@@ -12,6 +13,7 @@ const figures: ReadonlyArray<Figure> = ["received", "sent", "failed", "deadLette
 const namedMax = 5
 
 export class Tallies {
+  readonly connectorHistories = new LagHistories()
   /** By tenant and name. */
   private readonly byKind = { rule: new Map<string, Tally>(), connector: new Map<string, Tally>() }
   /** So that totals never fall. */
@@ -40,6 +42,13 @@ export class Tallies {
     })
     const more = stalled.length > namedMax ? [`and ${stalled.length - namedMax} more`] : []
     return stalled.length === 0 ? undefined : [...stalled.slice(0, namedMax), ...more].join("; ")
+  }
+
+  sampleConnectors(nowMs: number): void {
+    this.connectorHistories.record(
+      Array.from(this.byKind.connector, ([key, { lag, sent }]) => [key, { lag, sent }]),
+      nowMs
+    )
   }
 
   lags(kind: JobKind): ReadonlyArray<LabelledValue> {

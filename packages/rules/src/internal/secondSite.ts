@@ -72,7 +72,7 @@ export const inboundAwaitedMirrorOf = (
   if (inboundId === undefined) return undefined
   if (into !== undefined) {
     const topic = topicOf(image, tenant, into)
-    return topic && activeMirrorOf(image, topic)?.name
+    return topic && awaitedMirrorOf(image, topic, { sharedId: inboundId, revision })
   }
   return siteMirrorsOf(image, tenant).find(
     ({ value: { id, jobsAskedAtVersion = 0 } }) =>

@@ -11,7 +11,7 @@ import type { ShardEnds } from "../RemoteShard.js"
 export type TopicPartition = readonly [topic: Topic, partition: number]
 
 /** The offsets of a partition, or the reason why they are unknown. */
-export type PartitionEnds = { readonly startOffset: number; readonly endOffset: number } | string
+export type PartitionEnds = { readonly startOffset: number; readonly endOffset: number; readonly sizeBytes?: number } | string
 
 type Request = typeof EndsOfMany.payloadSchema.Type
 type Answer = typeof EndsOfMany.successSchema.Type
@@ -59,8 +59,14 @@ export const endsByCall = <E>(
   wanted: ReadonlyArray<TopicPartition>,
   call: (request: Request) => Effect.Effect<Answer, E>
 ): Effect.Effect<ReadonlyArray<PartitionEnds>, E> =>
-  Effect.map(call(requestOf(wanted)), ({ committedOffsets, refusals, startOffsets }) => {
-    const ends = startOffsets.map((startOffset, at): PartitionEnds => ({ startOffset, endOffset: committedOffsets[at] }))
+  Effect.map(call(requestOf(wanted)), ({ committedOffsets, details, refusals, startOffsets }) => {
+    const ends = startOffsets.map(
+      (startOffset, at): PartitionEnds => ({
+        startOffset,
+        endOffset: committedOffsets[at],
+        ...(details && { sizeBytes: details.sizesBytes[at] })
+      })
+    )
     for (const { index, message } of refusals) ends[index] = message
     return ends
   })

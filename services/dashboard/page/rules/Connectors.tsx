@@ -1,11 +1,12 @@
 /**
- * Connectors with their lag; one of them with its options and errors.
+ * Connectors with their lag; one of them with its charts, options and errors.
  */
 import type { AnyConnectorView } from "@effectmq/schemas/admin/Rules"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
+import { LagCharts } from "../LagCharts.js"
 import { useLive } from "../live.js"
-import { visibleLines } from "../text.js"
+import { Options } from "../Options.js"
 import { caller } from "../rights.js"
 import { Field, Form, InputField, ItemHead, More, Name, NameLink, Problem, Table } from "../ui.js"
 import { Errors, figure, jobColumns } from "./status.js"
@@ -17,6 +18,18 @@ const source: ReadonlyArray<Input> = [
   ["filter", "or MQTT filter", "empty: fed by rules"]
 ]
 
+const s3: ReadonlyArray<Input> = [
+  ["s3.endpoint", "S3 endpoint", "https://s3.eu-west-1.amazonaws.com"],
+  ["s3.region", "Region"],
+  ["s3.bucket", "Bucket"],
+  ["s3.prefix", "Prefix", "none"],
+  ["s3.accessKeyId", "Access key"],
+  ["s3.secretAccessKey", "Secret key"]
+]
+
+const secretPaths: ReadonlySet<string> = new Set(["s3.secretAccessKey", "iceberg.token"])
+
+/** The first word of a key is the connector's type. */
 const inputsByType: Readonly<Record<string, ReadonlyArray<Input>>> = {
   webhook: [["url", "URL", "https://"], ...source],
   mqtt: [
@@ -31,6 +44,15 @@ const inputsByType: Readonly<Record<string, ReadonlyArray<Input>>> = {
     ["to.queue", "To queue"]
   ],
   parquet: [["folder", "Folder", "/var/lib/history"], ...source],
+  "parquet in S3": [...s3, ...source],
+  "parquet in Iceberg": [
+    ["iceberg.catalog", "Catalog URL", "https://"],
+    ["iceberg.table", "Table", "namespace.name"],
+    ["iceberg.warehouse", "Warehouse", "none"],
+    ["iceberg.token", "Catalog token", "none"],
+    ...s3,
+    ...source
+  ],
   postgres: [["url", "URL", "postgres://user:password@host/database"], ["table", "Table"], ...source],
   kafka: [
     ["url", "URL", "kafka://host:9092"],
@@ -44,7 +66,7 @@ const Add = ({ done }: { readonly done: () => void }) => {
   const [type, setType] = useState("webhook")
   const inputs = inputsByType[type] ?? []
   const send = async (field: (name: string) => string) => {
-    const body: Record<string, unknown> = { type }
+    const body: Record<string, unknown> = { type: type.split(" ")[0] }
     for (const [path] of inputs) {
       const [name = "", below] = path.split(".")
       const value = field(path)
@@ -69,7 +91,11 @@ const Add = ({ done }: { readonly done: () => void }) => {
         </Field>
         {inputs.map(([path, label, placeholder]) => (
           <Field key={path} label={label}>
-            <input name={path} placeholder={placeholder} autocomplete="off" />
+            {secretPaths.has(path) ? (
+              <input name={path} placeholder={placeholder} type="password" autocomplete="new-password" />
+            ) : (
+              <input name={path} placeholder={placeholder} autocomplete="off" />
+            )}
           </Field>
         ))}
       </Form>
@@ -114,7 +140,10 @@ export const Connectors = ({ item }: { readonly item: string }) => {
       {item === "" ? <Add done={connectors.reload} /> : null}
       {one === undefined ? null : (
         <>
-          <pre>{visibleLines(JSON.stringify(one.options, undefined, 2))}</pre>
+          <div class="charts">
+            <LagCharts of="connectors" name={one.name} />
+            <Options of={one.options} />
+          </div>
           <Errors status={one.status} />
         </>
       )}

@@ -1,12 +1,14 @@
 /**
  * What the pages of rules and of connectors have in common: state, counters, last errors and the buttons.
  */
+import { advised, remedyFor } from "@effectmq/schemas/admin/problemAdvice"
 import type { JobStatus } from "@effectmq/schemas/admin/Rules"
 import { call } from "../api.js"
 import { Act, Delete } from "../ask.js"
+import { Problems } from "../Problems.js"
 import { Needs } from "../rights.js"
 import { number } from "../text.js"
-import { Ago, type Column, Problem, Table, TextLine } from "../ui.js"
+import { Ago, type Column, Table, TextLine } from "../ui.js"
 
 export interface Job {
   readonly name: string
@@ -59,8 +61,8 @@ export const jobColumns = <A extends Job>(noun: "rule" | "connector", isPaused: 
 
 export const Errors = ({ status }: { readonly status: JobStatus }) => (
   <section aria-labelledby="errors">
+    <Problems of={status.problem === undefined ? [] : [advised(`Retrying: ${status.problem}`)]} />
     <h2 id="errors">Last errors</h2>
-    <Problem of={status.problem && `Retrying: ${status.problem}`} />
     <Table<JobStatus["errors"][number]>
       label="Last errors"
       items={status.errors}
@@ -69,7 +71,8 @@ export const Errors = ({ status }: { readonly status: JobStatus }) => (
       columns={[
         { head: "Last", cell: ({ atMs }) => <Ago ms={atMs} /> },
         { head: "Count", right: true, cell: ({ count }) => number(count) },
-        { head: "Error", cell: ({ message }) => <TextLine text={message} /> }
+        { head: "Error", cell: ({ message }) => <TextLine text={message} /> },
+        { head: "Remedy", cell: ({ message }) => <span class="sentence">{remedyFor(message)}</span> }
       ]}
     />
   </section>

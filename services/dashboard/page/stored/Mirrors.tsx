@@ -1,13 +1,18 @@
 /**
- * Mirrors of other clusters with their lag; one of them with its topics and problems.
+ * Mirrors of other clusters with their lag; one of them with its charts, problems, topics and differences from the source.
  */
 import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import { problemsOfMirror } from "@effectmq/schemas/admin/problemAdvice"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { Act, Delete } from "../ask.js"
+import { LagCharts } from "../LagCharts.js"
 import { useLive } from "../live.js"
-import { count, date, duration, number, short, visible, visibleLines } from "../text.js"
+import { Options } from "../Options.js"
+import { Problems } from "../Problems.js"
+import { count, date, duration, number, short, visible } from "../text.js"
 import { actionsColumn, ItemHead, Name, NameLink, Problem, Table, TextLine } from "../ui.js"
+import { AddMirror } from "./AddMirror.js"
 
 /** Only a topic that is being copied has a lag. A zero for the others would say that they are complete. */
 const ifCopying = (topics: ReadonlyArray<MirroredTopicView>, textOf: (copying: ReadonlyArray<MirroredTopicView>) => string) => {
@@ -55,7 +60,7 @@ const Differences = ({ mirror: { differences = [], isCompared } }: Pick<MirrorPr
     none={isCompared === true ? "No difference from the source was found." : "The two sides have not been compared yet."}
     columns={[
       { head: "Area", cell: ({ area, opensRights }) => (opensRights === true ? <strong>open rights</strong> : area) },
-      { head: "Difference from the source", cell: ({ text }) => <TextLine text={visible(text)} /> }
+      { head: "Difference", cell: ({ text }) => <span class="sentence">{visible(text)}</span> }
     ]}
   />
 )
@@ -94,9 +99,12 @@ const Actions = ({
 
 const OneMirror = ({ mirror, done }: MirrorProps) => (
   <>
-    {[...mirror.problems, ...mirror.warnings].map((text) => (
-      <Problem key={text} of={text} />
-    ))}
+    <Problems of={problemsOfMirror(mirror)} />
+    <div class="charts">
+      <LagCharts of="mirrors" name={mirror.name} />
+      <Options of={mirror.options} />
+    </div>
+    <h2>Topics</h2>
     <Table<MirroredTopicView>
       label="Mirrored topics"
       items={mirror.topics}
@@ -121,8 +129,12 @@ const OneMirror = ({ mirror, done }: MirrorProps) => (
         )
       ]}
     />
-    {mirror.state === "copying" ? <Differences mirror={mirror} /> : null}
-    <pre>{visibleLines(JSON.stringify(mirror.options, undefined, 2))}</pre>
+    {mirror.state === "copying" ? (
+      <>
+        <h2>Differences from the source</h2>
+        <Differences mirror={mirror} />
+      </>
+    ) : null}
   </>
 )
 
@@ -142,11 +154,7 @@ export const Mirrors = ({ item }: { readonly item: string }) => {
         label="Mirrors"
         items={shown}
         id={({ name }) => name}
-        none={
-          item === ""
-            ? "No mirrors. effectmq mirror create copies topics from another cluster at equal offsets."
-            : "Mirror not found."
-        }
+        none={item === "" ? "No mirrors. A mirror copies topics from another cluster at equal offsets." : "Mirror not found."}
         columns={[
           { head: "Name", cell: ({ name }) => <NameLink place="mirrors" name={name} /> },
           { head: "State", cell: ({ state }) => state },
@@ -162,6 +170,7 @@ export const Mirrors = ({ item }: { readonly item: string }) => {
           actionsColumn((mirror) => <Actions mirror={mirror} done={mirrors.reload} warn={setWarnings} />)
         ]}
       />
+      {item === "" ? <AddMirror done={mirrors.reload} /> : null}
       {one === undefined ? null : <OneMirror mirror={one} done={mirrors.reload} />}
     </>
   )

@@ -1,40 +1,70 @@
 /**
- * Stored topics: made, changed and deleted.
+ * The list of stored topics, with their sizes and rates.
  */
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { TopicDetails } from "@effectmq/schemas/admin/Topics"
+import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
 import { Delete } from "../ask.js"
-import { short } from "../text.js"
-import { actionsColumn, Form, InputField, More, Name, NameLink, SearchTable, useSearch } from "../ui.js"
+import { bytes, rate, short } from "../text.js"
+import { actionsColumn, Field, Form, InputField, More, Name, NameLink, pageSize, SearchTable, useSearch } from "../ui.js"
 import { OneTopic } from "./OneTopic.js"
 
+const TopicName = ({ mirror, topic }: TopicDetails) => (
+  <span>
+    <NameLink place="topics" name={topic.name} />{" "}
+    {mirror === undefined ? null : (
+      <a class="badge" href={`#/mirrors/${mirror}`} title={`Read-only until the mirror ${mirror} is promoted`}>
+        mirrored
+      </a>
+    )}
+  </span>
+)
+
 const List = () => {
-  const search = useSearch()
-  const topics = useLive<ReadonlyArray<Topic>>(["topics"], search.query)
+  const [order, setOrder] = useState("name")
+  const byName = useSearch()
+  // The other orders change all the time, so they have only a first page.
+  const search =
+    order === "name" ? byName : { ...byName, pageNumber: 1, query: { ...byName.query, after: undefined, limit: pageSize } }
+  const topics = useLive<ReadonlyArray<TopicDetails>>(["topic-details"], { ...search.query, order })
   return (
     <>
-      <SearchTable<Topic>
+      <SearchTable<TopicDetails>
         label="Topics"
         search={search}
         list={topics}
-        id={(topic) => topic.name}
+        id={({ topic }) => topic.name}
         none="No topics found."
         columns={[
-          { head: "Topic", cell: (each) => <NameLink place="topics" name={each.name} /> },
-          { head: "Partitions", cell: (each) => each.partitions, right: true },
-          { head: "Storage", cell: (each) => each.engine },
-          { head: "Cleanup", cell: (each) => each.cleanup },
-          { head: "MQTT filter", cell: (each) => <Name text={each.mqttFilter} /> },
-          actionsColumn((each) => (
+          { head: "Topic", cell: (each) => <TopicName {...each} /> },
+          { head: "Partitions", cell: ({ topic }) => topic.partitions, right: true },
+          { head: "Size", cell: ({ sizeBytes }) => (sizeBytes === undefined ? "–" : bytes(sizeBytes)), right: true },
+          {
+            head: "In/s",
+            cell: ({ recordsPerSecond }) => (recordsPerSecond === undefined ? "–" : rate(recordsPerSecond)),
+            right: true
+          },
+          { head: "Storage", cell: ({ topic }) => topic.engine },
+          { head: "Cleanup", cell: ({ topic }) => topic.cleanup },
+          { head: "MQTT filter", cell: ({ topic }) => <Name text={topic.mqttFilter} /> },
+          actionsColumn(({ topic: { name } }) => (
             <Delete
-              path={["topics", each.name]}
-              question={`Delete the topic ${short(each.name)} and all its records?`}
+              path={["topics", name]}
+              question={`Delete the topic ${short(name)} and all its records?`}
               done={topics.reload}
             />
           ))
         ]}
-      />
+      >
+        <Field label="Sort by">
+          <select value={order} onChange={({ currentTarget }) => setOrder(currentTarget.value)}>
+            <option value="name">name</option>
+            <option value="size">size (top {pageSize})</option>
+            <option value="rate">rate (top {pageSize})</option>
+          </select>
+        </Field>
+      </SearchTable>
       <More label="New topic">
         <Form
           label="Create topic"

@@ -22,6 +22,7 @@ import {
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as ParseResult from "effect/ParseResult"
@@ -139,9 +140,14 @@ const listConnectors = Effect.gen(function* () {
   return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), anyConnectors, yield* tenant), viewOf))
 })
 
+const showHistory = Effect.zipWith(NodeRules, named(anyConnectors), ({ tallies }, connector) =>
+  ok(tallies.connectorHistories.of(connector.tenant, connector.name, agreedNowMs()))
+)
+
 export const router = HttpRouter.empty.pipe(
   HttpRouter.get("/connectors", listConnectors),
   HttpRouter.get("/connectors/:name", Effect.map(Effect.flatMap(named(anyConnectors), viewOf), ok)),
+  HttpRouter.get("/connectors/:name/history", showHistory),
   HttpRouter.put("/connectors/:name", putConnector),
   HttpRouter.del("/connectors/:name", deleteConnector),
   HttpRouter.post("/connectors/:name/pause", pause(true)),

@@ -2,10 +2,11 @@
  * Rules and connectors in the admin API. Only administrators say where messages go.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import type { MergedList } from "@effectmq/admin/ListOrder"
+import { summedWithHistories } from "@effectmq/admin/LagHistories"
 import type { Resources } from "@effectmq/admin/Protocol"
 import { TenantQuery as query } from "@effectmq/admin/Queries"
 import { administrator, operator, type Routes, viewer } from "@effectmq/admin/Routes"
+import { LagHistory } from "@effectmq/schemas/admin/LagHistory"
 import * as Rules from "@effectmq/schemas/admin/Rules"
 import type { Authenticator } from "@effectmq/security/Authenticator"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -34,6 +35,7 @@ const routes: Routes = {
     answer: Schema.Array(Rules.AnyConnectorView)
   }),
   "GET /connectors/:name": viewer("One connector, without its secrets", { query, answer: Rules.AnyConnectorView }),
+  "GET /connectors/:name/history": viewer("Its lag and traffic in the last half hour", { query, answer: LagHistory }),
   "PUT /connectors/:name": administrator("Creates or replaces a connector", {
     // A connector reaches the node's network, disks, secrets and AWS identity.
     scope: "cluster",
@@ -48,19 +50,13 @@ const routes: Routes = {
 
 type View = Pick<Rules.RuleView, "name" | "status">
 
-const summed: MergedList = {
-  isOfGroups: true,
-  sum: (answers, isPartial) => {
-    const byNode = answers.map((answer) => new Map(([answer].flat() as Array<View>).map((view) => [view.name, view])))
-    const views = [...byNode[0].values()].map((view) => ({
-      ...view,
-      status: sumStatus(
-        byNode.flatMap((views) => views.get(view.name)?.status ?? []),
-        isPartial
-      )
-    }))
-    return Array.isArray(answers[0]) ? views : views[0]
-  }
+const sum = (answers: ReadonlyArray<unknown>, isPartial?: boolean) => {
+  const byNode = answers.map((answer) => new Map(([answer].flat() as Array<View>).map((view) => [view.name, view])))
+  const views = [...byNode[0].values()].map((view) => ({
+    ...view,
+    status: sumStatus(byNode.flatMap((views) => views.get(view.name)?.status ?? []), isPartial)
+  }))
+  return Array.isArray(answers[0]) ? views : views[0]
 }
 
 export const resourcesOf = (context: Context.Context<NodeRules | ShardEngines | Authenticator>): Resources => ({
@@ -72,5 +68,5 @@ export const resourcesOf = (context: Context.Context<NodeRules | ShardEngines | 
         Context.merge(context, request)
     )
   ),
-  lists: { rules: summed, connectors: summed }
+  lists: { rules: { sum }, connectors: summedWithHistories(sum) }
 })

@@ -1,7 +1,7 @@
 /**
  * A tool of the MCP server. One schema both describes its arguments to the agent and validates them, because the SDK does not validate them.
  */
-import type { Tool as Listing } from "@modelcontextprotocol/sdk/types.js"
+import type { Tool as Listing } from "@modelcontextprotocol/server"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as JSONSchema from "effect/JSONSchema"
@@ -36,8 +36,8 @@ export const makeTool = <A, I>({ description, input, isReadOnly = true, name, ru
     listing: {
       name,
       description,
-      inputSchema: JSONSchema.make(input, { target: "jsonSchema2020-12" }) as Listing["inputSchema"],
-      annotations: { readOnlyHint: isReadOnly }
+      inputSchema: { ...(JSONSchema.make(input, { target: "jsonSchema2020-12" }) as object), type: "object" },
+      annotations: { readOnlyHint: isReadOnly, openWorldHint: false }
     },
     run: (login, given) =>
       Effect.gen(function* () {

@@ -2,16 +2,11 @@
  * Serves the tools over the Model Context Protocol until standard input ends. Standard output carries only the protocol's messages.
  */
 import process from "node:process"
+import { PassThrough } from "node:stream"
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import { version } from "@effectmq/server/Version"
-import { Server } from "@modelcontextprotocol/sdk/server/index.js"
-import { StdioServerTransport } from "@modelcontextprotocol/sdk/server/stdio.js"
-import {
-  CallToolRequestSchema,
-  type CallToolResult,
-  ErrorCode,
-  ListToolsRequestSchema,
-  McpError
-} from "@modelcontextprotocol/sdk/types.js"
+import { type CallToolResult, ProtocolError, ProtocolErrorCode, Server } from "@modelcontextprotocol/server"
+import { StdioServerTransport, serveStdio } from "@modelcontextprotocol/server/stdio"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { type CliFailure, failed } from "../../CliFailure.js"
@@ -49,15 +44,12 @@ export const serve = ({ allowPublish, ...options }: ServeOptions): Effect.Effect
     const tools = allowPublish ? [...readingTools, publishTool] : readingTools
     const calls = yield* Effect.makeSemaphore(concurrentCallsMax)
 
-    const server = new Server({ name: "effectmq", version }, { capabilities: { tools: {} }, instructions })
-    server.onerror = ({ message }) => log(`protocol error: ${message}`)
-    server.setRequestHandler(ListToolsRequestSchema, () => ({ tools: tools.map(({ listing }) => listing) }))
-    server.setRequestHandler(CallToolRequestSchema, ({ params: { arguments: given = {}, name } }, { signal }) => {
+    const callTool = (name: string, given: unknown, signal: AbortSignal): Promise<CallToolResult> => {
       const tool = tools.find(({ listing }) => listing.name === name)
       if (tool === undefined) {
         const problem = name === publishTool.listing.name ? "publishing needs effectmq mcp --allow-publish" : "unknown tool"
         log(`${name}: ${problem}`)
-        throw new McpError(ErrorCode.InvalidParams, problem)
+        throw new ProtocolError(ProtocolErrorCode.InvalidParams, problem)
       }
       const result = tool.run(login, given).pipe(
         calls.withPermitsIfAvailable(1),
@@ -75,14 +67,32 @@ export const serve = ({ allowPublish, ...options }: ServeOptions): Effect.Effect
         })
       )
       return Effect.runPromise(result, { signal })
-    })
+    }
+
+    // The client's first message chooses the revision of the protocol, and the SDK then asks for a server.
+    const makeServer = () => {
+      const server = new Server({ name: "effectmq", version }, { capabilities: { tools: {} }, instructions })
+      server.setRequestHandler("tools/list", () => ({ tools: tools.map(({ listing }) => listing) }))
+      server.setRequestHandler("tools/call", ({ params }, { mcpReq }) =>
+        callTool(params.name, params.arguments ?? {}, mcpReq.signal)
+      )
+      return server
+    }
 
     yield* Effect.async<void, CliFailure>((resume) => {
-      // The transport closes itself only if a message exceeds its buffer. It does not notice the end of its input.
-      server.onclose = () => resume(failed("stopped after a protocol error"))
-      process.stdin.once("end", () => resume(Effect.void))
-      server.connect(new StdioServerTransport()).catch((error) => resume(Effect.die(error)))
+      // At the end of its input, the transport would abort the running calls. So it reads a stream that never ends.
+      const transport = new StdioServerTransport(process.stdin.pipe(new PassThrough(), { end: false }))
+      serveStdio(makeServer, { transport, onerror: ({ message }) => log(`protocol error: ${message}`) })
+      // It then closes only if a message exceeds its buffer, or if its output fails.
+      const { onclose } = transport
+      transport.onclose = () => {
+        onclose?.()
+        resume(failed("stopped after a protocol error"))
+      }
+      process.stdin.once("error", () => void transport.close())
+      process.stdin.once("end", () => resume(nextTurn))
     })
     // Calls that are still running get their answers.
     yield* calls.take(concurrentCallsMax)
+    yield* nextTurn
   }).pipe(Effect.scoped)

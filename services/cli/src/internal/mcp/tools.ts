@@ -3,13 +3,16 @@
  */
 import { AclVerdict, TryAclBody } from "@effectmq/schemas/admin/Acl"
 import { AlarmList } from "@effectmq/schemas/admin/Alarms"
-import { AmqpBindingList, AmqpQueueList } from "@effectmq/schemas/admin/Amqp"
-import { AmqpMessageView, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
+import { AmqpBindingList, AmqpExchangeList, AmqpQueueList } from "@effectmq/schemas/admin/Amqp"
+import { AmqpExchangeDetails, AmqpMessageView, AmqpQueueDetails, AmqpUnroutableList } from "@effectmq/schemas/admin/AmqpDetails"
 import { Backlog } from "@effectmq/schemas/admin/Backlog"
 import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import { GroupList, GroupView } from "@effectmq/schemas/admin/Groups"
+import { MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import { problemsOfMirror, remedyFor } from "@effectmq/schemas/admin/problemAdvice"
 import { RecordPage } from "@effectmq/schemas/admin/Records"
 import { RouteTrial, TryRouteBody } from "@effectmq/schemas/admin/Routing"
+import { AnyConnectorView } from "@effectmq/schemas/admin/Rules"
 import { ClientErrorList } from "@effectmq/schemas/admin/Sessions"
 import { Status } from "@effectmq/schemas/admin/Status"
 import { TopicList, TopicPartitionList } from "@effectmq/schemas/admin/Topics"
@@ -44,12 +47,30 @@ const shortText = text(1024)
 const noArguments = Schema.Record({ key: Schema.String, value: Schema.Never })
 const limitField = optional(integer(1, 100), `The most items to return. Default: ${limitDefault}.`)
 
+type Page = { readonly contains?: string; readonly after?: string; readonly limit: number }
+type List = (target: AdminTarget, page: Page) => Effect.Effect<ReadonlyArray<unknown>, CliFailure>
+
+const pagedList =
+  <A, I>(path: ReadonlyArray<string>, schema: Schema.Schema<ReadonlyArray<A>, I>): List =>
+  (target, query) =>
+    call(target, { path, query }, schema)
+
+/** For a route that returns all its objects, in the order of their names. */
+const wholeList =
+  <A extends { readonly name: string }, I>(resource: string, schema: Schema.Schema<A, I>, summaryOf: (item: A) => object): List =>
+  (target, { after = "", contains = "", limit }) =>
+    Effect.map(call(target, { path: [resource] }, Schema.Array(schema)), (all) =>
+      all
+        .filter(({ name }) => name > after && name.toLowerCase().includes(contains.toLowerCase()))
+        .slice(0, limit)
+        .map(summaryOf)
+    )
+
 /** A tool that lists objects page by page, or shows one object in detail. */
-const catalogTool = <A, I>(definition: {
+const catalogTool = (definition: {
   readonly name: string
   readonly description: string
-  readonly path: ReadonlyArray<string>
-  readonly list: Schema.Schema<ReadonlyArray<A>, I>
+  readonly list: List
   readonly show: (target: AdminTarget, name: string) => Effect.Effect<object, CliFailure>
 }): Tool =>
   makeTool({
@@ -68,13 +89,10 @@ const catalogTool = <A, I>(definition: {
           : definition.show(target, name)
       }
       const { limit = limitDefault } = page
-      return Effect.map(
-        call(target, { path: definition.path, query: { ...page, limit: limit + 1 } }, definition.list),
-        (all) => ({
-          [definition.name]: all.slice(0, limit),
-          more: all.length > limit
-        })
-      )
+      return Effect.map(definition.list(target, { ...page, limit: limit + 1 }), (all) => ({
+        [definition.name]: all.slice(0, limit),
+        more: all.length > limit
+      }))
     }
   })
 
@@ -113,8 +131,7 @@ const doctor = makeTool({
 const topics = catalogTool({
   name: "topics",
   description: "Lists stored topics, or shows one with the offsets and the size of each partition.",
-  path: ["topics"],
-  list: TopicList,
+  list: pagedList(["topics"], TopicList),
   show: (target, name) =>
     Effect.all({
       topic: call(target, { path: ["topics", name] }, Topic),
@@ -125,8 +142,7 @@ const topics = catalogTool({
 const queues = catalogTool({
   name: "queues",
   description: "Lists AMQP queues with their numbers of messages and consumers, or shows one with its policy and bindings.",
-  path: ["amqp", "queues"],
-  list: AmqpQueueList,
+  list: pagedList(["amqp", "queues"], AmqpQueueList),
   show: (target, name) =>
     Effect.all({
       queue: call(target, { path: ["amqp", "details", "queues", name] }, AmqpQueueDetails),
@@ -139,9 +155,86 @@ const queues = catalogTool({
 const groups = catalogTool({
   name: "groups",
   description: "Lists Kafka consumer groups with their lag, or shows one with its members and the lag of each partition.",
-  path: ["groups"],
-  list: GroupList,
+  list: pagedList(["groups"], GroupList),
   show: (target, name) => call(target, { path: ["groups", name] }, GroupView)
+})
+
+const exchanges = catalogTool({
+  name: "exchanges",
+  description: "Lists AMQP exchanges, or shows one with its policy and its first 1,000 bindings.",
+  list: pagedList(["amqp", "exchanges"], AmqpExchangeList),
+  show: (target, name) =>
+    name === ""
+      ? usage("the default exchange has no bindings: it routes a message to the queue that its routing key names")
+      : Effect.all({
+          exchange: call(target, { path: ["amqp", "details", "exchanges", name] }, AmqpExchangeDetails),
+          bindings: call(target, { path: ["amqp", "bindings"], query: { source: name, limit: 1000 } }, AmqpBindingList)
+        })
+})
+
+const unroutable = makeTool({
+  name: "unroutable",
+  description:
+    "Shows which published AMQP messages have recently reached no queue, newest first: their exchange, routing key, number and last " +
+    "publisher. Their payloads are not kept. Give the exchange and the key to the tool route to see why.",
+  input: Schema.Struct({ limit: limitField }),
+  run: (target, { limit = limitDefault }) =>
+    Effect.map(call(target, { path: ["amqp-unroutable"] }, AmqpUnroutableList), (all) => ({
+      unroutable: all.slice(0, limit),
+      more: all.length > limit
+    }))
+})
+
+const connectors = catalogTool({
+  name: "connectors",
+  description:
+    "Lists connectors with their lag, their current problem and its remedy, or shows one with its options and last errors.",
+  list: wholeList(
+    "connectors",
+    AnyConnectorView,
+    ({ options: { isPaused, type }, status: { errors: _, ...status }, ...named }) => ({
+      ...named,
+      type,
+      isPaused,
+      ...status,
+      remedy: remedyFor(status.problem ?? "")
+    })
+  ),
+  show: (target, name) =>
+    Effect.map(call(target, { path: ["connectors", name] }, AnyConnectorView), (connector) => ({
+      ...connector,
+      remedy: remedyFor(connector.status.problem ?? "")
+    }))
+})
+
+const mirrorSummaryOf = (mirror: MirrorView) => {
+  const copying = mirror.topics.filter(({ state }) => state === "copying")
+  const isKnown = copying.length > 0 && copying.every(({ unknownPartitions }) => unknownPartitions === 0)
+  return {
+    name: mirror.name,
+    state: mirror.state,
+    brokers: mirror.options.brokers,
+    topicCount: mirror.topics.length,
+    lag: isKnown ? copying.reduce((sum, { lag }) => sum + lag, 0) : undefined,
+    lagSeconds: copying.length > 0 ? copying.reduce((most, { lagSeconds }) => Math.max(most, lagSeconds), 0) : undefined,
+    problemCount: problemsOfMirror(mirror).length
+  }
+}
+
+const mirrors = catalogTool({
+  name: "mirrors",
+  description:
+    "Lists the mirrors of other clusters with their lag, or shows one with its problems and their remedies, its topics, and the " +
+    "differences from its source that applications would find after a switch.",
+  list: wholeList("mirrors", MirrorView, mirrorSummaryOf),
+  show: (target, name) =>
+    Effect.map(call(target, { path: ["mirrors", name] }, MirrorView), (mirror) => ({
+      ...mirror,
+      warnings: undefined,
+      problems: problemsOfMirror(mirror),
+      // A long list is cut at its end.
+      topics: mirror.topics.toSorted((left, right) => right.lag - left.lag)
+    }))
 })
 
 const backlog = makeTool({
@@ -238,11 +331,15 @@ export const readingTools: ReadonlyArray<Tool> = [
   doctor,
   topics,
   queues,
+  exchanges,
   groups,
+  connectors,
+  mirrors,
   backlog,
   readRecords,
   peekQueue,
   route,
+  unroutable,
   clientErrors,
   checkAccess
 ]

@@ -10,6 +10,7 @@ import type { Exchange } from "../../../exchanges/Exchange.js"
 import type { Publisher } from "../../../queue/Queue.js"
 import { checkCopies, decide, exchangeToPublish, give, pass } from "../../hostPublish.js"
 import { divert } from "../../passMessage.js"
+import { noteUnroutableOf } from "../../unroutable.js"
 import { type Address, parseAddress } from "../Address.js"
 import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
 import { type Composite, composite } from "../codec/Composite.js"
@@ -132,7 +133,10 @@ export class PublisherLink extends IncomingLink implements Publisher {
         throw new Amqp10Error("amqp:not-found", `no queue '${this.routingKey}' in vhost '${client.host.name}'`)
       transaction.work.publish(exchange, message, hasHeaders, false, passed?.trace)
       this.answer(tag, acceptedOutcome, state)
-    } else if (give(client, exchange, message, hasHeaders, publisher, tag, passed?.trace) === 0) this.unroutable(tag)
+    } else if (give(client, exchange, message, hasHeaders, publisher, tag, passed?.trace) === 0) {
+      noteUnroutableOf(client.connection, exchange.name, message.routingKey)
+      this.unroutable(tag)
+    }
   }
 
   private receiveWhenDecided(decision: Promise<Pipeline>, ...delivery: Parameters<PublisherLink["receive"]>): void {

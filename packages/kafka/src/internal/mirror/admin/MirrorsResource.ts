@@ -15,6 +15,7 @@ import {
   pathPart,
   tenant
 } from "@effectmq/admin/AdminRequest"
+import { type LagHistories, summedWithHistories } from "@effectmq/admin/LagHistories"
 import type { Resources } from "@effectmq/admin/Protocol"
 import { TenantQuery as query } from "@effectmq/admin/Queries"
 import { administrator, type Routes, viewer } from "@effectmq/admin/Routes"
@@ -22,9 +23,11 @@ import { randomId } from "@effectmq/metadata/Controller"
 import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { LagHistory } from "@effectmq/schemas/admin/LagHistory"
 import { MirrorView, PromoteMirrorBody, ResumeMirrorBody } from "@effectmq/schemas/admin/Mirrors"
 import { type ClusterMirror, clusterMirrors, clusterMirrorsSince, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { jobNamePattern } from "@effectmq/schemas/metadata/Rule"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import * as Effect from "effect/Effect"
@@ -38,6 +41,7 @@ type Mirror = Definitions.Defined<ClusterMirror>
 const routes: Routes = {
   "GET /mirrors": viewer("Mirrors of other clusters, with their lag", { query, answer: Schema.Array(MirrorView) }),
   "GET /mirrors/:name": viewer("One mirror, without its secrets", { query, answer: MirrorView }),
+  "GET /mirrors/:name/history": viewer("Its lag in the last half hour", { query, answer: LagHistory }),
   "PUT /mirrors/:name": administrator("Creates a mirror, or replaces its options", {
     scope: "cluster",
     query,
@@ -99,7 +103,11 @@ const update = (
     return Effect.succeed({ steps: [step], result: undefined })
   }).pipe(Effect.mapError((error) => (error instanceof AdminError ? error : ofMetadata(error))))
 
-export const mirrorResources = (load: Effect.Effect<MirrorEngine>, { authenticator }: RightsPorts): Resources => {
+export const mirrorResources = (
+  load: Effect.Effect<MirrorEngine>,
+  { authenticator }: RightsPorts,
+  histories: LagHistories
+): Resources => {
   const viewOf = (mirror: Mirror) => Effect.map(load, (engine) => engine.viewOf(mirror))
 
   const put = Effect.gen(function* () {
@@ -186,14 +194,17 @@ export const mirrorResources = (load: Effect.Effect<MirrorEngine>, { authenticat
     return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), clusterMirrors, yield* tenant), viewOf))
   })
 
+  const history = Effect.map(named, (mirror) => ok(histories.of(mirror.tenant, mirror.name, agreedNowMs())))
+
   const router = HttpRouter.empty.pipe(
     HttpRouter.get("/mirrors", list),
     HttpRouter.get("/mirrors/:name", Effect.map(Effect.flatMap(named, viewOf), ok)),
+    HttpRouter.get("/mirrors/:name/history", history),
     HttpRouter.put("/mirrors/:name", put),
     HttpRouter.post("/mirrors/:name/promote", promote),
     HttpRouter.post("/mirrors/:name/failover", failover),
     HttpRouter.post("/mirrors/:name/resume", resume),
     HttpRouter.del("/mirrors/:name", remove)
   )
-  return { routes, router, lists: { mirrors: { sum: sumViews } } }
+  return { routes, router, lists: { mirrors: summedWithHistories(sumViews) } }
 }
