@@ -5,7 +5,7 @@ import type { TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import type { KafkaOptions } from "../KafkaOptions.js"
 
 /** The protocol's numbers for the kinds of a config. */
-export const configType = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7 } as const
+export const configType = { boolean: 1, string: 2, int: 3, short: 4, long: 5, double: 6, list: 7 } as const
 
 /** What of a topic the configs say; what is not there keeps all, or binds nothing. */
 export type ConfigFields = Omit<TopicConfig, "partitions"> & { readonly engine?: string | undefined }

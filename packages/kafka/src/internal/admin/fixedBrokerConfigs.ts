@@ -21,7 +21,7 @@ export interface BrokerView {
 const inUrl = (host: string) => (host.includes(":") ? `[${host}]` : host)
 
 export const fixedBrokerConfigs = ({ broker, connection, node, rack, usesSasl }: BrokerView): ReadonlyArray<ShownConfig> => {
-  const { boolean, int, list, string } = configType
+  const { boolean, int, list, short, string } = configType
   const options = broker.options.current
   // A listener takes clients with and without SASL, so it is named as this client uses it.
   const nameOf = (transport: string) => `${usesSasl ? "SASL_" : ""}${transport === "tls" ? "SSL" : "PLAINTEXT"}`
@@ -53,8 +53,8 @@ export const fixedBrokerConfigs = ({ broker, connection, node, rack, usesSasl }:
     ],
     ["sasl.enabled.mechanisms", mechanisms, list, "The mechanisms for passwords."],
     ["delete.topic.enable", true, boolean, "Topics can always be deleted."],
-    ["offsets.topic.replication.factor", replicas, int, "Replicas of the offsets of groups."],
-    ["transaction.state.log.replication.factor", replicas, int, "Replicas of the state of transactions."],
+    ["offsets.topic.replication.factor", replicas, short, "Replicas of the offsets of groups."],
+    ["transaction.state.log.replication.factor", replicas, short, "Replicas of the state of transactions."],
     ["transaction.state.log.min.isr", (replicas >> 1) + 1, int, "A majority of the replicas."],
     ...(options.transactions === undefined
       ? []
