@@ -98,7 +98,7 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 90_000 }, () => {
     await region("Mirrors").getByRole("link", { name: "sales" }).click()
     await rows("Mirrored topics").toEqual(["sales copying 1 0 0 s"])
     expect(await region("Options").textContent()).toContain("Login password***")
-    await rows("Differences from the source").toContainEqual(expect.stringMatching(/^users .*copier/))
+    await rows("Differences from the source").toContainEqual(expect.stringMatching(/^rights .*does not show its ACLs/))
     await region("Lag").getByText("0 records").waitFor()
     await look("one")
     await confirm("Promote")
@@ -145,6 +145,20 @@ describe.runIf(canRun)("mirrors in the dashboard", { timeout: 90_000 }, () => {
     await region("Problems").getByText("Remedy: Start the other system").waitFor()
     await region("Lag").getByText("3 records").waitFor()
     await look("connector")
+    await open("connectors")
+    await page.getByText("Add a connector").click()
+    await page.getByLabel("Type").selectOption("parquet in Iceberg")
+    await page.getByText("Add a connector").click()
+    const url = `http://127.0.0.1:${await freePort()}`
+    await add("connector", {
+      Name: "lake",
+      "Catalog URL": url,
+      Table: "a.b",
+      "S3 endpoint": url,
+      "Access key": "id",
+      "Secret key": "key"
+    })
+    await rows("Connectors").toContainEqual(expect.stringMatching(/^lake parquet .*table a.b/))
   })
 
   it("says why a promotion is refused, and what a failover has lost", async () => {

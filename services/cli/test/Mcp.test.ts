@@ -291,9 +291,9 @@ describe("the login", () => {
 })
 
 describe("the server", () => {
-  it("survives a line that is not JSON, and answers a running call before it exits at the end of its input", async () => {
+  it("survives lines that are not requests, and answers a running call before it exits at the end of its input", async () => {
     const request = JSON.stringify({ jsonrpc: "2.0", id: "abc", method: "tools/call", params: { name: "health" } })
-    const { code, stderr, stdout } = await run(["mcp", "--admin", broker.adminUrl], { input: `nonsense\n${request}\n` })
+    const { code, stderr, stdout } = await run(["mcp", "--admin", broker.adminUrl], { input: `nonsense\n{}\n${request}\n` })
     expect({ code, stderr }).toEqual({ code: 0, stderr: expect.stringContaining("protocol error") })
     expect(JSON.parse(stdout)).toMatchObject({ id: "abc", result: { isError: false } })
   })

@@ -12,6 +12,8 @@ const lagOf = ({ knownPartitions = 1, lag, partitions = 1 }: LagSample) =>
 
 export const LagCharts = ({ of, name }: { readonly of: "connectors" | "mirrors"; readonly name: string }) => {
   const samples = useLive<LagHistory>([of, name, "history"]).data?.samples ?? []
+  if (samples.length < 2)
+    return <p class="card quiet wide">The charts begin once the broker has taken two samples, five seconds apart.</p>
   const times = samples.map(({ atMs }) => atMs / 1000)
   const behind = samples.map(({ lagSeconds = null, partitions }) => (partitions === 0 ? null : lagSeconds))
   return (

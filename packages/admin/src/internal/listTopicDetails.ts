@@ -9,6 +9,7 @@ import { Cache } from "@effectmq/schemas/limits/Cache"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { forEachInSteps, slicesOf } from "@effectmq/schemas/Ticks"
+import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { type PartitionEnds, type TopicPartition, topicPartitions } from "@effectmq/topics/TopicPartitions"
 import { shardOf } from "@effectmq/topics/TopicReader"
 import * as Effect from "effect/Effect"
@@ -19,6 +20,8 @@ import { Samples } from "../Rates.js"
 
 /** The most partitions that one request measures. */
 const partitionsMax = 20_000
+/** Measuring opens a partition, which takes several requests in an object store. */
+const sharedPartitionsMax = 1000
 const partitionsPerStep = 256
 /** Topics that are not measured within this time are listed without figures. */
 const measureMsMax = 6000
@@ -52,9 +55,18 @@ const measure = (topics: ReadonlyArray<Topic>) =>
   Effect.gen(function* () {
     const service = yield* topicPartitions
     const wanted: Array<TopicPartition> = []
-    for (const topic of topics)
-      if (wanted.length + topic.partitions <= partitionsMax)
-        for (let at = 0; at < topic.partitions; at++) wanted.push([topic, at])
+    const sharedEngines = (yield* ShardEngines).all.flatMap(({ isShared, name }) => (isShared === true ? [name] : []))
+    const isShared = ({ engine }: Topic) => sharedEngines.includes(engine)
+    const want = (some: ReadonlyArray<Topic>, countMax: number): void => {
+      const lengthMax = wanted.length + countMax
+      for (const topic of some)
+        if (wanted.length + topic.partitions <= lengthMax) for (let at = 0; at < topic.partitions; at++) wanted.push([topic, at])
+    }
+    want(
+      topics.filter((topic) => !isShared(topic)),
+      partitionsMax
+    )
+    want(topics.filter(isShared), sharedPartitionsMax)
     const figuresByTopic = new Map<Topic, Figures>()
     let sum = { partitions: 0, records: 0, sizeBytes: 0 }
     const add = ([topic, partition]: TopicPartition, ends: PartitionEnds): void => {

@@ -3,6 +3,7 @@
  */
 import type { AmqpUnroutable } from "@effectmq/schemas/admin/AmqpDetails"
 import { Cache } from "@effectmq/schemas/limits/Cache"
+import { ownPrefix } from "@effectmq/schemas/limits/OwnCopies"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { replyAddress } from "../connection/replies.js"
 
@@ -20,7 +21,8 @@ interface Publisher {
 }
 
 export const routesPerTenantMax = 100
-const entryBytes = 1024
+const nameLengthMax = 255
+const entryBytes = 2048
 const limits = { bytesMax: 8 * 1024 * 1024, idleMs: 3_600_000 }
 
 /** The entries of a tenant are in the order of their last message. */
@@ -41,7 +43,14 @@ export const noteUnroutable = (
   const id = `${exchange.length} ${exchange}${routingKey}`
   const count = (entries.get(id)?.count ?? 0) + 1
   const isNew = !entries.delete(id)
-  entries.set(id, { exchange, routingKey, count, lastAtMs: agreedNowMs(), clientId, user })
+  entries.set(id, {
+    exchange,
+    routingKey,
+    count,
+    lastAtMs: agreedNowMs(),
+    clientId: ownPrefix(clientId, nameLengthMax),
+    user: user && ownPrefix(user, nameLengthMax)
+  })
   if (entries.size > routesPerTenantMax) entries.delete(entries.keys().next().value as string)
   else if (isNew) tenants.set(tenant, entries, entries.size * entryBytes)
 }

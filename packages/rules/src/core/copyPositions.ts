@@ -24,9 +24,8 @@ export interface Commit {
 export interface Takeover {
   /** The mirror had copied all records before this position. */
   readonly position: CopyPosition | undefined
+  /** This shard group has recorded the takeover. The remote commit records it too, because either record can be lost. */
   readonly isDone: boolean
-  /** The topic has grown since, and the remote partition belongs to another local one, which cannot know whether it `isDone`. */
-  readonly hasMoved: boolean
 }
 
 /** The state of the local partition that stores the copied records. */
@@ -42,26 +41,34 @@ export interface Destination {
   readonly hasLostRecords: boolean
   /** Its records are in a shared store, so other shard groups may have continued the copy. */
   readonly isShared: boolean
+  /** Identifies the mirror that has copied the partition and has ended. Every later commit includes it. */
+  readonly handoverId?: number | undefined
   /** Present if a mirror has copied the partition from a site with the same connector. */
   readonly takeover?: Takeover | undefined
 }
 
-export const commitOf = ({ forkId, log }: Destination, { last, next }: CopyPosition): Commit => ({
+export const commitOf = ({ forkId, handoverId, log }: Destination, { last, next }: CopyPosition): Commit => ({
   offset: next,
-  metadata: `effectmq ${log} ${forkId}${last === undefined ? "" : ` ${last.offset} ${last.checksum}`}`
+  metadata: `effectmq ${log} ${forkId}${last === undefined ? "" : ` ${last.offset} ${last.checksum}`}${handoverId === undefined ? "" : ` after-${handoverId}`}`
 })
 
 const readCommit = ({ metadata, offset }: Commit) => {
-  const [, log, forkId, lastOffset, checksum] = /^effectmq (\S+) (\d+)(?: (\d{1,15}) (\d+))?$/.exec(metadata) ?? []
+  const [, log, forkId, lastOffset, checksum, handoverId] =
+    /^effectmq (\S+) (\d+)(?: (\d{1,15}) (\d+))?(?: after-(\d+))?$/.exec(metadata) ?? []
   const last = lastOffset === undefined ? undefined : { offset: Number(lastOffset), checksum: Number(checksum) }
-  return { position: { next: offset, last }, log: log as string | undefined, forkId: Number(forkId) }
+  return {
+    position: { next: offset, last },
+    log: log as string | undefined,
+    forkId: Number(forkId),
+    handoverId: Number(handoverId)
+  }
 }
 
 /** The positions to try, the best first. If the remote log has none of them, it is copied from its beginning. */
 export const positionsToTry = (destination: Destination, commit: Commit | undefined): ReadonlyArray<CopyPosition> => {
   const { hasForked, stored, takeover } = destination
   if (destination.hasLostRecords) return []
-  if (takeover?.isDone === false && (!takeover.hasMoved || commit === undefined)) {
+  if (takeover?.isDone === false && (commit === undefined || readCommit(commit).handoverId !== destination.handoverId)) {
     // The other site may have committed records to a shared group that the mirror has not copied.
     const position = takeover.position ?? stored
     return position === undefined ? [] : [position]
@@ -75,7 +82,7 @@ export const positionsToTry = (destination: Destination, commit: Commit | undefi
     return mayBeAhead ? [] : [position]
   }
   // The other site still runs, or has come back, and commits to the same group.
-  if (!isOwn && log !== undefined && takeover !== undefined) return [stored]
+  if (takeover !== undefined && log !== undefined && log.split("/")[0] !== destination.log.split("/")[0]) return [stored]
   // An operator has reset the group, or an earlier release has continued the copy.
   if (!isOwn) return [hasForked ? stored : position]
   // A remote cluster that was restored has its earlier offsets too.

@@ -73,6 +73,7 @@ export class CopyTarget {
       hasForked: news.length > 0,
       hasLostRecords: next !== undefined && divergenceOf(news) < (get("end") ?? 0),
       isShared: this.isShared,
+      handoverId: this.handover?.id,
       takeover: this.takeoverOf(remote)
     }
   }
@@ -110,12 +111,11 @@ export class CopyTarget {
 
   private takeoverOf(remote: number): Destination["takeover"] {
     const { handover, positions, topic } = this
-    if (handover === undefined) return undefined
+    if (handover?.positions === undefined) return undefined
     const local = remote % topic.partitions
     const position = handover.positions.at(remote)
     return {
       isDone: positions.get(topic.topicId, local, this.takeoverKeyOf(remote)) === handover.id,
-      hasMoved: local !== remote % handover.localPartitions,
       position: position === undefined || position.isInitial === true ? undefined : { next: position.offset, last: position.last }
     }
   }

@@ -51,7 +51,7 @@ export interface JobSettings {
   readonly revision?: number | undefined
   /** It is equal for the same job at another site. */
   readonly sharedId?: string | undefined
-  /** The same, for the part of a connector that reads another system. */
+  /** Identifies the inbound part of a connector across sites. */
   readonly inboundId?: string | undefined
   readonly user?: string | undefined
   readonly deadLetterTopic?: string | undefined

@@ -10,7 +10,8 @@ import { Messaging } from "@effectmq/messaging/Messaging"
 import { type Image, topicWithId } from "@effectmq/metadata/core/Image"
 import { topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
+import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
+import { clusterMirrors, mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
 import { filterRulesId, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { nextTurn } from "@effectmq/schemas/Ticks"
@@ -37,15 +38,42 @@ export const mayOverlap = ({ mqttFilter = "" }: Topic, filter: string): boolean 
 export const mayReadBound = (rule: RunningRule, topic: Topic): boolean =>
   topic.tenant === rule.job.tenant && filtersOf(rule).some(({ filter }) => mayOverlap(topic, filter))
 
+interface Promoted {
+  /** The tables of definitions from which the topics were found. */
+  readonly tables: ReadonlyArray<unknown>
+  readonly topics: ReadonlyArray<{ readonly topic: Topic; readonly mirrorId: string }>
+}
+
+const promotedByBound = new WeakMap<ReadonlyArray<Topic>, Promoted>()
+const handedOverByRule = new WeakMap<RunningRule, { readonly promoted: unknown; readonly topics: ReadonlyArray<Topic> }>()
+
+/** The bound topics whose mirror has ended. Every rule asks in every shard group whenever a mirror stores a position, so the result is kept. */
+const promotedIn = (image: Image): Promoted["topics"] => {
+  const bound = topicsWithFilter(image)
+  const tables = [clusterMirrors, mirroredTopics].map(({ kind }) => image.definitions.ofKind(kind))
+  const known = promotedByBound.get(bound)
+  if (known?.tables.every((table, index) => table === tables[index]) === true) return known.topics
+  const topics = bound.flatMap((topic) => {
+    const state = Definitions.get(image, mirroredTopics, topic.tenant, topic.name)?.value
+    const isSealed = state?.topicId === topic.topicId && state.seals !== undefined
+    return isSealed && activeMirrorOf(image, topic) === undefined ? [{ topic, mirrorId: state.mirrorId }] : []
+  })
+  promotedByBound.set(bound, { tables, topics })
+  return topics
+}
+
 /** The bound topics whose mirror has ended, and whose copied records the rule has skipped. */
 export const handedOverTopicsOf = (image: Image, rule: RunningRule): ReadonlyArray<Topic> => {
   const { settings, tenant } = rule.job
-  if (settings.isPaused === true || Definitions.count(image, sourceJobs, tenant) === 0) return []
-  return topicsWithFilter(image).filter((topic) => {
-    const state = mirrorStateOf(image, topic)
-    if (state?.seals === undefined || activeMirrorOf(image, topic) !== undefined) return false
-    return runsAtSource(image, tenant, state.mirrorId, settings.sharedId) && mayReadBound(rule, topic)
-  })
+  if (settings.isPaused === true || Definitions.count(image, sourceJobs, tenant) === 0 || filtersOf(rule).length === 0) return []
+  const promoted = promotedIn(image)
+  const known = handedOverByRule.get(rule)
+  if (known?.promoted === promoted) return known.topics
+  const topics = promoted.flatMap(({ mirrorId, topic }) =>
+    mayReadBound(rule, topic) && runsAtSource(image, tenant, mirrorId, settings.sharedId) ? [topic] : []
+  )
+  handedOverByRule.set(rule, { promoted, topics })
+  return topics
 }
 
 interface Group {
@@ -66,7 +94,7 @@ export const finishHandover = (rule: RunningRule, given: Topic, partition: numbe
     const handover = topic && handoverOf(image, topic, partition, filterRules)
     if (topic === undefined || handover === undefined) return
     const { mqttFilter = "", name, topicId } = topic
-    // The key is not that of the run, so a rule that is defined again does not repeat the records.
+    // The key omits the run id, so a rule that is defined again does not repeat the records.
     const key = `site-${job.settings.sharedId}/filters`
     let from = Math.max(handover.offset, positions.get(topicId, partition, key) ?? 0)
     if (from >= handover.until) return

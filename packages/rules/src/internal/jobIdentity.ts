@@ -17,13 +17,15 @@ export const sharedIdOfRule = (name: string, { actions, sql }: Rule): string =>
 /** Each site may have its own login. */
 const withoutLogin = (address: string): string => address.split("?")[0].replace(/\/\/[^/]*@/, "//")
 
-const loginParameter = /^(u|p|code|jwt|application_name)$|user|pass|pwd|key|token|secret|sig|auth|credential|ssl/i
+const loginName = /^(u|p|code|jwt|key|sig|s[eptv]|user(name)?|pass|pwd|auth(orization)?|expires|x-amz-.*)$/i
+const loginSuffix = /(password|token|secret|signature|credentials?|(api|access|subscription)[-_]?key)$/i
+
+const isHttpChoice = (name: string): boolean => !loginName.test(name) && !loginSuffix.test(name)
+const isPostgresChoice = (name: string): boolean => ["dbname", "host", "options", "port"].includes(name)
 
 /** A query can choose the database or the table, as in InfluxDB and ClickHouse. */
-const choicesIn = (url: string): ReadonlyArray<string> =>
-  [...new URLSearchParams(/\?.*/s.exec(url)?.[0])]
-    .flatMap(([name, value]) => (loginParameter.test(name) ? [] : [`${name}=${value}`]))
-    .sort()
+const choicesIn = (url: string, isChoice: (name: string) => boolean): ReadonlyArray<string> =>
+  [...new URLSearchParams(/\?.*/s.exec(url)?.[0])].flatMap(([name, value]) => (isChoice(name) ? [`${name}=${value}`] : [])).sort()
 
 /** Everything that decides where the records end up. */
 const targetOf = (options: AnyConnectorOptions): ReadonlyArray<string | undefined> => {
@@ -31,9 +33,9 @@ const targetOf = (options: AnyConnectorOptions): ReadonlyArray<string | undefine
   switch (options.type) {
     case "webhook":
       // The description hides the path of a webhook.
-      return [withoutLogin(options.url), ...choicesIn(options.url)]
+      return [withoutLogin(options.url), ...choicesIn(options.url, isHttpChoice)]
     case "postgres":
-      return [address, ...choicesIn(options.url)]
+      return [address, ...choicesIn(options.url, isPostgresChoice)]
     case "mqtt":
       return [address, options.remotePrefix || undefined]
     case "shovel":
@@ -67,7 +69,17 @@ export const inboundIdOf = (name: string, options: AnyConnectorOptions): string 
 
 const relativeHost = /\/\/([\w-]+|127(\.\d+){3}|\[::1\]|[\w.-]+\.(svc|local|localhost))(:\d+)?(\/|,|$)/
 
-/** Whether the same words can name another target at each site: a folder, a local host name, or a reference to a secret. */
+/** A reference to a secret is either shown as it is, or hidden. */
+const isRelative = (address = ""): boolean =>
+  !address.startsWith("s3://") && (relativeHost.test(address) || /\$\{(env|file):|\*\*\*/.test(address))
+
+/** Whether the same address can name another target at each site: a folder, a local host name, or a reference to a secret. */
 export const hasRelativeTarget = (options: AnyConnectorOptions): boolean =>
   (options.type === "parquet" && options.iceberg === undefined && options.folder !== undefined) ||
-  targetOf(options).some((part = "") => !part.startsWith("s3://") && (relativeHost.test(part) || /\$\{(env|file):/.test(part)))
+  targetOf(options).some(isRelative)
+
+/** Whether the address that an inbound connector reads can name another system at each site. */
+export const hasRelativeSource = (options: AnyConnectorOptions): boolean => {
+  const { source, target } = connectorInWords(withoutSecrets(options))
+  return isRelative(withoutLogin(options.type === "mqtt" ? target : source))
+}

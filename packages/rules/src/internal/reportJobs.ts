@@ -15,20 +15,23 @@ import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { hasConnectorMark } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"
 import { mayOverlap, mayReadBound } from "./filterHandover.js"
-import { hasRelativeTarget } from "./jobIdentity.js"
+import { hasRelativeSource, hasRelativeTarget } from "./jobIdentity.js"
 import { firstLifeOf } from "./LogLife.js"
 import type { RunningRule } from "./RunningRule.js"
 import { siteMirrorsOf, sourceJobOf } from "./secondSite.js"
 import type { Work } from "./serveGroup.js"
 
-/** The second site keeps a definition for each of them, and has room for 20,000 in all. */
+/** The second site keeps a definition for each bound topic, and has room for 20,000 in all. */
 const boundTopicsMax = 10_000
 
 const cautions = {
   relativeTarget:
     "waits here, because the source has one with the same address. If that address means another target here, give it another name or table",
   inbound: "must be paused at the source before a switch, or both sites read the other system",
-  session: "needs the same --client-id at both sites, or it misses the messages that arrive during a switch"
+  relativeSource: "It waits here, so give it another name if its address means another broker at this site",
+  replay:
+    "reads its last records again after a failover. They have no username or peerhost, and their retained outputs can replace newer ones",
+  session: "It needs the same --client-id at both sites, or it misses the messages that arrive during a switch"
 }
 
 /** The stored topics that a rule writes. */
@@ -68,7 +71,9 @@ const reportInbound = (image: Image, { into, job }: Work): ReadonlyArray<JobRepo
   }
   if (into === undefined) {
     const lacksSession = options.type === "mqtt" && options.clientId === undefined
-    const caution = lacksSession ? `${cautions.inbound}. It also ${cautions.session}` : cautions.inbound
+    const caution = [cautions.inbound, lacksSession && cautions.session, hasRelativeSource(options) && cautions.relativeSource]
+      .filter(Boolean)
+      .join(". ")
     return [{ ...common, caution, topic: "", positions: [], outputs: [], isStandby: siteMirrorsOf(image, tenant).length > 0 }]
   }
   const known = new Map([...job.remotePositions].flatMap((report) => [...report()]))
@@ -104,12 +109,17 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
       return { ...position, run: type === "webhook" || type === "postgres" ? (position.run ?? settings.run) : undefined }
     })
   }
+  const { actions = [], sql = "" } = (rule && Definitions.get(image, rules, tenant, name)?.value) ?? {}
+  const isReplayVisible =
+    /\b(username|peerhost)\b|select\s+\*/i.test(sql) || actions.some((action) => action.to === "mqtt" && action.retain === true)
   const readsFilters = rule?.compiled.query.sources.some(({ is }) => is === "filter") === true
   return [
     ...topics
       .flatMap((one) => topicOf(image, tenant, one) ?? [])
       .map((topic) => ({ ...common, topic: topic.name, positions: positionsIn(topic) })),
-    ...(readsFilters ? [{ ...common, topic: "", positions: [], outputs: [] }] : [])
+    ...(readsFilters
+      ? [{ ...common, topic: "", positions: [], outputs: [], caution: isReplayVisible ? cautions.replay : undefined }]
+      : [])
   ]
 }
 

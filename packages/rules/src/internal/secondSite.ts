@@ -55,7 +55,7 @@ export const awaitedMirrorOf = (image: Image, topic: Topic, job: Identity): stri
 /** The mirrors that make this cluster a second site. A cluster that copies only some topics has clients of its own. */
 export const siteMirrorsOf = (image: Image, tenant: string) =>
   Definitions.list(image, clusterMirrors, tenant).filter(
-    ({ value }) => value.isPromoted !== true && value.jobsAskedAtVersion !== undefined && value.options.topics.includes("*")
+    ({ value }) => value.isPromoted !== true && value.jobsAskedAtVersion !== undefined && value.holdsInboundJobs === true
   )
 
 /** Whether the source of the mirror has this job, which is one without positions of its own. */
@@ -82,12 +82,12 @@ export const inboundAwaitedMirrorOf = (
 
 const handoverIdOf = (mirrorId: string): number => Number.parseInt(digestOf(mirrorId).slice(0, 12), 16)
 
-/** The positions in a remote Kafka topic up to which the source's connector had filled the local topic. */
+/** The positions in a remote Kafka topic up to which the source's connector had filled the local topic, if it had such a connector. */
 export const inboundHandoverOf = (image: Image, topic: Topic, inboundId: string | undefined) => {
   const positions = sourceJobOf(image, topic, { sharedId: inboundId })?.positions
-  const state = positions && mirrorStateOf(image, topic)
-  if (positions === undefined || state?.seals === undefined || state.unchecked !== undefined) return undefined
-  return { id: handoverIdOf(state.mirrorId), positions, localPartitions: state.seals.length }
+  const state = mirrorStateOf(image, topic)
+  if (state?.seals === undefined || state.unchecked !== undefined || !isEveryNodeAtLeast(image, sourceJobsSince)) return undefined
+  return { id: handoverIdOf(state.mirrorId), positions }
 }
 
 export type InboundHandover = NonNullable<ReturnType<typeof inboundHandoverOf>>

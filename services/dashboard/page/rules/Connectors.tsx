@@ -67,6 +67,7 @@ const Add = ({ done }: { readonly done: () => void }) => {
   const inputs = inputsByType[type] ?? []
   const send = async (field: (name: string) => string) => {
     const body: Record<string, unknown> = { type: type.split(" ")[0] }
+    if (inputs.some(([path]) => path === "s3.bucket")) body["s3"] = { bucket: "", accessKeyId: "", secretAccessKey: "" }
     for (const [path] of inputs) {
       const [name = "", below] = path.split(".")
       const value = field(path)

@@ -116,7 +116,7 @@ const OneMirror = ({ mirror, done }: MirrorProps) => (
         { head: "Partitions", right: true, cell: ({ partitions }) => number(partitions) },
         { head: "Lag", right: true, cell: (topic) => ifCopying([topic], lagOf) },
         { head: "Behind", right: true, cell: (topic) => ifCopying([topic], behindOf) },
-        { head: "Notes", cell: (topic) => <TextLine text={notesOf(topic)} /> },
+        { head: "Notes", wide: true, cell: (topic) => <TextLine text={notesOf(topic)} /> },
         actionsColumn(({ isResumable, name }) =>
           isResumable === true ? (
             <Act

@@ -107,7 +107,7 @@ const checked = ({ differences = [], problems }: Findings): ReadonlyArray<Mirror
 const awaitJobs = async (context: MirrorContext, ends: ReadonlyArray<SourceEnd>, deadlineMs: number) => {
   const jobs = new JobCopy(context)
   const endsByName = new Map(ends.map((end) => [nameOf(end), end.endOffset]))
-  // The positions of rules on MQTT filters hold only from the second round on.
+  // The positions of rules on MQTT filters are confirmed in the second round at the earliest.
   checked(await jobs.round())
   for (const lastMs = Math.min(deadlineMs, performance.now() + jobsWaitMsMax); ; await sleep(10 * pollMs)) {
     const differences = checked(await jobs.round())

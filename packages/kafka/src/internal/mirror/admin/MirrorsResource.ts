@@ -127,12 +127,13 @@ export const mirrorResources = (
     const sourceClusterId = yield* Effect.mapError((yield* load).clusterIdOf(name, options), badRequest)
     yield* update({ tenant: tenantId, name }, (current, version) => {
       const siteSchemas = options.copiesSchemas === false ? undefined : (current?.value.siteSchemas ?? "wanted")
-      if (current === undefined) return { id: randomId(), createdAtVersion: version, sourceClusterId, options, siteSchemas }
+      const chosen = { options, siteSchemas, holdsInboundJobs: options.topics.includes("*") || undefined }
+      if (current === undefined) return { id: randomId(), createdAtVersion: version, sourceClusterId, ...chosen }
       if (mustBeNew) return new AdminError({ status: 412, error: "Exists", message: `the mirror ${name} exists` })
       if (current.value.ending !== undefined) return conflict(`the mirror ${name} has ended: delete it first`)
       if (current.value.sourceClusterId !== sourceClusterId)
         return conflict(`the mirror ${name} copies another cluster than this source`)
-      return { ...current.value, options, siteSchemas, offsetSync: undefined }
+      return { ...current.value, ...chosen, offsetSync: undefined }
     })
     yield* audited(tenantId, "mirror-put", name, `follow ${options.brokers.join()}`)
     return ok(yield* Effect.flatMap(found(tenantId, name), viewOf))

@@ -119,8 +119,13 @@ export class JobCopy {
         const read = isInbound === true ? "another system" : topic || "MQTT filters"
         return `the source's ${title}, which reads ${read}, is not defined here with the same name and target`
       })
-    for (const report of own)
-      if (report.caution !== undefined && byKey.has(keyOf(report))) texts.push(`the ${report.title} ${report.caution}`)
+    const sourceKeys = new Set(answers.flatMap((answer) => answer ?? []).map(keyOf))
+    for (const report of own.filter((one) => sourceKeys.has(keyOf(one)))) {
+      const ofUnheld =
+        report.topic === "" ? "runs at both sites: pause one of them if only one site should get its messages" : undefined
+      const caution = byKey.has(keyOf(report)) ? report.caution : ofUnheld
+      if (caution !== undefined) texts.push(`the ${report.title} ${caution}`)
+    }
     if (problems.length === 0 && answers.includes(undefined))
       texts.push("the source runs a release that does not tell the positions of its rules and connectors")
     return { problems, warnings, differences: texts.map((text): MirrorDifference => ({ area: "jobs", text })) }
@@ -129,7 +134,7 @@ export class JobCopy {
   private concerns({ isInbound, isStandby, topic }: JobReport): boolean {
     const { context } = this
     if (topic !== "") return context.copiedTopics().has(topic) || choosesTopic(context.options, topic)
-    return isInbound !== true || (isStandby !== true && context.options.topics.includes("*"))
+    return isInbound !== true || (isStandby !== true && context.definitionIn()?.value.holdsInboundJobs === true)
   }
 
   /** Warns of each local reader that the source no longer has. It keeps waiting, because it can take over only when the copy has an end. */
@@ -154,11 +159,14 @@ export class JobCopy {
       version
     )
     await this.storeWaiting(source)
-    const writers = reports.filter(({ outputs }) => outputs.length > 0)
-    if (this.waiting !== undefined || writers.length === 0) return
+    if (this.waiting !== undefined) return
+    // A job's position waits until all its outputs are copied. The status names each chosen topic that is not.
+    const uncopied = new Set<string>()
+    for (const name of reports.some(({ outputs }) => outputs.length > 0) ? source.topicsByName.keys() : [])
+      if (!context.copiedTopics().has(name) && choosesTopic(context.options, name)) uncopied.add(name).add("*")
+    const writers = reports.filter(({ outputs }) => outputs.length > 0 && !outputs.some((name) => uncopied.has(name)))
+    if (writers.length === 0) return
     const outputs = new Set(writers.flatMap(({ outputs }) => outputs))
-    for (const name of outputs.has("*") ? source.topicsByName.keys() : outputs)
-      if (source.topicsByName.has(name) && choosesTopic(context.options, name) && !context.copiedTopics().has(name)) return
     const written = [...context.copiedTopics().values()].filter(
       ({ topic: { name } }) => (outputs.has("*") || outputs.has(name)) && this.follows(name, source)
     )

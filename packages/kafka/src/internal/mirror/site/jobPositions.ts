@@ -5,7 +5,7 @@ import { filterRulesId, type JobPosition, type JobReport } from "@effectmq/schem
 
 type Positions = ReadonlyArray<JobPosition>
 
-/** A known position replaces an initial one. That of the rules on MQTT filters never moves back once it is known. */
+/** A known position replaces an initial one. The position of the rules on MQTT filters never moves back once it is known. */
 export const merged = (jobId: string, before: Positions, news: Positions): Positions =>
   Array.from({ length: Math.max(before.length, news.length) }, (_, partition) => {
     const [old, next] = [before[partition] ?? news[partition], news[partition] ?? before[partition]]
@@ -25,13 +25,13 @@ export const unconfirmed = (report: JobReport): JobReport => ({
 
 /**
  * A rule handles an MQTT message on the node where it arrives, while another node may store it in the bound topic. So a position in that
- * topic holds only once a later question shows that no node is still busy with a message from before it.
+ * topic is confirmed only once a later question shows that no node is still busy with a message from before it.
  */
 export class FilterPositions {
   private pendingByTopic = new Map<string, { readonly positions: Positions; readonly atMs: number }>()
 
   /**
-   * Replaces the positions of the rules on MQTT filters by earlier ones that hold. Times are those of the monotonic clock, and `askedAtMs`
+   * Replaces the positions of the rules on MQTT filters by earlier, confirmed ones. Times are those of the monotonic clock, and `askedAtMs`
    * is undefined if a node has not answered.
    */
   confirm(reports: ReadonlyArray<JobReport>, askedAtMs: number | undefined, answeredAtMs: number): ReadonlyArray<JobReport> {
@@ -41,11 +41,11 @@ export class FilterPositions {
       const { busyMs = 0, id, positions, topic } = report
       if (id !== filterRulesId) return report
       const pending = before.get(topic)
-      const holds = pending !== undefined && askedAtMs !== undefined && askedAtMs - busyMs >= pending.atMs
-      this.pendingByTopic.set(topic, pending === undefined || holds ? { positions, atMs: answeredAtMs } : pending)
+      const isConfirmed = pending !== undefined && askedAtMs !== undefined && askedAtMs - busyMs >= pending.atMs
+      this.pendingByTopic.set(topic, pending === undefined || isConfirmed ? { positions, atMs: answeredAtMs } : pending)
       // A topic that was created again has lower positions.
       const isEarlier = ({ offset }: JobPosition, partition: number) => offset <= positions[partition]?.offset
-      return holds && pending.positions.every(isEarlier) ? { ...report, positions: pending.positions } : unconfirmed(report)
+      return isConfirmed && pending.positions.every(isEarlier) ? { ...report, positions: pending.positions } : unconfirmed(report)
     })
   }
 }
