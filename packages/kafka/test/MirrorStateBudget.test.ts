@@ -12,7 +12,14 @@ import { reservedLengthOf, StateBudget } from "../src/internal/mirror/StateBudge
 
 const partitionsMax = limits.partitionsPerMirroredTopicMax
 const id = "0".repeat(36)
-const mark = { mirror: "m".repeat(64), mirrorId: id, sourceClusterId: id, sourceTopicId: id, hasOwnFilter: true }
+const mark = {
+  mirror: "m".repeat(64),
+  mirrorId: id,
+  sourceClusterId: id,
+  sourceTopicId: id,
+  hasOwnFilter: true,
+  isOrdinary: true
+}
 
 /** A topic with divergent records has never fetched, so it has none of the fields that a fetch sets. A topic with seals has no histories. */
 const largestStatesOf = (partitions: number): ReadonlyArray<MirroredTopic> => {

@@ -3,7 +3,8 @@ import { expect, it } from "vitest"
 import { hasRelativeTarget, inboundIdOf, sharedIdOfConnector } from "../src/internal/jobIdentity.js"
 
 const hook = (url: string) => ({ type: "webhook", url }) as const
-const bucketAt = (endpoint: string) => ({ type: "parquet", s3: { endpoint, bucket: "lake" } }) as const
+const bucketAt = (endpoint: string) =>
+  ({ type: "parquet", s3: { endpoint, bucket: "lake", accessKeyId: "id", secretAccessKey: "key" } }) as const
 const tableIn = (warehouse: string) =>
   ({ type: "parquet", iceberg: { catalog: "https://catalog.example", table: "a.b", warehouse } }) as const
 const rowsAt = (url: string) => ({ type: "postgres", url, table: "t" }) as const

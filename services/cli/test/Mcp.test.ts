@@ -40,7 +40,7 @@ const connect = async (words: ReadonlyArray<string> = [], environment: Record<st
   /** Checks the size and the frame of every answer. */
   const call = async (name: string, given: Record<string, unknown> = {}) => {
     const { content, isError } = await client.callTool({ name, arguments: given })
-    const [{ text }] = content as [{ readonly text: string }]
+    const [{ text }] = content as ReadonlyArray<{ readonly text: string }>
     expect(Buffer.byteLength(text)).toBeLessThanOrEqual(32 * 1024)
     const [notice = "", ...lines] = text.split("\n")
     expect(notice).toContain("untrusted data")
