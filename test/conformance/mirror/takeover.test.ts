@@ -2,11 +2,17 @@
  * A second site takes over the connectors that read a third broker, and a rule on MQTT filters whose outputs the first site has not written.
  */
 import { afterAll, beforeAll, expect, it } from "vitest"
-import { Broker, caughtUp } from "../../support/MirrorSites.js"
+import { Broker, caughtUp, Site } from "../../support/MirrorSites.js"
 
 const range = (from: number, until: number) => Array.from({ length: until - from }, (_, at) => `plant/${from + at}`)
 const eventually = <A>(read: () => A) => expect.poll(read, { timeout: 30_000, interval: 200 })
-const keysIn = async (site: Broker, topic: string) => Array.from((await site.read(topic, 0)).records.values(), ({ key }) => key)
+
+/** The last attempt of a poll can overlap the one before it, so each has its own connection. */
+const keysIn = async ({ port }: Broker, topic: string) => {
+  const site = new Site(port)
+  const { records } = await site.read(topic, 0).finally(() => site.close())
+  return Array.from(records.values(), ({ key }) => key)
+}
 
 let a: Broker
 let b: Broker

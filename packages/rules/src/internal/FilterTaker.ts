@@ -83,7 +83,8 @@ export class FilterTaker implements MessageTaker {
     const chain = rule.job.chainOf(input.header(chainHeader), payload)
     const letter = { key: Buffer.from(message.topic), value: payload, headers }
     const take = { sinceMs: performance.now() }
-    rule.openTakes.add(take)
+    // A record of a bound topic already holds back the position of its own partition.
+    if (pending?.record === undefined) rule.openTakes.add(take)
     const stored = () => {
       rule.openTakes.delete(take)
       pending?.done(undefined)

@@ -59,7 +59,7 @@ const notEvaluated = "the SQL or a template failed on a message"
 const notAccepted = "the destination rejected an output"
 
 export class RunningRule {
-  /** The messages of MQTT filters whose outputs are not stored yet, oldest first. Times are those of the monotonic clock. */
+  /** The published messages whose outputs are not stored yet, oldest first. Times are those of the monotonic clock. */
   readonly openTakes = new Set<{ readonly sinceMs: number }>()
   private readonly room = new OutputRoom(() => this.job.host.currentSettings()[outputSetting])
   /** Includes the messages that are admitted and have not continued yet, so that no later message overtakes them. */
