@@ -86,7 +86,8 @@ it("after a failover, they continue where the copied results end", { timeout: 12
   await feed(range(5, 10))
   await eventually(() => remote.committed("both", "feed", 0)).toMatchObject({ committedOffset: 10 })
   await a.process.kill9()
-  await b.admin("POST", "connectors/copy/resume")
+  // The broker may close its idle HTTP connection just as the request is sent.
+  await b.insist(() => b.admin("POST", "connectors/copy/resume"))
   await eventually(() => keysIn(b, "copied")).toEqual(range(0, 10))
   await eventually(() => keysIn(b, "alerts")).toEqual(range(5, 10))
   for (const name of ["bridge", "shovel"]) await eventually(() => statusOf(b, name)).toMatchObject({ sent: 5 })
