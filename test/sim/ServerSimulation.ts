@@ -31,6 +31,8 @@ export const formerOwnerScenarioOf = (seed: number): Scenario => ({
   ]
 })
 
+export const rackScenarioOf = (seed: number): Scenario => scenarioOf(seed, nodesOf(seed % 3 === 0 ? 5 : 3))
+
 /** Inserts a crash and a pause during merges, and an outage of the bucket. The longer pauses outlast a takeover. */
 const withBucketFaults = (scenario: Scenario): Scenario => {
   const random = new SeededRandom(scenario.seed, 31)
@@ -71,6 +73,19 @@ export const simulateServer = async (seed: number, only?: ReadonlyArray<Protocol
     ? simulateCluster(serverWithBucket(seed), withBucketFaults(scenario), { application, protocols, lowersThresholds: true })
     : simulateCluster(server, scenario, { application, protocols, lowersThresholds: true }))
   return { seed, faults: violations, ...traced, stats: { ...counts, ...acknowledged, simulatedMs } }
+}
+
+/** Kafka's consumers are spread over three racks, and fetch from followers. */
+export const simulateRacks = async (seed: number) => {
+  const clientRacks = ["a", "b", "c"]
+  const inRacks: Composition = (machine, node) =>
+    Presets.simulated({ settings: { "kafka.fetchFromFollowers": true, "node.rack": clientRacks[node.nodeId % 3] } })(
+      machine,
+      node
+    )
+  const options = { protocols: ["kafka", "transactions"], clientRacks, lowersThresholds: true } as const
+  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(inRacks, rackScenarioOf(seed), options)
+  return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
 }
 
 export const simulateMirrorOfServer = async (seed: number) => {

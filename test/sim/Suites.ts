@@ -12,7 +12,14 @@ import { simulateMetadata } from "./metadata/MetadataSimulation.js"
 import { simulateBroker } from "./broker/BrokerSimulation.js"
 import { simulateKafka } from "./kafka/KafkaSimulation.js"
 import { simulateQueue } from "./queues/QueueSimulation.js"
-import { formerOwnerScenarioOf, serverScenarioOf, simulateServer, simulateMirrorOfServer } from "./ServerSimulation.js"
+import {
+  formerOwnerScenarioOf,
+  rackScenarioOf,
+  serverScenarioOf,
+  simulateRacks,
+  simulateServer,
+  simulateMirrorOfServer
+} from "./ServerSimulation.js"
 import { simulate } from "./Simulation.js"
 
 export interface Ran {
@@ -49,6 +56,8 @@ export const suites = {
   owners: (seed: number) => simulateServer(seed, ["kafka", "amqp"], formerOwnerScenarioOf(seed)),
   /** The server's cluster with only the clients of topics in a bucket. */
   s3: (seed: number) => simulateServer(seed, ["s3"], scenarioOf(seed)),
+  /** The server's cluster with Kafka consumers that fetch from followers. */
+  racks: simulateRacks,
   /** Two of the server's clusters, one of which mirrors the other. */
   mirror: simulateMirrorOfServer,
   /** A replicated shard group. */
@@ -70,6 +79,7 @@ export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean
   if (suite === "node" || suite === "kafka" || suite === "queue") return count === 1
   if (suite === "server" || suite === "transactions") return serverScenarioOf(seed).nodes.length === count
   if (suite === "planned") return plannedScenarioOf(seed).nodes.length === count
+  if (suite === "racks") return rackScenarioOf(seed).nodes.length === count
   if (suite === "s3") return scenarioOf(seed).nodes.length === count
   if (suite === "mirror") return mirrorScenarioOf(seed).nodes.length === count
   if (suite === "broker" || suite === "owners" || suite === "journal") return count === 3

@@ -175,6 +175,7 @@ export const longest = [
   "test/conformance/dynamicCluster.test.ts",
   "test/conformance/encryption.test.ts",
   "test/conformance/kafka/copy.test.ts",
+  "test/conformance/kafka/followers.test.ts",
   "test/conformance/kafka/transactionEngines.test.ts",
   "test/conformance/processes.test.ts",
   "test/conformance/restartCheck.test.ts",

@@ -25,6 +25,8 @@ export type CutKind = "reset" | "silent"
 export class LinkProxy {
   /** Hears what the one that called says, as it comes; `link` is the same for all of one connection. */
   onCallerBytes: (link: object, to: number, chunk: Buffer) => void = () => undefined
+  /** The bytes that nodes have sent to each other. */
+  sentBytes = 0
   private readonly links = new Set<Link>()
   private readonly cuts = new Map<string, CutKind>()
   private readonly servers: Array<Server> = []
@@ -103,6 +105,7 @@ export class LinkProxy {
   }
 
   private pass(from: number, to: number, chunk: Buffer, source: Socket, target: Socket): void {
+    this.sentBytes += chunk.length
     if (this.cuts.get(`${from}>${to}`) === "silent" || target.write(chunk)) return
     source.pause()
     target.once("drain", () => source.resume())

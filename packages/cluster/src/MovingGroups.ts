@@ -51,6 +51,7 @@ import { ProgressDeadline } from "./internal/ProgressDeadline.js"
 import { placePartitions, reconcileGroups } from "./internal/Reconciler.js"
 import { RemoteGroups } from "./internal/RemoteGroups.js"
 import { repairGroups } from "./internal/repairGroups.js"
+import { replicaView } from "./internal/replicaView.js"
 import { watchQuorum } from "./internal/StepDown.js"
 import type { TenureHost } from "./internal/Tenure.js"
 import { onPlacementChange, Wakeup } from "./internal/Wakeup.js"
@@ -333,6 +334,10 @@ const make = (options: MovingGroupsOptions) =>
       endpoint: host.links.transportOf({ groupId: endpointOfNode(nodeId), epoch: 0, isLeaving: false, isOver: false }),
       beforeStop: (effect) => void beforeStop.push(effect),
       progress: () => [...locals.values()].flatMap(({ progress }) => progress ?? []),
+      replicaOf: (groupId) => {
+        const local = locals.get(groupId)
+        return local && replicaView(local)
+      },
       stepDown: yield* watchQuorum(metadata, nodeId, isReachable),
       balancer: balancer.service,
       pauseCommits: (nodeIds) =>

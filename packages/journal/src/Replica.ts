@@ -25,6 +25,7 @@ import type { ReplicaOptions, ReplicaWriter } from "./internal/ReplicaOptions.js
 import { Rounds } from "./internal/Rounds.js"
 import { type Cleaning, type IsRemovedLater, ShardDamaged, ShardSet } from "./internal/ShardSet.js"
 
+export { asStorageError, keyOf } from "./internal/calls.js"
 export { journalTopic } from "./internal/JournalStore.js"
 export type { ReplicaOptions, ReplicaWriter }
 

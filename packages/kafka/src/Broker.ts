@@ -21,6 +21,7 @@ export interface BrokerAddress {
   readonly nodeId: number
   readonly host: string
   readonly port: number
+  readonly rack?: string | undefined
   /** The cluster has not heard of it for too long: nobody goes there now. */
   readonly isFenced: boolean
 }
@@ -29,6 +30,8 @@ export interface BrokerService {
   readonly options: Live<KafkaOptions>
   readonly nodeId: number
   clusterId(): string
+  /** The rack of this node, if it is part of a cluster and has one. */
+  rack?(): string | undefined
   /** Where a client that came this way reaches this node again. */
   addressFor(connection: Connection): { readonly host: string; readonly port: number }
   /** Where a client that came this way reaches every node, by rising number; those it cannot reach are left out. */
@@ -62,6 +65,8 @@ const nobody = -1
 const none: ReadonlyArray<number> = []
 
 const firstProcessOf = (image: Image, nodeId: number): number => image.locationsByNode.get(String(nodeId))?.processOf ?? nodeId
+
+const rackOf = (image: Image, nodeId: number): string | undefined => image.locationsByNode.get(String(nodeId))?.rack
 
 const leaderOf = (nodeId: number): PartitionLeader => {
   const replicaNodes = [nodeId]
@@ -101,7 +106,7 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
       const brokers: BrokerService["brokers"] = (connection) => {
         const image = metadata.image()
         const ownAddress = addressFor(connection)
-        const found: Array<BrokerAddress> = [{ nodeId, ...ownAddress, isFenced: false }]
+        const found: Array<BrokerAddress> = [{ nodeId, ...ownAddress, rack: rackOf(image, nodeId), isFenced: false }]
         if (!sharesPartitions(image)) return found
         const listener = `${kafkaListener}${connection.transport}`
         for (const node of image.nodesById.values()) {
@@ -109,7 +114,13 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
           if (address === undefined) continue
           // The processes of one node listen on the same addresses, so the client reaches them all at the host that it came to.
           const host = firstProcessOf(image, node.nodeId) === firstProcessOf(image, nodeId) ? ownAddress.host : address.host
-          found.push({ nodeId: node.nodeId, host, port: address.port, isFenced: node.fencedAtMs !== undefined })
+          found.push({
+            nodeId: node.nodeId,
+            host,
+            port: address.port,
+            rack: rackOf(image, node.nodeId),
+            isFenced: node.fencedAtMs !== undefined
+          })
         }
         return found.sort((left, right) => left.nodeId - right.nodeId)
       }
@@ -128,6 +139,7 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
         options,
         nodeId,
         clusterId: () => metadata.image().cluster?.clusterId ?? "",
+        rack: () => rackOf(metadata.image(), nodeId),
         addressFor,
         brokers,
         leaders: (topic, connection) => {

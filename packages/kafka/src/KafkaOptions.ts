@@ -52,6 +52,8 @@ export interface KafkaOptions {
   readonly unfinishedBytesMax: number
   /** Largest answer to a fetch, but for a single batch that is larger [fetch.max.bytes]. */
   readonly fetchBytesMax: number
+  /** Whether consumers with `client.rack` fetch from a replica in their rack. It is read at the start. Default false [replica.selector.class]. */
+  readonly fetchFromFollowers?: boolean | undefined
   /** Largest batch [message.max.bytes]. */
   readonly batchBytesMax: number
   /** Size of a topic's segments where it does not say, to be told to clients; 128 MiB [log.segment.bytes]. */

@@ -43,6 +43,8 @@ export interface ClusterSimulationOptions {
    * `s3` adds a bucket, and Kafka clients of topics in it. The composition must set `storage.s3.bucket`, `storage.s3.endpoint` and a tier.
    */
   readonly protocols?: ReadonlyArray<Protocol> | undefined
+  /** Each of those Kafka clients gets one of these as its `client.rack`. The composition sets `node.rack` and `kafka.fetchFromFollowers`. */
+  readonly clientRacks?: ReadonlyArray<string> | undefined
   /** Lets the seed lower the sizes at which queues open lazily, tails share a file and work runs in steps. */
   readonly lowersThresholds?: boolean | undefined
   /** Your own processes, with their invariants and goals. */
@@ -111,11 +113,12 @@ export const simulateCluster = async (
   scenario: ApplicationScenario,
   {
     application,
+    clientRacks,
     lowersThresholds,
     protocols = application === undefined ? ["mqtt", "kafka", "amqp"] : []
   }: ClusterSimulationOptions = {}
 ): Promise<ClusterOutcome> => {
-  const run = new Run(application === undefined ? composition : withHostNames(composition), scenario, protocols)
+  const run = new Run(application === undefined ? composition : withHostNames(composition), scenario, protocols, clientRacks)
   const own = application && new ApplicationRun(run, application, scenario.processFaults ?? processFaultsOf(scenario.seed))
   const { counts, violations, world } = run
   const restoreThresholds = lowersThresholds === true ? lowerThresholds(scenario.seed) : undefined

@@ -106,6 +106,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
       "admin.dashboard.enabled"
     ]
   },
+  { reason: "a channel between the nodes is opened with it", keys: ["kafka.fetchFromFollowers"] },
   { reason: "the virtual hosts are opened with it", keys: ["amqp.events.enabled", "amqp.events.waitingMax"] },
   {
     reason: "it sizes a queue or a table that is created at the start",

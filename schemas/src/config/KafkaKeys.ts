@@ -86,6 +86,10 @@ export const kafkaKeys = {
     unit: "bytes",
     doc: "Maximum size of a fetch response [fetch.max.bytes]. A single batch that is larger is still returned whole."
   }),
+  "kafka.fetchFromFollowers": flag({
+    fallback: false,
+    doc: "Whether a consumer fetches from a replica whose `node.rack` equals its `client.rack` [replica.selector.class]. Set it on all nodes."
+  }),
   "kafka.maxBatchBytes": integer({
     fallback: 1024 * 1024 + 12,
     min: 1024,

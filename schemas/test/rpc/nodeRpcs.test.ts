@@ -18,8 +18,10 @@ import { CopyEnd, CopyRequest, copiesChannel } from "../../src/rpc/PartitionCopi
 import { ShareRpcs, shareChannel } from "../../src/rpc/ShareRpcs.js"
 import { TicketRpcs, ticketChannel } from "../../src/rpc/TicketRpcs.js"
 import { TransactionRpcs, transactionChannel } from "../../src/rpc/TransactionRpcs.js"
+import { WatermarkRpcs, watermarkChannel } from "../../src/rpc/WatermarkRpcs.js"
 
 const groupsByChannel = {
+  [watermarkChannel]: WatermarkRpcs,
   [backupChannel]: BackupRpcs,
   [adminChannel]: AdminRpcs,
   [traceChannel]: TraceRpcs,
@@ -64,6 +66,10 @@ const proposal = {
 const samplesByCall: Readonly<
   Record<string, { readonly payloads: ReadonlyArray<unknown>; readonly results: ReadonlyArray<unknown> }>
 > = {
+  GetWatermarks: {
+    payloads: [{ groupId: 1, nodeId: 2, partitions: [[tenant, 7, 2, 3]] }],
+    results: [null, { appliedIndex: 9, partitions: [null, ["1/4", 0, 12, 10]] }]
+  },
   ExchangeTicketSeed: { payloads: [seed], results: [seed] },
   Commit: { payloads: [proposal], results: ["committed", "outdated"] },
   CommitParts: {

@@ -14,7 +14,7 @@ import { RestCatalog } from "../../../packages/rules/src/internal/connectors/ice
 import { openWarehouse } from "../../../packages/rules/src/internal/connectors/iceberg/Warehouse.js"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
 import { adminOf, producerAt } from "../../support/Pipelines.js"
-import { type IcebergServers, type JavaRow, signingKeys, startIceberg } from "./IcebergServers.js"
+import { catalogToken, type IcebergServers, icebergPython, type JavaRow, signingKeys, startIceberg } from "./IcebergServers.js"
 
 let peers: IcebergServers
 let broker: BrokerProcess
@@ -36,7 +36,7 @@ const connect = async (topic: string, options: object = {}, partitions = 1) => {
 /** Registers a version of the topic's schema, and produces the values. */
 const produce = async (
   topic: string,
-  type: "AVRO" | "PROTOBUF",
+  type: "AVRO" | "PROTOBUF" | "JSON",
   schema: string,
   values: ReadonlyArray<object>,
   apartMs = hourMs
@@ -304,6 +304,70 @@ it.each(["top", "struct", "list"] as const)("all engines follow the schema chang
   const read = await peers.engines(topic, Object.keys(rows[0]), startMs)
   for (const name of engines)
     expect.soft(read[name], name).toEqual(name === "rust" && level !== "top" ? changedStructInRust : { rows, later: [0, 1] })
+})
+
+it.each(["top", "struct", "list"] as const)("all engines follow the changes of a JSON Schema at the level %s", async (level) => {
+  const topic = `json_${level}`
+  const [integer, text] = [{ type: "integer" }, { type: "string" }]
+  const closed = (properties: object, required: ReadonlyArray<string>) => ({
+    type: "object",
+    properties,
+    required,
+    additionalProperties: false
+  })
+  const versions = [
+    [closed({ a: integer, maybe: integer, kind: { ...text, enum: ["A"] } }, ["a"]), { a: 1, maybe: 1, kind: "A" }],
+    [
+      closed({ added: text, kind: { ...text, enum: ["B", "A"] }, maybe: { type: ["integer", "null"] }, a: integer }, []),
+      { added: "new", maybe: null, kind: "B" }
+    ]
+  ] as const
+  const rowOf = (cells: object, n: number) => ({ n, ...{ top: cells, struct: { part: cells }, list: { part: [cells] } }[level] })
+  await connect(topic, inFolder())
+  for (const [n, [part, cells]] of versions.entries()) {
+    const properties = { top: part.properties, struct: { part }, list: { part: { type: "array", items: part } } }[level]
+    const schema = closed({ n: integer, ...properties }, level === "top" ? part.required : [])
+    await produce(topic, "JSON", JSON.stringify(schema), [rowOf(cells, n)])
+    await sent(topic, n + 1)
+  }
+  const rows = versions.map(([, cells], n) => rowOf({ a: null, added: null, ...cells }, n))
+  const read = await peers.engines(topic, Object.keys(rows[0]), startMs)
+  for (const name of engines)
+    expect.soft(read[name], name).toEqual(name === "rust" && level !== "top" ? changedStructInRust : { rows, later: [0, 1] })
+})
+
+it.each([
+  ["AVRO", "int", "double"],
+  ["AVRO", "long", "float"],
+  ["JSON", "integer", "number"]
+] as const)(
+  "a change in %s from %s to %s stops the connector, and all engines still read the table",
+  async (format, from, to) => {
+    const topic = `${from}_${to}`
+    const schemaOf = (type: string) =>
+      format === "AVRO" ? avro([{ name: "n", type }]) : JSON.stringify({ type: "object", properties: { n: { type } } })
+    await connect(topic, inFolder())
+    await produce(topic, format, schemaOf(from), [{ n: 0 }])
+    await sent(topic, 1)
+    await produce(topic, format, schemaOf(to), [{ n: 0.5 }])
+    const { problem } = await admin.status(`connectors/${topic}`, (status) => status.problem !== undefined)
+    expect(problem).toMatch(/double|float/)
+    const read = await peers.engines(topic, ["n"], startMs)
+    for (const name of engines) expect.soft(read[name], name).toEqual({ rows: [{ n: 0 }], later: [0] })
+  }
+)
+
+it("iceberg-rust cannot read a changed struct that pyiceberg has written either", async () => {
+  await icebergPython(`import datetime, pyarrow
+from pyiceberg.catalog.rest import RestCatalog
+from pyiceberg.types import StringType
+catalog = RestCatalog("peer", uri="${peers.optionsFor("control").iceberg.catalog}", token="${catalogToken}")
+catalog.create_namespace_if_not_exists("tests")
+rows = pyarrow.Table.from_pylist([{"n": 0, "part": {"a": 1}, "_timestamp": datetime.datetime.now(datetime.timezone.utc)}])
+table = catalog.create_table("tests.control", rows.schema, location="file://${inFolder().folder}")
+table.append(rows)
+table.update_schema().add_column(("part", "b"), StringType()).commit()`)
+  expect((await peers.engines("control", ["n", "part"], 0)).rust).toEqual(changedStructInRust)
 })
 
 it("signs for a catalog that chooses the location and hands out temporary keys", async () => {

@@ -6,6 +6,9 @@ import type { ConnectionShare, GroupProgress } from "@effectmq/schemas/admin/Sha
 import type { NodeAddress } from "@effectmq/schemas/metadata/Node"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
+import type { ShardId } from "@effectmq/schemas/ShardId"
+import type { Shard } from "@effectmq/storage/Shard"
+import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
@@ -106,6 +109,21 @@ export interface StepDown {
   onBegin(listener: () => void): () => void
 }
 
+/** This node's copy of a replicated group. Its shards hold only committed records, and must not be written. */
+export interface ReplicaView {
+  /** The index of the last entry of the journal that the shards have. */
+  appliedIndex(): number
+  /** Whether this node is the primary, and the other node's replica is in sync with it. */
+  isFollowedBy(nodeId: number): boolean
+  /** Opens the shard if the replica has it. */
+  open(engine: string, id: ShardId): Effect.Effect<void, StorageError>
+  /**
+   * Returns undefined if the shard is not open or the replica is incomplete. `incarnation` is equal on all replicas, and differs between
+   * shards that have had the same name.
+   */
+  copyOf(engine: string, id: ShardId): { readonly shard: Shard; readonly incarnation: string } | undefined
+}
+
 export interface ShardGroupsService {
   /** Controllers are activated in the order of their registration, and closed in reverse. */
   register<A, E, R>(controller: GroupController<A, E, R>): Effect.Effect<Activations<A>, E, R | Scope>
@@ -117,6 +135,8 @@ export interface ShardGroupsService {
   beforeStop?(effect: Effect.Effect<void>): void
   /** Of the groups whose primary this node is. */
   progress(): ReadonlyArray<GroupProgress>
+  /** Absent if the adapter does not replicate groups. */
+  replicaOf?(groupId: number): ReplicaView | undefined
   /** Absent if the adapter never steps down. Protocols follow it through `listenForClients`. */
   readonly stepDown?: StepDown
   /** Absent if the adapter does not measure load. */

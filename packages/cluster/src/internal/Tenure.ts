@@ -121,6 +121,10 @@ export class Tenure {
     }
   }
 
+  isFollowedBy(nodeId: number): boolean {
+    return this.owner?.progressOf(nodeId).isInSync === true
+  }
+
   /** See `ShardGroupsService.pauseCommits`. Returns undefined if there is no open journal with a replica on one of these nodes. */
   pauseCommits(nodeIds: ReadonlyArray<number>): Effect.Effect<PausedGroup | undefined, never, Scope> {
     return Effect.gen(this, function* () {

@@ -32,10 +32,11 @@ import {
   uuid
 } from "../codec/Field.js"
 import { type FetchEntry, FetchSet } from "../fetch/FetchSet.js"
-import type { EntryRead } from "../fetch/readEntry.js"
+import type { EntryRead, readEntry } from "../fetch/readEntry.js"
 import { type Collected, collectReads } from "../internal/collectReads.js"
 import { elementsAtOnceMax, encodeInSteps } from "../internal/encodeInSteps.js"
 import { traceFetch } from "../internal/observeConsumer.js"
+import { RackReads } from "../internal/replicas/RackReads.js"
 import { isOverQuota, throttleReading, withinQuota } from "../internal/throttleReading.js"
 import { charge, nextTurn } from "../internal/turns.js"
 
@@ -122,6 +123,7 @@ const answerOf = ({ index }: FetchEntry, read: EntryRead): PartitionAnswer => ({
   lastStableOffset: read.stableOffset ?? read.endOffset,
   logStartOffset: read.startOffset,
   abortedTransactions: read.aborted,
+  preferredReadReplica: read.preferredReplica ?? -1,
   records: read.batches
 })
 
@@ -174,7 +176,8 @@ class Answers {
   /** `isFull`: every partition is answered, not only those with something to tell. */
   addRead(entry: FetchEntry, read: EntryRead, isFull: boolean): void {
     const { endOffset, errorCode, sizeBytes, stableOffset = endOffset, startOffset } = read
-    const isNews = errorCode !== ErrorCode.none || endOffset !== entry.toldEnd || startOffset !== entry.toldStart
+    const isRefused = errorCode !== ErrorCode.none || read.preferredReplica !== undefined
+    const isNews = isRefused || endOffset !== entry.toldEnd || startOffset !== entry.toldStart
     if (!isFull && sizeBytes === 0 && !isNews && stableOffset === entry.toldStable) return
     const { topic, topicId } = entry
     let one = this.byTopic.get(topic || topicId)
@@ -189,10 +192,10 @@ class Answers {
   }
 
   addUnread(entry: FetchEntry): void {
-    const { partition } = entry
-    const endOffset = partition?.shard.committedOffset() ?? -1
-    const startOffset = partition?.shard.startOffset() ?? -1
-    const stableOffset = partition?.stableOffset() ?? -1
+    const { followed, partition } = entry
+    const endOffset = partition?.shard.committedOffset() ?? followed?.offsets.endOffset ?? -1
+    const startOffset = partition?.shard.startOffset() ?? followed?.offsets.startOffset ?? -1
+    const stableOffset = partition?.stableOffset() ?? followed?.offsets.stableOffset ?? -1
     this.addRead(entry, { errorCode: ErrorCode.none, startOffset, endOffset, stableOffset, batches: [], sizeBytes: 0 }, true)
   }
 
@@ -232,9 +235,11 @@ const recordsIn = ({ readByEntry }: Collected): number => {
   return count
 }
 
-interface Bounds {
+interface PollOptions {
   readonly bytesMax: number
   readonly isFull: boolean
+  readonly read: typeof readEntry | undefined
+  readonly sentBytes: Counter
 }
 
 /** Clients take an empty answer to a full fetch to mean that no session has begun. */
@@ -247,7 +252,7 @@ const poll = Effect.fnUntraced(function* (
   set: FetchSet,
   request: Request,
   call: Call,
-  { bytesMax, isFull }: Bounds,
+  { bytesMax, isFull, read, sentBytes }: PollOptions,
   sent: Counter
 ) {
   yield* follow(set, request, call)
@@ -259,12 +264,13 @@ const poll = Effect.fnUntraced(function* (
   const deadlineMs = performance.now() + Math.min(Math.max(request.maxWaitMs, 0), waitMsMax)
   for (;;) {
     if (isOverQuota(call)) return throttled(set, call, isFull)
-    const collected = yield* collectReads(set, call, withinQuota(call, Math.min(Math.max(request.maxBytes, 0), bytesMax)))
+    const collected = yield* collectReads(set, call, withinQuota(call, Math.min(Math.max(request.maxBytes, 0), bytesMax)), read)
     // Another connection may have used the quota meanwhile. What was read stays ready for the next fetch.
     if (isOverQuota(call)) return throttled(set, call, isFull)
     const leftMs = deadlineMs - performance.now()
     if (collected.isDue || collected.sizeBytes >= request.minBytes || leftMs <= 0) {
       sent.value += recordsIn(collected)
+      sentBytes.value += collected.sizeBytes
       traceFetch(call, collected)
       const throttleTimeMs = throttleReading(call, collected.sizeBytes)
       const isLong = (isFull ? set.size : collected.readByEntry.size) > elementsAtOnceMax
@@ -279,12 +285,28 @@ const poll = Effect.fnUntraced(function* (
 
 export const fetch = api(
   table,
-  Effect.map(Effect.all([Broker, Meters]), ([{ options }, meters]): Handler<typeof table> => {
+  Effect.map(Effect.all([Broker, Meters, RackReads]), ([broker, meters, rackReads]): Handler<typeof table> => {
     const sent = meters.counter("effectmq_kafka_records_out_total", "Records fetched by Kafka clients")
+    const [sameRack, otherRack, unknownRack] = ["same", "other", "unknown"].map((rack) =>
+      meters.counter(
+        "effectmq_kafka_fetched_bytes_total",
+        "Bytes of batches fetched by Kafka consumers, by their rack relative to this node",
+        { rack }
+      )
+    )
+    const optionsOf = ({ rackId }: Request, call: Call, isFull: boolean): PollOptions => {
+      const rack = rackId === "" ? undefined : broker.rack?.()
+      return {
+        bytesMax: broker.options.current.fetchBytesMax,
+        isFull,
+        read: rackId === "" ? undefined : rackReads?.readerFor(rackId, call),
+        sentBytes: rack === undefined ? unknownRack : rack === rackId ? sameRack : otherRack
+      }
+    }
     let lastId = 0
     const serve = (set: FetchSet, request: Request, call: Call, isFull: boolean) =>
       Effect.ensuring(
-        poll(set, request, call, { bytesMax: options.current.fetchBytesMax, isFull }, sent),
+        poll(set, request, call, optionsOf(request, call, isFull), sent),
         Effect.sync(() => call.session.fetches === set || set.close())
       )
     return (request, call) => {

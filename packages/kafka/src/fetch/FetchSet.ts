@@ -8,6 +8,7 @@ import type { MemoryAccount } from "@effectmq/network/MemoryBudget"
 import { runInSteps } from "@effectmq/schemas/Ticks"
 import type { Shard } from "@effectmq/storage/Shard"
 import { elementBytes, limits } from "../internal/limits.js"
+import type { FollowedPartition } from "../internal/replicas/FollowedPartition.js"
 import type { Partition, PartitionWatcher } from "../topics/Partition.js"
 
 /** No topic has a name of more than 249 characters, and a longer one must not be copied for each partition. */
@@ -21,6 +22,8 @@ export class FetchEntry implements PartitionWatcher {
   leaderEpoch = -1
   /** undefined until it was opened. */
   partition: Partition | undefined = undefined
+  /** It is set instead of `partition` while this node serves the entry as a follower. */
+  followed: FollowedPartition | undefined = undefined
   /** What the client was told last. */
   toldEnd = -1
   toldStart = -1
@@ -41,6 +44,7 @@ export class FetchEntry implements PartitionWatcher {
 
   /** How far it may read now. */
   get endOffset(): number | undefined {
+    if (this.followed !== undefined) return this.followed.offsets[this.isCommittedOnly ? "stableOffset" : "endOffset"]
     return this.isCommittedOnly ? this.partition?.stableOffset() : this.partition?.shard.committedOffset()
   }
 
@@ -50,9 +54,16 @@ export class FetchEntry implements PartitionWatcher {
 
   follow(partition: Partition): void {
     if (partition === this.partition) return
-    this.partition?.unwatch(this)
+    this.drop()
     this.partition = partition
     partition.watch(this)
+  }
+
+  followReplica(followed: FollowedPartition): void {
+    if (followed === this.followed) return
+    this.drop()
+    this.followed = followed
+    followed.watchers.add(this)
   }
 
   /** For `__consumer_offsets`, which has no `Partition`. */
@@ -65,6 +76,8 @@ export class FetchEntry implements PartitionWatcher {
     this.stopFollowingLog?.()
     this.partition?.unwatch(this)
     this.partition = undefined
+    this.followed?.watchers.delete(this)
+    this.followed = undefined
   }
 }
 

@@ -1,23 +1,19 @@
 /**
  * Reads one partition for a fetch: whole batches as they are stored, or the error that the client is to hear.
  */
-import { batchBaseOffset, batchIsControl, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
-import type { ReadResult, Shard } from "@effectmq/storage/Shard"
-import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import type { AbortedRange } from "@effectmq/storage/TransactionIndex"
 import * as Effect from "effect/Effect"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { abortedInFetch } from "../internal/abortedInFetch.js"
 import { codeIfLeading } from "../internal/codeIfLeading.js"
+import { answeredBatches, before, type Reading, readRecords, readSifted } from "../internal/fetchBatches.js"
 import { isOffsetsView, readViewedLog, viewedLogOf } from "../internal/groups/offsetsView.js"
-import { charge } from "../internal/turns.js"
 import type { Client } from "../Session.js"
 import { epochErrorCode } from "../topics/leaderEpochs.js"
 import type { Partition } from "../topics/Partition.js"
 import { mayRead, unknownTopicCode } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
-import { emptyBatch } from "./emptyBatch.js"
 import type { FetchEntry } from "./FetchSet.js"
 
 export interface EntryRead {
@@ -35,6 +31,8 @@ export interface EntryRead {
   readonly messageCount?: number | undefined
   /** There are records behind these, which waiting would not add to them. */
   readonly hasMore?: boolean
+  /** The node from which the consumer should fetch instead [KIP-392]. */
+  readonly preferredReplica?: number | undefined
 }
 
 const none: ReadonlyArray<Uint8Array> = []
@@ -62,45 +60,10 @@ const open = (entry: FetchEntry, client: Client): Effect.Effect<number> => {
   })
 }
 
-type Reading = Effect.Effect<ReadResult & Pick<EntryRead, "aborted">, StorageError | OffsetOutOfRange>
-
-/** A borrowed read keeps its whole buffer until the answer is sent, even if a few bytes were copied from it. Further reads are left to the collector. */
-const borrowedReadsMax = 64
-
-const isEmpty = (batch: Uint8Array): boolean => batchRecordCount(batch) === 0
-
-/** Passes over batches that compaction has emptied: kafkajs does not move on from an answer that holds only those. */
-const readRecords = (source: Pick<Shard, "read">, offset: number, limit: number, bytesMax: number, call: Call): Reading =>
-  Effect.flatMap(source.read(offset, { bytesMax, borrowsFrom: source.read }), (result: ReadResult) => {
-    if (result.batches.every(isEmpty) && result.nextOffset > offset && result.nextOffset < limit)
-      return Effect.flatMap(charge(call), () => readRecords(source, result.nextOffset, limit, bytesMax, call))
-    const { borrowedReads } = call.session
-    if (result.giveBack !== undefined && borrowedReads.length < borrowedReadsMax) borrowedReads.push(result.giveBack)
-    return Effect.succeed(result)
-  })
-
-const before = (limit: number, result: ReadResult): ReadResult =>
-  result.nextOffset <= limit
-    ? result
-    : { batches: result.batches.filter((batch) => batchBaseOffset(batch) < limit), nextOffset: limit }
-
-/** If a read has passed over everything up to a marker, the marker is returned, because kafkajs does not move past an empty batch. */
-const orLastMarker = (shard: Shard, offset: number, result: ReadResult): Reading => {
-  const { batches, nextOffset } = result
-  if (batches.length > 0 || nextOffset <= offset) return Effect.succeed(result)
-  return Effect.map(shard.read(nextOffset - 1, { bytesMax: 1 }), (last) => ({
-    batches: last.batches.filter((batch) => batchIsControl(batch) && batchBaseOffset(batch) === nextOffset - 1),
-    nextOffset
-  }))
-}
-
 /** Where the index reaches, the client drops what was aborted, as with Kafka. Before that, it is left out here. */
 const readStable = (partition: Partition, offset: number, limit: number, bytesMax: number, call: Call): Reading => {
   const { transactions } = partition.producers
-  const sifted = () =>
-    Effect.flatMap(readRecords(partition.committed, offset, limit, bytesMax, call), (result) =>
-      orLastMarker(partition.shard, offset, before(limit, result))
-    )
+  const sifted = () => readSifted(partition, offset, limit, bytesMax, call)
   if (offset < transactions.startOffset) return sifted()
   return Effect.flatMap(readRecords(partition.shard, offset, limit, bytesMax, call), (result) => {
     if (offset < transactions.startOffset) return sifted()
@@ -139,11 +102,9 @@ const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<En
     ? readStable(partition, offset, limit, bytesMax, call)
     : readRecords(shard, offset, limit, bytesMax, call)
   return Effect.match(reading, {
-    onSuccess: ({ aborted, batches: found, nextOffset }): EntryRead => {
-      const batches = found.length === 0 && nextOffset > offset ? [emptyBatch(nextOffset - 1)] : found
-      let sizeBytes = 0
-      for (const batch of batches) sizeBytes += batch.length
-      const hasMore = nextOffset > offset && nextOffset < limit
+    onSuccess: (result): EntryRead => {
+      const { aborted, nextOffset } = result
+      const { batches, hasMore, sizeBytes } = answeredBatches(result, offset, limit)
       // Records that were committed during the read must not lie beyond the high watermark.
       const highWatermark = Math.max(endOffset, nextOffset)
       return {

@@ -29,6 +29,7 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     shareSessionsPerConnectionMax: settings["kafka.groups.shareSessionsPerConnectionMax"],
     unfinishedBytesMax: settings["kafka.unfinishedRequests.bytesMax"],
     fetchBytesMax: settings["kafka.fetchBytesMax"],
+    fetchFromFollowers: settings["kafka.fetchFromFollowers"],
     batchBytesMax: settings["kafka.maxBatchBytes"],
     segmentBytes: settings["storage.segmentBytes"],
     idleMs: settings["kafka.idleSeconds"] * 1000,

@@ -13,7 +13,7 @@ import { nextTurn, stepUnits } from "./turns.js"
 export interface Collected {
   readonly readByEntry: Map<FetchEntry, EntryRead>
   readonly sizeBytes: number
-  /** An error, or a consumer that is behind: there is no reason to wait for `minBytes`. */
+  /** An error, a redirect, or a consumer that is behind: there is no reason to wait for `minBytes`. */
   readonly isDue: boolean
 }
 
@@ -37,12 +37,17 @@ const within = (read: EntryRead, bytesMax: number, takesOne: boolean): EntryRead
     : { ...read, batches: read.batches.slice(0, count), sizeBytes, hasMore: true, messageCount: undefined }
 }
 
-export const collectReads = Effect.fnUntraced(function* (set: FetchSet, call: Call, bytesMax: number) {
+export const collectReads = Effect.fnUntraced(function* (
+  set: FetchSet,
+  call: Call,
+  bytesMax: number,
+  readBatches: typeof readEntry = readEntry
+) {
   const { budget } = call.session
   const { memory } = budget
   const readByEntry = new Map<FetchEntry, EntryRead>()
   let leftBytes = Math.min(bytesMax, Math.floor(memory.freeBytes * freeMemoryShare))
-  const readOne = call.version < batchesSince.fetch ? readMessageSet : readEntry
+  const readOne = call.version < batchesSince.fetch ? readMessageSet : readBatches
   let sizeBytes = 0
   let wastedBytes = 0
   let isDue = false
@@ -62,12 +67,13 @@ export const collectReads = Effect.fnUntraced(function* (set: FetchSet, call: Ca
     if (read.sizeBytes === 0) wastedBytes += found.sizeBytes
     // As in Kafka, a partition that has more uses its whole limit.
     else leftBytes -= read.hasMore === true ? Math.max(limit, read.sizeBytes) : read.sizeBytes
-    if (read.errorCode !== ErrorCode.none || (read.hasMore === true && sizeBytes > 0)) isDue = true
+    const isRefused = read.errorCode !== ErrorCode.none || read.preferredReplica !== undefined
+    if (isRefused || (read.hasMore === true && sizeBytes > 0)) isDue = true
     // One that was left out keeps its place; one that had something goes to the end of the line.
     if (read.sizeBytes === 0 && read.hasMore === true) continue
     set.ready.delete(entry)
     const isBehind = entry.offset !== entry.endOffset
-    if (isBehind || read.errorCode !== ErrorCode.none) set.ready.add(entry)
+    if (isBehind || isRefused || entry.followed?.isClosed === true) set.ready.add(entry)
   }
   // The connection takes it again, until it is sent.
   memory.give(sizeBytes)

@@ -7,8 +7,8 @@ import type { Collected } from "./collectReads.js"
 export const traceFetch = ({ client, clientId, session }: Call, { readByEntry, sizeBytes }: Collected): void => {
   const { principal, traces } = client
   if (traces?.spans.isOn !== true) return
-  const reads = Array.from(readByEntry, ([{ index, offset, partition }, { batches, messageCount }]) => {
-    const topic = partition?.topic.name ?? ""
+  const reads = Array.from(readByEntry, ([{ followed, index, offset, partition }, { batches, messageCount }]) => {
+    const topic = (partition ?? followed)?.topic.name ?? ""
     // Messages of the old format have no headers, and so no trace context.
     return {
       tenant: principal.tenant,

@@ -11,6 +11,8 @@ export interface Partition {
 }
 
 export interface KafkaClient {
+  /** With a rack, fetches follow the preferred replica. */
+  readonly rack?: { readonly name: string; count(what: string): void } | undefined
   connect(port: number, frameSize: FrameSize, nodeId?: number): Pick<ClientSocket, "write" | "next">
 }
 
@@ -31,6 +33,25 @@ const check = (request: string, errorCode: number): void => {
   if (errorCode !== 0) throw new Disconnected(`${request}: error ${errorCode}`)
 }
 
+const readFetched = (reader: ByteReader, version: 4 | 11) => {
+  reader.skip(version === 4 ? 4 : 10)
+  skipPartition(reader)
+  return {
+    errorCode: reader.int16(),
+    highWatermark: reader.int64(),
+    stableOffset: reader.int64(),
+    startOffset: version === 4 ? -1 : reader.int64(),
+    aborted: Array.from({ length: Math.max(0, reader.int32()) }, () => ({
+      producerId: reader.int64(),
+      firstOffset: reader.int64()
+    })),
+    preferredReplica: version === 4 ? -1 : reader.int32(),
+    records: reader.bytes(Math.max(0, reader.int32()))
+  }
+}
+
+type Fetched = ReturnType<typeof readFetched>
+
 /** Those of a fetch that are whole. */
 export const batchesOf = (records: Buffer): ReadonlyArray<Buffer> => {
   const size = records.length < 12 ? Number.POSITIVE_INFINITY : 12 + records.readInt32BE(8)
@@ -39,8 +60,12 @@ export const batchesOf = (records: Buffer): ReadonlyArray<Buffer> => {
 
 export class KafkaConnection {
   private readonly socket: Pick<ClientSocket, "write" | "next">
+  private follower: KafkaConnection | undefined
 
-  constructor(client: KafkaClient, nodeId?: number) {
+  constructor(
+    private readonly client: KafkaClient,
+    private readonly nodeId?: number
+  ) {
     this.socket = client.connect(9092, (bytes) => (bytes.length < 4 ? undefined : 4 + bytes.readUInt32BE()), nodeId)
   }
 
@@ -130,27 +155,24 @@ export class KafkaConnection {
     return { errorCode: reader.int16(), baseOffset: reader.int64() }
   }
 
-  async fetch(partition: Partition, offset: number) {
-    const bytesMax = int32(20_000)
-    const reader = await this.call(
-      1,
-      4,
-      int32(-1),
-      int32(1000),
-      int32(1),
-      bytesMax,
-      int8(0),
-      only(partition),
-      int64(offset),
-      bytesMax
-    )
-    reader.skip(4)
-    skipPartition(reader)
-    const errorCode = reader.int16()
-    const highWatermark = reader.int64()
-    reader.skip(8)
-    reader.skip(Math.max(0, reader.int32()) * 16)
-    return { errorCode, highWatermark, records: reader.bytes(Math.max(0, reader.int32())) }
+  async fetch(partition: Partition, offset: number, { bytesMax = 20_000, isCommittedOnly = false } = {}): Promise<Fetched> {
+    const { rack } = this.client
+    const limits = [int32(-1), int32(1000), int32(1), int32(bytesMax), int8(isCommittedOnly ? 1 : 0)]
+    if (rack === undefined) return readFetched(await this.call(1, 4, limits, only(partition), int64(offset), int32(bytesMax)), 4)
+    const wanted = [only(partition), int32(-1), int64(offset), int64(-1), int32(bytesMax)]
+    for (;;) {
+      const { follower } = this
+      const fetched = readFetched(
+        await (follower ?? this).call(1, 11, limits, int32(0), int32(-1), wanted, int32(0), text16(rack.name)),
+        11
+      )
+      const { errorCode, highWatermark, preferredReplica, records } = fetched
+      if (records.length > 0) rack.count(follower === undefined ? "fetches from leaders" : "fetches from followers")
+      if (preferredReplica >= 0) {
+        rack.count(follower === undefined ? "redirects by leaders" : "redirects by followers")
+        this.follower = preferredReplica === this.nodeId ? undefined : new KafkaConnection(this.client, preferredReplica)
+      } else if (errorCode !== 0 || highWatermark >= 0) return fetched
+    }
   }
 
   /** The end of the partition, by ListOffsets. */

@@ -9,6 +9,7 @@ import { SimulatedNodes } from "../../SimulatedNodeTransport.js"
 import { VirtualWorld } from "../../VirtualWorld.js"
 import { ClientSocket, Disconnected, type FrameSize } from "./ClientSocket.js"
 import { ClusterNode, memberOf, type NodeSurroundings } from "./ClusterNode.js"
+import type { KafkaClient } from "./KafkaConnection.js"
 import { Ledger } from "./Ledger.js"
 import { SimulatedBucket } from "./SimulatedBucket.js"
 
@@ -21,7 +22,7 @@ export interface Workload {
   judge(): void
 }
 
-export interface Client {
+export interface Client extends Pick<KafkaClient, "rack"> {
   readonly name: string
   successes: number
   /** To any broker, unless one is named. */
@@ -63,7 +64,8 @@ export class Run implements NodeSurroundings {
   constructor(
     readonly composition: Composition,
     readonly scenario: Scenario,
-    readonly protocols: ReadonlyArray<string>
+    readonly protocols: ReadonlyArray<string>,
+    private readonly clientRacks: ReadonlyArray<string> = []
   ) {
     const { nodes, seed } = scenario
     this.world = new VirtualWorld({ seed })
@@ -111,6 +113,8 @@ export class Run implements NodeSurroundings {
     const sockets: Array<ClientSocket> = []
     const client: Client = {
       name,
+      rack:
+        this.clientRacks.length === 0 ? undefined : { name: random.pick(this.clientRacks), count: (what) => this.count(what) },
       successes: 0,
       connect: (port, frameSize, nodeId = random.pick(nodes.filter(({ roles }) => roles.includes("broker"))).nodeId) => {
         const node = nodes.find((one) => one.nodeId === nodeId)

@@ -88,21 +88,8 @@ export class TransactionConnection extends KafkaConnection {
     return { offset, errorCode: reader.int16() }
   }
 
-  async fetchCommitted({ index, topic }: Partition, offset: number) {
-    const bytesMax = int32(3000)
-    const wanted = [int32(1), text16(topic), int32(1), int32(index), int64(offset), bytesMax]
-    const reader = await this.call(1, 4, int32(-1), int32(1000), int32(1), bytesMax, int8(1), wanted)
-    reader.skip(18 + topic.length)
-    return {
-      errorCode: reader.int16(),
-      highWatermark: reader.int64(),
-      stableOffset: reader.int64(),
-      aborted: Array.from({ length: Math.max(0, reader.int32()) }, () => ({
-        producerId: reader.int64(),
-        firstOffset: reader.int64()
-      })),
-      records: reader.bytes(Math.max(0, reader.int32()))
-    }
+  fetchCommitted(partition: Partition, offset: number) {
+    return this.fetch(partition, offset, { bytesMax: 3000, isCommittedOnly: true })
   }
 
   private async flexible(apiKey: number, version: number, ...body: ReadonlyArray<Bytes>): Promise<ByteReader> {

@@ -1,0 +1,181 @@
+/**
+ * Fetches of consumers that name their rack [KIP-392]. A leader sends such a consumer to a follower in that rack, and the follower serves it.
+ */
+import { ClusterContext } from "@effectmq/cluster/ClusterContext"
+import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
+import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
+import { groupOf, isAlive } from "@effectmq/metadata/core/Groups"
+import { isEveryNodeAtLeast, topicWithId } from "@effectmq/metadata/core/Image"
+import { leaderEpochOf, servingGroupOf } from "@effectmq/metadata/core/Placement"
+import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
+import * as NodeRpc from "@effectmq/network/NodeRpc"
+import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import {
+  WatermarkRpcs,
+  type WatermarksAnswer,
+  type WatermarksCall,
+  watermarkChannel,
+  watermarksSince
+} from "@effectmq/schemas/rpc/WatermarkRpcs"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as FiberSet from "effect/FiberSet"
+import * as Layer from "effect/Layer"
+import type { Call } from "../../Api.js"
+import { Broker, type BrokerService } from "../../Broker.js"
+import { ErrorCode } from "../../codec/ErrorCode.js"
+import type { FetchEntry } from "../../fetch/FetchSet.js"
+import { type EntryRead, readEntry } from "../../fetch/readEntry.js"
+import { epochErrorCode } from "../../topics/leaderEpochs.js"
+import { mayRead } from "../../topics/rights.js"
+import { Topics } from "../../topics/Topics.js"
+import { answerWatermarks, watermarksOf } from "./answerWatermarks.js"
+import { FollowedGroup, lagMsMax } from "./FollowedGroup.js"
+import { diskStartOf, nothingRead, readFollowed } from "./readFollowed.js"
+import { Redirects } from "./Redirects.js"
+
+interface RackReadsHost {
+  readonly broker: BrokerService
+  readonly metadata: MetadataService
+  replicaOf(groupId: number): ReplicaView | undefined
+  askOwner(call: WatermarksCall): Effect.Effect<WatermarksAnswer>
+  fork(effect: Effect.Effect<void>): void
+}
+
+/** One partition of a fetch. */
+interface RackFetch {
+  readonly entry: FetchEntry
+  readonly call: Call
+  readonly bytesMax: number
+  readonly topic: Topic
+  readonly group: ShardGroup
+  /** The live brokers in the consumer's rack that have a listener for it. */
+  readonly nearby: ReadonlyArray<number>
+}
+
+const failed = (errorCode: number): Effect.Effect<EntryRead> => Effect.succeed({ ...nothingRead, errorCode })
+
+export class RackReader {
+  private readonly redirects = new Redirects()
+  private readonly followedByEpoch = new Map<string, FollowedGroup>()
+
+  constructor(private readonly host: RackReadsHost) {}
+
+  /** Returns what replaces `readEntry` for one request, or undefined while a node of an earlier release is registered. */
+  readerFor(rackId: string, { session }: Call): typeof readEntry | undefined {
+    const { broker, metadata } = this.host
+    if (!isEveryNodeAtLeast(metadata.image(), watermarksSince)) return undefined
+    const nearby = broker
+      .brokers(session.connection)
+      .flatMap(({ isFenced, nodeId, rack }) => (rack === rackId && !isFenced ? [nodeId] : []))
+    return (entry, call, bytesMax) => {
+      const { topics } = call.client
+      const image = metadata.image()
+      const topic = entry.topic === "" ? topics.byUuid(entry.topicId) : topics.get(entry.topic)
+      const exists = topic !== undefined && entry.index >= 0 && entry.index < topic.partitions
+      const group = exists ? groupOf(image, servingGroupOf(image, topic, entry.index)) : undefined
+      if (!exists || group === undefined) return readEntry(entry, call, bytesMax)
+      const fetch = { entry, call, bytesMax, topic, group, nearby }
+      return group.owner === broker.nodeId ? this.readAsLeader(fetch) : this.readAsFollower(fetch)
+    }
+  }
+
+  private readAsLeader({ bytesMax, call, entry, group, nearby, topic }: RackFetch): Effect.Effect<EntryRead> {
+    const replica = nearby.includes(group.owner) ? undefined : this.host.replicaOf(group.groupId)
+    const followers = nearby.filter((nodeId) => group.replicas.includes(nodeId) && replica?.isFollowedBy(nodeId))
+    if (replica === undefined || followers.length === 0) return readEntry(entry, call, bytesMax)
+    // A read without bytes checks the rights, the epoch and the offset.
+    return Effect.flatMap(readEntry(entry, call, 0), (checked) => {
+      const { index, offset, partition } = entry
+      if (checked.errorCode !== ErrorCode.none || partition === undefined) return Effect.succeed(checked)
+      const isReplicated = offset >= diskStartOf(partition.shard) && watermarksOf(replica, partition) !== null
+      const key = `${call.session.connection.id}/${topic.topicId}/${index}`
+      if (!isReplicated || !this.redirects.tryRedirect(key, offset, performance.now())) return readEntry(entry, call, bytesMax)
+      return Effect.succeed({
+        ...checked,
+        hasMore: false,
+        preferredReplica: followers[(topic.topicId + index) % followers.length]
+      })
+    })
+  }
+
+  private readAsFollower({ bytesMax, call, entry, group, nearby, topic }: RackFetch): Effect.Effect<EntryRead> {
+    const { broker, metadata } = this.host
+    if (!mayRead(call.client, topic)) return failed(ErrorCode.topicAuthorizationFailed)
+    const isNearby = nearby.includes(broker.nodeId)
+    // A consumer in another rack takes this node for the leader, unless its epoch shows that it knows the current one.
+    if (!isAlive(metadata.image(), group.owner) || (!isNearby && entry.leaderEpoch < 0))
+      return failed(ErrorCode.notLeaderOrFollower)
+    const leaderEpoch = leaderEpochOf(metadata.image(), topic, entry.index)
+    const epochError = epochErrorCode(leaderEpoch, entry.leaderEpoch)
+    if (epochError !== ErrorCode.none) return failed(epochError)
+    // After an error, older clients stay with their follower for minutes. All clients obey a preferred replica.
+    const toLeader: EntryRead = { ...nothingRead, preferredReplica: group.owner }
+    const mayServe = isNearby && group.replicas.includes(broker.nodeId) && !metadata.isStale()
+    const followed = mayServe ? this.followed(group) : undefined
+    if (followed === undefined) return Effect.succeed(toLeader)
+    const partition = followed.partitionOf(topic, entry.index, leaderEpoch)
+    entry.followReplica(partition)
+    if (followed.mustWait(partition, call.session)) return Effect.succeed(nothingRead)
+    return Effect.map(readFollowed(partition, entry, call, bytesMax), (read) => read ?? toLeader)
+  }
+
+  private followed({ epoch, groupId }: ShardGroup): FollowedGroup | undefined {
+    const { followedByEpoch, host } = this
+    const key = `${groupId}/${epoch}`
+    const known = followedByEpoch.get(key)
+    const replica = known === undefined ? host.replicaOf(groupId) : undefined
+    if (replica === undefined) return known
+    const group = new FollowedGroup({
+      replica,
+      askOwner: (partitions) => host.askOwner({ groupId, nodeId: host.broker.nodeId, partitions }),
+      isCurrent: ({ index, leaderEpoch, topic: { engine, name, tenant, topicId } }) => {
+        const image = host.metadata.image()
+        const topic = topicWithId(image, tenant, name, topicId)
+        return topic?.engine === engine && leaderEpochOf(image, topic, index) === leaderEpoch
+      }
+    })
+    followedByEpoch.set(key, group)
+    const untilEmpty: Effect.Effect<void> = Effect.flatMap(group.round, () => {
+      if (!group.isEmpty) return untilEmpty
+      followedByEpoch.delete(key)
+      return Effect.void
+    })
+    host.fork(untilEmpty)
+    return group
+  }
+}
+
+/** It is undefined unless the server has the option `fetchFromFollowers`. */
+export class RackReads extends Context.Reference<RackReads>()("@effectmq/kafka/RackReads", {
+  defaultValue: (): RackReader | undefined => undefined
+}) {}
+
+export const makeRackReads = Effect.gen(function* () {
+  const [broker, metadata, topics, { groups }] = yield* Effect.all([Broker, Metadata, Topics, ClusterContext])
+  if (groups?.replicaOf === undefined) return undefined
+  const replicaOf = (groupId: number) => groups.replicaOf?.(groupId)
+  const handlers = { GetWatermarks: (call: WatermarksCall) => answerWatermarks(topics, replicaOf(call.groupId), call) }
+  const ownerOf = yield* shardGroupCalls({
+    local: undefined,
+    serve: Effect.flatMap(Layer.build(WatermarkRpcs.toLayer(handlers)), (context) =>
+      Effect.provide(NodeRpc.serve(WatermarkRpcs, watermarkChannel), context)
+    ),
+    peers: NodeRpcPeers.peers(WatermarkRpcs, watermarkChannel, { callTimeoutMs: lagMsMax })
+  })
+  const fork = yield* FiberSet.makeRuntime<never>()
+  return new RackReader({
+    broker,
+    metadata,
+    replicaOf,
+    fork: (effect) => fork(Effect.interruptible(effect)),
+    askOwner: (call) => {
+      const owner = ownerOf(call.groupId)
+      return owner === undefined
+        ? Effect.succeed(null)
+        : Effect.catchAllCause(owner.GetWatermarks(call), () => Effect.succeed(null))
+    }
+  })
+})

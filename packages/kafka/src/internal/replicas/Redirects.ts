@@ -1,0 +1,27 @@
+/**
+ * Remembers the offsets at which a leader has sent consumers to followers. A consumer that returns with the same offset may be unable to reach
+ * its follower or to read there. The leader then serves it for a while, so that it is never only sent back and forth.
+ */
+import { Cache } from "@effectmq/schemas/limits/Cache"
+
+const holdMs = 5_000
+const redirectBytes = 200
+
+interface Redirect {
+  readonly offset: number
+  heldUntilMs?: number
+}
+
+export class Redirects {
+  /** A forgotten entry costs its consumer one more attempt at the follower. */
+  private readonly latestByKey = new Cache<string, Redirect>({ bytesMax: 200_000 * redirectBytes, idleMs: 120_000 })
+
+  /** Records the redirect, or returns false if the leader must serve this fetch. `key` names the connection and the partition. */
+  tryRedirect(key: string, offset: number, nowMs: number): boolean {
+    const latest = this.latestByKey.get(key)
+    if (latest?.offset === offset) latest.heldUntilMs ??= nowMs + holdMs
+    if (nowMs < (latest?.heldUntilMs ?? nowMs)) return false
+    this.latestByKey.set(key, { offset }, redirectBytes)
+    return true
+  }
+}
