@@ -72,9 +72,9 @@ it("sends consumers back if the replica stops applying entries, and forgets a pa
   await eventually(() => group.isEmpty).toBe(true)
 })
 
-it("a leader keeps a consumer for five seconds if it returns without progress", () => {
+it("a leader keeps a returning consumer for a second, or for five if it has made no progress", () => {
   const redirects = new Redirects()
   const isRedirected = (offset: number, nowMs: number) => redirects.tryRedirect("key", offset, nowMs)
-  expect([isRedirected(0, 0), isRedirected(5, 1)]).toEqual([true, true])
+  expect([isRedirected(0, 0), isRedirected(4, 1), isRedirected(5, 1001)]).toEqual([true, false, true])
   expect([isRedirected(5, 30_000), isRedirected(9, 34_999), isRedirected(9, 35_000)]).toEqual([false, false, true])
 })

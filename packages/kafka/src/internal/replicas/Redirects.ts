@@ -4,7 +4,9 @@
  */
 import { Cache } from "@effectmq/schemas/limits/Cache"
 
-const holdMs = 5_000
+const stalledHoldMs = 5_000
+/** A consumer can notice the end of its follower before the leader does, and must not be sent there again at once. */
+const holdMs = 1_000
 const redirectBytes = 200
 
 interface Redirect {
@@ -13,13 +15,13 @@ interface Redirect {
 }
 
 export class Redirects {
-  /** A forgotten entry costs its consumer one more attempt at the follower. */
-  private readonly latestByKey = new Cache<string, Redirect>({ bytesMax: 200_000 * redirectBytes, idleMs: 120_000 })
+  /** Entries outlast the five minutes after which clients ask the leader again. A forgotten entry costs its consumer one more attempt at the follower. */
+  private readonly latestByKey = new Cache<string, Redirect>({ bytesMax: 200_000 * redirectBytes, idleMs: 600_000 })
 
   /** Records the redirect, or returns false if the leader must serve this fetch. `key` names the connection and the partition. */
   tryRedirect(key: string, offset: number, nowMs: number): boolean {
     const latest = this.latestByKey.get(key)
-    if (latest?.offset === offset) latest.heldUntilMs ??= nowMs + holdMs
+    if (latest !== undefined) latest.heldUntilMs ??= nowMs + (latest.offset === offset ? stalledHoldMs : holdMs)
     if (nowMs < (latest?.heldUntilMs ?? nowMs)) return false
     this.latestByKey.set(key, { offset }, redirectBytes)
     return true
