@@ -102,11 +102,13 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
         const given = transport === "tls" ? tlsPort : port
         return { host: host ?? localAddress ?? "127.0.0.1", port: given ?? localPort }
       }
+      // Racks change how clients assign partitions, which helps only if they can fetch from followers.
+      const shownRackOf: typeof rackOf = options.current.fetchFromFollowers === true ? rackOf : () => undefined
       const own = leaderOf(nodeId)
       const brokers: BrokerService["brokers"] = (connection) => {
         const image = metadata.image()
         const ownAddress = addressFor(connection)
-        const found: Array<BrokerAddress> = [{ nodeId, ...ownAddress, rack: rackOf(image, nodeId), isFenced: false }]
+        const found: Array<BrokerAddress> = [{ nodeId, ...ownAddress, rack: shownRackOf(image, nodeId), isFenced: false }]
         if (!sharesPartitions(image)) return found
         const listener = `${kafkaListener}${connection.transport}`
         for (const node of image.nodesById.values()) {
@@ -118,7 +120,7 @@ export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, M
             nodeId: node.nodeId,
             host,
             port: address.port,
-            rack: rackOf(image, node.nodeId),
+            rack: shownRackOf(image, node.nodeId),
             isFenced: node.fencedAtMs !== undefined
           })
         }

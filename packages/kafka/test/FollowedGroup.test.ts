@@ -8,7 +8,7 @@ import type { Watermarks } from "@effectmq/schemas/rpc/WatermarkRpcs"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { expect, it, onTestFinished } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import type { Call } from "../src/Api.js"
 import { FollowedGroup } from "../src/internal/replicas/FollowedGroup.js"
 import { readFollowed } from "../src/internal/replicas/readFollowed.js"
@@ -72,9 +72,14 @@ it("sends consumers back if the replica stops applying entries, and forgets a pa
   await eventually(() => group.isEmpty).toBe(true)
 })
 
-it("a leader keeps a returning consumer for a second, or for five if it has made no progress", () => {
-  const redirects = new Redirects()
-  const isRedirected = (offset: number, nowMs: number) => redirects.tryRedirect("key", offset, nowMs)
-  expect([isRedirected(0, 0), isRedirected(4, 1), isRedirected(5, 1001)]).toEqual([true, false, true])
-  expect([isRedirected(5, 30_000), isRedirected(9, 34_999), isRedirected(9, 35_000)]).toEqual([false, false, true])
+it("a leader keeps a returning consumer for a second, and ever longer while it makes no progress", () => {
+  const [redirects, warn] = [new Redirects(), vi.fn()]
+  let nowMs = 0
+  const heldSeconds = (offset: number) => {
+    const sinceMs = nowMs
+    while (!redirects.tryRedirect("key", { offset, hasRecords: true }, nowMs, warn)) nowMs += 1000
+    return (nowMs - sinceMs) / 1000
+  }
+  expect([0, 4, 4, 4, 4, 4, 4, 4, 4, 9, 9].map(heldSeconds)).toEqual([0, 1, 5, 10, 20, 40, 80, 160, 300, 1, 5])
+  expect(warn).toHaveBeenCalledOnce()
 })

@@ -25,12 +25,12 @@ const connect = async (nodeId: number) => {
 /** Creates a topic with one record. Fetches name the rack of one of its followers. */
 const setUp = async (topic: string, options: object = {}) => {
   expect((await racks.cluster.call(1, "PUT", `topics/${topic}`, { partitions: 1, ...options })).status).toBe(201)
-  const { leaderId } = (await (await connect(1)).topic(topic)).partitions[0]
+  const { leaderEpoch, leaderId } = (await (await connect(1)).topic(topic)).partitions[0]
   const followerId = (leaderId % 3) + 1
   const [leader, follower] = [await connect(leaderId), await connect(followerId)]
   await until(async () => (await leader.produced(topic, 5000)) === 0, "the record is stored")
-  const fetch = async (client: RawKafkaClient, fetchOffset = 0, more: Fields = {}) => {
-    const topics = [{ topic, partitions: [{ partition: 0, fetchOffset, partitionMaxBytes: 1e6 }] }]
+  const fetch = async (client: RawKafkaClient, fetchOffset = 0, { currentLeaderEpoch = leaderEpoch, ...more }: Fields = {}) => {
+    const topics = [{ topic, partitions: [{ partition: 0, currentLeaderEpoch, fetchOffset, partitionMaxBytes: 1e6 }] }]
     const answer = await client.call("Fetch", 12, { maxWaitMs: 500, minBytes: 1, rackId: `zone-${followerId}`, topics, ...more })
     const partition = answer.responses[0]?.partitions[0]
     return { ...answer, ...partition, hasRecords: partition?.records?.length > 0 }
@@ -47,11 +47,14 @@ it("the metadata name the racks", async () => {
 })
 
 it("the leader redirects only consumers in a follower's rack, and serves one that returns without progress", async () => {
-  const { fetch, follower, followerId, leader, leaderId } = await setUp("redirected")
+  const { fetch, follower, followerId, leader, leaderId, sentBack } = await setUp("redirected")
   for (const rackId of ["", "elsewhere", `zone-${leaderId}`]) {
     expect(await fetch(leader, 0, { rackId })).toMatchObject(served)
-    await eventually(() => fetch(follower, 0, { rackId })).toMatchObject({ errorCode: ErrorCode.notLeaderOrFollower })
+    await eventually(() => fetch(follower, 0, { rackId })).toMatchObject(
+      rackId === "" ? { errorCode: ErrorCode.notLeaderOrFollower } : sentBack
+    )
   }
+  expect(await fetch(leader, 0, { currentLeaderEpoch: -1 })).toMatchObject(served)
   expect(await fetch(leader)).toMatchObject({ preferredReadReplica: followerId, hasRecords: false })
   expect(await fetch(leader)).toMatchObject(served)
 })

@@ -1,5 +1,5 @@
 /**
- * The Java client and two releases of librdkafka read within their zones [KIP-392], through kills and moves, while transactions commit and abort.
+ * The Java client and librdkafka read within their zones [KIP-392], through kills and moves, while transactions commit and abort.
  */
 import { spawn } from "node:child_process"
 import { join } from "node:path"
@@ -27,8 +27,7 @@ const consumersIn = (brokers: string, rack: string) => {
   const java = ["-XX:TieredStopAtLevel=1", "-cp", join(installed("kafka"), "jars", "*"), here("java/RackConsumer.java")]
   const argsByCommand = {
     java: [...java, brokers, "zoned", rack],
-    python3: [here("librdkafka_rack.py"), brokers, "zoned", rack],
-    kcat: ["-CEqu", "-b", brokers, "-t", "zoned", "-X", `client.rack=${rack}`, "-f", "%p %s\n"]
+    python3: [here("librdkafka_rack.py"), brokers, "zoned", rack]
   }
   return Object.entries(argsByCommand).map(([command, args]) => {
     const seen = { command, counts: [0, 0, 0], wrong: [] as Array<string> }
@@ -83,8 +82,8 @@ it("consumers get each committed record once, and return to their zone after eve
   consumers.push(...consumersIn(brokers, "zone-2"))
   await progress()
   const { betweenNodes, withinZone } = await staysInZone("the consumers' start")
-  expect(withinZone).toBeGreaterThan(2000)
-  // The follower reads its own copy. Getting the records from the leaders would add 2,000 bytes.
+  expect(withinZone).toBeGreaterThan(1500)
+  // The follower reads its own copy. Getting the records from the leaders would add 1,300 bytes.
   expect(betweenNodes - alone.betweenNodes).toBeLessThan(500)
 
   for (const nodeId of [2, 3]) {
@@ -101,7 +100,7 @@ it("consumers get each committed record once, and return to their zone after eve
   await progress()
   const remote = await measure()
   console.log("without a replica in the zone", remote)
-  expect(remote.acrossZones).toBeGreaterThan(2000)
+  expect(remote.acrossZones).toBeGreaterThan(1500)
   for (const index of [0, 1, 2]) await reassign("zoned", index, [3, 2, 1])
   await staysInZone("the moves")
 

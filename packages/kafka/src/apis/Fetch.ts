@@ -176,8 +176,8 @@ class Answers {
   /** `isFull`: every partition is answered, not only those with something to tell. */
   addRead(entry: FetchEntry, read: EntryRead, isFull: boolean): void {
     const { endOffset, errorCode, sizeBytes, stableOffset = endOffset, startOffset } = read
-    const isRefused = errorCode !== ErrorCode.none || read.preferredReplica !== undefined
-    const isNews = isRefused || endOffset !== entry.toldEnd || startOffset !== entry.toldStart
+    const isErrorOrRedirect = errorCode !== ErrorCode.none || read.preferredReplica !== undefined
+    const isNews = isErrorOrRedirect || endOffset !== entry.toldEnd || startOffset !== entry.toldStart
     if (!isFull && sizeBytes === 0 && !isNews && stableOffset === entry.toldStable) return
     const { topic, topicId } = entry
     let one = this.byTopic.get(topic || topicId)

@@ -67,13 +67,13 @@ export const collectReads = Effect.fnUntraced(function* (
     if (read.sizeBytes === 0) wastedBytes += found.sizeBytes
     // As in Kafka, a partition that has more uses its whole limit.
     else leftBytes -= read.hasMore === true ? Math.max(limit, read.sizeBytes) : read.sizeBytes
-    const isRefused = read.errorCode !== ErrorCode.none || read.preferredReplica !== undefined
-    if (isRefused || (read.hasMore === true && sizeBytes > 0)) isDue = true
+    const isErrorOrRedirect = read.errorCode !== ErrorCode.none || read.preferredReplica !== undefined
+    if (isErrorOrRedirect || (read.hasMore === true && sizeBytes > 0)) isDue = true
     // One that was left out keeps its place; one that had something goes to the end of the line.
     if (read.sizeBytes === 0 && read.hasMore === true) continue
     set.ready.delete(entry)
     const isBehind = entry.offset !== entry.endOffset
-    if (isBehind || isRefused || entry.followed?.isClosed === true) set.ready.add(entry)
+    if (isBehind || isErrorOrRedirect || entry.followed?.isClosed === true) set.ready.add(entry)
   }
   // The connection takes it again, until it is sent.
   memory.give(sizeBytes)

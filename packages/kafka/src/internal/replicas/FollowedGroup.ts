@@ -6,7 +6,7 @@ import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type WantedPartition, type WatermarksAnswer, watermarksPerCallMax } from "@effectmq/schemas/rpc/WatermarkRpcs"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Iterable from "effect/Iterable"
 import { FollowedPartition } from "./FollowedPartition.js"
@@ -19,7 +19,7 @@ export interface FollowedGroupHost {
   isCurrent(partition: FollowedPartition): boolean
 }
 
-/** A replica is behind if it has not applied, after this time, what its owner had applied. */
+/** A replica lags if it takes longer than this to reach the owner's applied index. */
 export const lagMsMax = 2_000
 const callPauseMs = 20
 const sweepMs = 1_000
@@ -89,6 +89,7 @@ export class FollowedGroup {
         partition.close()
         if (this.partitionsByKey.get(key) === partition) this.partitionsByKey.delete(key)
       } else if (!partition.isClosed) open.push(partition)
+      if (isWatched && partition.offsets.stableOffset < partition.offsets.endOffset) this.request(partition)
     })
     const first = askedPerSweep * this.sweepCount++
     for (let at = 0; at < Math.min(askedPerSweep, open.length); at++) this.request(open[(first + at) % open.length])
@@ -105,8 +106,10 @@ export class FollowedGroup {
     for (const partition of taken) due.delete(partition)
     const asked = taken.filter(({ isClosed }) => !isClosed)
     if (asked.length === 0) return
-    // A shard that cannot be opened has no copy, which closes its partition.
-    for (const { id, source, topic } of asked) if (source === undefined) yield* Effect.ignore(host.replica.open(topic.engine, id))
+    // A shard that is not opened in time has no copy, which closes its partition.
+    const unopened = asked.filter(({ source }) => source === undefined)
+    const open = ({ id, topic }: FollowedPartition) => Effect.ignore(host.replica.open(topic.engine, id))
+    if (unopened.length > 0) yield* Timeouts.timeoutOption(forEachInSteps(unopened, open), lagMsMax)
     const callNumber = ++this.callCount
     const answer = yield* host.askOwner(
       asked.map(({ index, leaderEpoch, topic }) => [topic.tenant, topic.topicId, index, leaderEpoch])

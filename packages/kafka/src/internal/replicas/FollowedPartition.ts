@@ -28,7 +28,7 @@ export class FollowedPartition {
   usedAtMs = performance.now()
   /** A closed partition sends its consumers back to the leader. */
   isClosed = false
-  /** When it first did so. */
+  /** When the first consumer was sent back to the leader. */
   sentBackAtMs: number | undefined = undefined
   private incarnation = ""
   private stopListening: (() => void) | undefined = undefined

@@ -55,6 +55,9 @@ interface RackFetch {
   readonly nearby: ReadonlyArray<number>
 }
 
+const unusableFollower =
+  "a consumer keeps returning from the follower in its rack: check that it can reach that node, and that the node has kafka.fetchFromFollowers"
+
 const failed = (errorCode: number): Effect.Effect<EntryRead> => Effect.succeed({ ...nothingRead, errorCode })
 
 export class RackReader {
@@ -63,7 +66,7 @@ export class RackReader {
 
   constructor(private readonly host: RackReadsHost) {}
 
-  /** Returns what replaces `readEntry` for one request, or undefined while a node of an earlier release is registered. */
+  /** Returns the rack-aware reader for one request, or undefined while a node of an earlier release is registered. */
   readerFor(rackId: string, { session }: Call): typeof readEntry | undefined {
     const { broker, metadata } = this.host
     if (!isEveryNodeAtLeast(metadata.image(), watermarksSince)) return undefined
@@ -71,6 +74,8 @@ export class RackReader {
       .brokers(session.connection)
       .flatMap(({ isFenced, nodeId, rack }) => (rack === rackId && !isFenced ? [nodeId] : []))
     return (entry, call, bytesMax) => {
+      // Clients without leader epochs, such as KafkaJS and librdkafka 2.0, would wait for a dead follower for minutes.
+      if (entry.leaderEpoch < 0) return readEntry(entry, call, bytesMax)
       const { topics } = call.client
       const image = metadata.image()
       const topic = entry.topic === "" ? topics.byUuid(entry.topicId) : topics.get(entry.topic)
@@ -92,11 +97,15 @@ export class RackReader {
       if (checked.errorCode !== ErrorCode.none || partition === undefined) return Effect.succeed(checked)
       const isReplicated = offset >= diskStartOf(partition.shard) && watermarksOf(replica, partition) !== null
       const key = `${call.session.connection.id}/${topic.topicId}/${index}`
-      if (!isReplicated || !this.redirects.tryRedirect(key, offset, performance.now())) return readEntry(entry, call, bytesMax)
+      const follower = followers[(topic.topicId + index) % followers.length]
+      const warn = () => call.log("warn", unusableFollower, { clientId: call.clientId, topic: topic.name, follower })
+      const position = { offset, hasRecords: checked.hasMore === true }
+      if (!isReplicated || !this.redirects.tryRedirect(key, position, performance.now(), warn))
+        return readEntry(entry, call, bytesMax)
       return Effect.succeed({
         ...checked,
         hasMore: false,
-        preferredReplica: followers[(topic.topicId + index) % followers.length]
+        preferredReplica: follower
       })
     })
   }
@@ -104,16 +113,13 @@ export class RackReader {
   private readAsFollower({ bytesMax, call, entry, group, nearby, topic }: RackFetch): Effect.Effect<EntryRead> {
     const { broker, metadata } = this.host
     if (!mayRead(call.client, topic)) return failed(ErrorCode.topicAuthorizationFailed)
-    const isNearby = nearby.includes(broker.nodeId)
-    // A consumer in another rack takes this node for the leader, unless its epoch shows that it knows the current one.
-    if (!isAlive(metadata.image(), group.owner) || (!isNearby && entry.leaderEpoch < 0))
-      return failed(ErrorCode.notLeaderOrFollower)
+    if (!isAlive(metadata.image(), group.owner)) return failed(ErrorCode.notLeaderOrFollower)
     const leaderEpoch = leaderEpochOf(metadata.image(), topic, entry.index)
     const epochError = epochErrorCode(leaderEpoch, entry.leaderEpoch)
     if (epochError !== ErrorCode.none) return failed(epochError)
-    // After an error, older clients stay with their follower for minutes. All clients obey a preferred replica.
+    // Unlike an error, a preferred replica does not depend on the client dropping its earlier preference.
     const toLeader: EntryRead = { ...nothingRead, preferredReplica: group.owner }
-    const mayServe = isNearby && group.replicas.includes(broker.nodeId) && !metadata.isStale()
+    const mayServe = nearby.includes(broker.nodeId) && group.replicas.includes(broker.nodeId) && !metadata.isStale()
     const followed = mayServe ? this.followed(group) : undefined
     if (followed === undefined) return Effect.succeed(toLeader)
     const partition = followed.partitionOf(topic, entry.index, leaderEpoch)

@@ -9,7 +9,7 @@ import type { Partition } from "../../topics/Partition.js"
 import type { TopicsService } from "../../topics/Topics.js"
 import { shardIdOf } from "./FollowedPartition.js"
 
-/** Returns null unless the journal replicates all of the partition. It does not in memory, in a shared store, or during a move between engines. */
+/** Returns null unless the journal replicates all of the partition. That excludes topics in memory, shared stores and unfinished moves between engines. */
 export const watermarksOf = (replica: ReplicaView, partition: Partition): Watermarks | null => {
   const { index, isClosed, shard, topic } = partition
   const copy = replica.copyOf(topic.engine, shardIdOf(topic, index))

@@ -64,7 +64,6 @@ const inBucket = (job: Job, s3: S3Target) =>
   Effect.gen(function* () {
     const { store, upload } = yield* openBucket({
       ...s3,
-      bucket: s3.bucket,
       credentials: yield* credentialsFor(job.host.nodeSettings, s3)
     })
     const unless = (reason: string, effect: ReturnType<typeof store.head> | ReturnType<typeof store.put>) =>

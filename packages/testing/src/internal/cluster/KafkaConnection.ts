@@ -159,7 +159,8 @@ export class KafkaConnection {
     const { rack } = this.client
     const limits = [int32(-1), int32(1000), int32(1), int32(bytesMax), int8(isCommittedOnly ? 1 : 0)]
     if (rack === undefined) return readFetched(await this.call(1, 4, limits, only(partition), int64(offset), int32(bytesMax)), 4)
-    const wanted = [only(partition), int32(-1), int64(offset), int64(-1), int32(bytesMax)]
+    const { epoch } = await this.leaderOf(partition)
+    const wanted = [only(partition), int32(epoch), int64(offset), int64(-1), int32(bytesMax)]
     for (;;) {
       const { follower } = this
       const fetched = readFetched(
