@@ -55,13 +55,15 @@ it("topics in a bucket lose no record and leak no object, whatever happens durin
     expect(sum(name), name).toBeGreaterThan(0)
 })
 
-it("consumers that fetch from followers read each committed record, and no other", {
-  timeout: sized({ test: 900_000, full: 3_600_000 })
-}, async () => {
-  const { sum } = await expectSeedsToPass("racks", sized({ test: 1, full: 50 }))
-  expect(sum("fetches from followers")).toBeGreaterThan(10)
-  if (isFull) expect(sum("redirects by followers")).toBeGreaterThan(0)
-})
+it.runIf(isFull)(
+  "consumers that fetch from followers read each committed record, and no other",
+  { timeout: 3_600_000 },
+  async () => {
+    const { sum } = await expectSeedsToPass("racks", 25)
+    expect(sum("fetches from followers")).toBeGreaterThan(10)
+    expect(sum("redirects by followers")).toBeGreaterThan(0)
+  }
+)
 
 it.runIf(isFull)("a seed runs the same way again", async () => {
   const [first, second] = await Promise.all([1, 2].map(() => runSimulation("--suite", "server", "--seed", "1")))

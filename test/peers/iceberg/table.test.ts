@@ -365,9 +365,10 @@ catalog = RestCatalog("peer", uri="${peers.optionsFor("control").iceberg.catalog
 catalog.create_namespace_if_not_exists("tests")
 rows = pyarrow.Table.from_pylist([{"n": 0, "part": {"a": 1}, "_timestamp": datetime.datetime.now(datetime.timezone.utc)}])
 table = catalog.create_table("tests.control", rows.schema, location="file://${inFolder().folder}")
-table.append(rows)
-table.update_schema().add_column(("part", "b"), StringType()).commit()
-table.append(pyarrow.Table.from_pylist([{**rows.to_pylist()[0], "n": 1, "part": {"a": 2, "b": "new"}}]))`)
+with table.transaction() as change:
+    change.append(rows)
+    change.update_schema().add_column(("part", "b"), StringType()).commit()
+    change.append(pyarrow.Table.from_pylist([{**rows.to_pylist()[0], "n": 1, "part": {"a": 2, "b": "new"}}]))`)
   expect((await peers.engines("control", ["n", "part"], 0)).rust).toEqual(changedStructInRust)
 })
 
