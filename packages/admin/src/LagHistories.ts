@@ -39,6 +39,8 @@ export class LagHistories {
     const endMs = (Math.floor(nowMs / stepMs) + 1) * stepMs
     const samples: Array<LagSample> = []
     for (const [index, change] of changes.entries()) {
+      // The lag was not known at that time.
+      if (Number.isNaN(change.lag)) continue
       const untilMs = Math.min(endMs, changes.at(index + 1)?.atMs ?? endMs)
       for (let atMs = Math.max(change.atMs, endMs - spanMs); atMs < untilMs; atMs += stepMs) samples.push({ ...change, atMs })
     }
@@ -72,5 +74,6 @@ const sumHistories = (histories: ReadonlyArray<LagHistory>): LagHistory => {
 
 /** Combines the answers of the nodes for a resource that has both histories and other answers, which `sum` combines. */
 export const summedWithHistories = (sum: NonNullable<MergedList["sum"]>): MergedList => ({
-  sum: (answers) => ("samples" in (answers[0] as object) ? sumHistories(answers as ReadonlyArray<LagHistory>) : sum(answers))
+  sum: (answers, isPartial) =>
+    "samples" in (answers[0] as object) ? sumHistories(answers as ReadonlyArray<LagHistory>) : sum(answers, isPartial)
 })

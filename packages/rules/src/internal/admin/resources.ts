@@ -54,7 +54,10 @@ const sum = (answers: ReadonlyArray<unknown>, isPartial?: boolean) => {
   const byNode = answers.map((answer) => new Map(([answer].flat() as Array<View>).map((view) => [view.name, view])))
   const views = [...byNode[0].values()].map((view) => ({
     ...view,
-    status: sumStatus(byNode.flatMap((views) => views.get(view.name)?.status ?? []), isPartial)
+    status: sumStatus(
+      byNode.flatMap((views) => views.get(view.name)?.status ?? []),
+      isPartial
+    )
   }))
   return Array.isArray(answers[0]) ? views : views[0]
 }
@@ -68,5 +71,5 @@ export const resourcesOf = (context: Context.Context<NodeRules | ShardEngines | 
         Context.merge(context, request)
     )
   ),
-  lists: { rules: { sum }, connectors: summedWithHistories(sum) }
+  lists: { rules: { sum, isOfGroups: true }, connectors: { ...summedWithHistories(sum), isOfGroups: true } }
 })
