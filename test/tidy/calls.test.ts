@@ -91,6 +91,12 @@ describe("calls", () => {
     expect(callsOf(sources, /\bvi\.setConfig\(/g, "give the timeout to describe, it or the hook")).toEqual([])
   })
 
+  it("versions are compared only through the table of features, or with the version that a stored value needs", () => {
+    const allowed = /\/legacy\/|\/(Features|core\/(Image|compatibility|decide|releaseNeededToJoin)|ConnectorsResource)\.ts$/
+    const among = product.filter(({ path }) => !allowed.test(path))
+    expect(callsOf(among, /\bis(EveryNode)?AtLeast\(/g, "use clusterHas or versionHas of schemas/Features")).toEqual([])
+  })
+
   it("console only in the command line", () => {
     const among = product.filter((source) => !source.path.startsWith("services/cli/"))
     expect(callsOf(among, /(?<![.\w$])console\s*\./g, "use Effect's logger")).toEqual([])

@@ -4,17 +4,17 @@
  *
  * Provide it before the shard groups start.
  */
+import { clusterHas, versionOf } from "@effectmq/schemas/Features"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { ofPartition, register } from "@effectmq/cluster/ShardGroups"
 import { Controller, randomId, stamp } from "@effectmq/metadata/Controller"
-import { isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
+import { topicOf } from "@effectmq/metadata/core/Image"
 import { ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { auditChains } from "@effectmq/schemas/admin/Audit"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import { auditTopic } from "@effectmq/schemas/ReservedTopics"
 import { AuditRpcs, auditChannel } from "@effectmq/schemas/rpc/AuditRpcs"
 import { PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
@@ -83,7 +83,7 @@ const make = (options: AuditTopicOptions) =>
     const created = Effect.gen(function* () {
       if (topicOf(metadata.image(), defaultTenant, auditTopic) !== undefined) return
       // An older node would show it as a user's topic.
-      if (!isEveryNodeAtLeast(metadata.image(), shardGroupsSince)) return yield* refused(`not all nodes run ${shardGroupsSince}`)
+      if (!clusterHas(metadata.image(), "shard-groups")) return yield* refused(`not all nodes run ${versionOf("shard-groups")}`)
       const topic = { tenant: defaultTenant, name: auditTopic, partitions: auditChains.length }
       yield* Effect.catchTag(
         controller.submit({ _tag: "CreateTopic", ...(yield* stamp), ...topic }),

@@ -1,16 +1,17 @@
 /**
  * What lets a fleet log in fast. `/devices`: users with generated secrets, which are shown once. `/password-policy`: a tenant's hash cost.
  */
+import { clusterHas, versionOf } from "@effectmq/schemas/Features"
 import { retryOnConflict } from "@effectmq/metadata/retryOnConflict"
 import { sameUser } from "@effectmq/metadata/core/preconditions"
 import { randomBytes } from "node:crypto"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
+import { userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { AddDevicesBody, type DeviceReport } from "@effectmq/schemas/admin/Users"
 import { PasswordPolicy, passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
-import { deviceRandomBytes, deviceSecretOf, deviceSecretsSince, isDeviceHash } from "@effectmq/security/core/DeviceSecret"
+import { deviceRandomBytes, deviceSecretOf, isDeviceHash } from "@effectmq/security/core/DeviceSecret"
 import { passwordPolicyOf } from "@effectmq/security/TenantPasswords"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
@@ -27,11 +28,11 @@ const addDevices = Effect.gen(function* () {
   const { names, rotate } = yield* body(AddDevicesBody)
   const metadata = yield* Metadata
   const { submit } = yield* Controller
-  if (!isEveryNodeAtLeast(metadata.image(), deviceSecretsSince)) {
+  if (!clusterHas(metadata.image(), "device-secrets")) {
     return yield* new AdminError({
       status: 409,
       error: "UpgradeNeeded",
-      message: `all nodes must run ${deviceSecretsSince} or later`
+      message: `all nodes must run ${versionOf("device-secrets")} or later`
     })
   }
   let outage: string | undefined

@@ -1,6 +1,7 @@
 /**
  * `/users`: who may connect. A password is hashed here and never stored, shown or logged.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { sameUser } from "@effectmq/metadata/core/preconditions"
 import type { UserImportReport, UserSummary } from "@effectmq/schemas/admin/Users"
 import { ImportUsersBody, PutUserBody } from "@effectmq/schemas/admin/Users"
@@ -11,7 +12,7 @@ import { quotaName } from "@effectmq/schemas/metadata/Configs"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { configsKey, type Image, isEveryNodeAtLeast, nameKey, userOf } from "@effectmq/metadata/core/Image"
+import { configsKey, type Image, nameKey, userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { isDeviceHash } from "@effectmq/security/core/DeviceSecret"
@@ -84,7 +85,7 @@ export const secretsOf = (
     const bytes = Buffer.from(password, "utf8")
     const passwordHash = yield* hashing.hash(bytes)
     if (!withScram) return { passwordHash }
-    if (hashing.scramSecrets !== undefined && isEveryNodeAtLeast((yield* Metadata).image(), "0.4.0")) {
+    if (hashing.scramSecrets !== undefined && clusterHas((yield* Metadata).image(), "scram-512")) {
       return { passwordHash, ...(yield* hashing.scramSecrets(bytes)) }
     }
     const scram = yield* hashing.scramVerifier(bytes)

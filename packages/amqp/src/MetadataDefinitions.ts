@@ -1,6 +1,7 @@
 /**
  * `Definitions` in the cluster's metadata: every node sees the same exchanges, queues, bindings and policies, in the same order.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
 import { kindsInOrder as order, largeChangeOf, tenantOfKey } from "./internal/largeChange.js"
 import { clusterNameOf, hostLimitsOf, userLimitsOf } from "./internal/storedLimits.js"
@@ -11,10 +12,9 @@ import { perGroup } from "@effectmq/cluster/ShardGroups"
 import type { DefinitionsService } from "./Definitions.js"
 import { isCutOff } from "@effectmq/metadata/catchUp"
 import { Controller } from "@effectmq/metadata/Controller"
-import { type Image, isEveryNodeAtLeast, nameKey } from "@effectmq/metadata/core/Image"
+import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
-import { amqpIdsSince, bindersSince } from "@effectmq/schemas/metadata/Forms"
 import { partition } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -188,13 +188,13 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
       const stored = table.get(nameKey(tenant, amqpDefinitionKey(toStored(definition))))
       return stored && fromStored(stored)
     },
-    assignsIds: () => isEveryNodeAtLeast(metadata.image(), amqpIdsSince),
+    assignsIds: () => clusterHas(metadata.image(), "amqp-ids"),
     isSource: (tenant, exchange) => metadata.image().amqpByKey.withPrefix(bindingsPrefix(tenant, exchange)).next().done !== true,
     bindingsFrom: (tenant, exchange) => bindingsWith(metadata.image(), bindingsPrefix(tenant, exchange)),
     submit: (tenant, changes, objects = [], unusedExchange) =>
       Effect.gen(function* () {
         const expected = objects.map((one) => toStored(one)).map((one) => ({ key: amqpDefinitionKey(one), id: amqpIdOf(one) }))
-        const withBinders = isEveryNodeAtLeast(metadata.image(), bindersSince)
+        const withBinders = clusterHas(metadata.image(), "binders")
         const puts = changes.filter(({ change }) => change === "put")
         const put = puts.map(({ definition }) => toStored(definition, withBinders))
         const portions = portionsOf(deletedKeysOf(changes, yield* equalBindings(metadata.image(), tenant, changes)))

@@ -1,6 +1,7 @@
 /**
  * What operators see of shard groups and do with them, through any node. A command only sets targets: the primaries move the data.
  */
+import { versionHas, versionOf } from "@effectmq/schemas/Features"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { groupsReducedWithout } from "@effectmq/metadata/core/decideGroups"
 import {
@@ -26,7 +27,6 @@ import {
   UnknownNode,
   UpgradeNeeded
 } from "@effectmq/schemas/errors/MetadataError"
-import { isAtLeast, shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import * as Effect from "effect/Effect"
 import { ClusterContext } from "./ClusterContext.js"
@@ -102,9 +102,9 @@ const change = (
 ): Effect.Effect<GroupMoves, MetadataError, Metadata | Controller> =>
   Effect.gen(function* () {
     const image = yield* (yield* Metadata).sync
-    const old = [...image.nodesById.values()].find(({ version }) => !isAtLeast(version, shardGroupsSince))
+    const old = [...image.nodesById.values()].find(({ version }) => !versionHas(version, "shard-groups"))
     if (old !== undefined)
-      return yield* new UpgradeNeeded({ release: shardGroupsSince, nodeId: old.nodeId, version: old.version })
+      return yield* new UpgradeNeeded({ release: versionOf("shard-groups"), nodeId: old.nodeId, version: old.version })
     const fixed = groupsOf(image).find(isImplicit)
     if (fixed !== undefined) {
       const reason =

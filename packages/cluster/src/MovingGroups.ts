@@ -5,13 +5,14 @@
  *
  * Provide `layer` below the protocols, and put `started` above them: groups are activated once all controllers are registered.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { acceptOwner } from "@effectmq/journal/acceptOwner"
 import { acceptRepair } from "@effectmq/journal/acceptRepair"
 import { Replica } from "@effectmq/journal/Replica"
 import { probe } from "@effectmq/journal/ShardServer"
 import { Controller, randomId } from "@effectmq/metadata/Controller"
 import { groupOf, groupsOf, isAlive, isImplicit, isOffline, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
-import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import type { Image } from "@effectmq/metadata/core/Image"
 import { hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -21,7 +22,6 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { journalChannel } from "@effectmq/schemas/journal/JournalMessage"
 import { remoteShardsChannel } from "@effectmq/schemas/journal/RemoteShards"
 import { repairChannel } from "@effectmq/schemas/journal/RepairMessage"
-import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import { endpointOfNode, groupLinkChannel, sharedLinksChannel } from "@effectmq/schemas/rpc/GroupLink"
 import { makeOnePerTurn } from "@effectmq/schemas/Ticks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -249,7 +249,7 @@ const make = (options: MovingGroupsOptions) =>
       if (phase === "starting") phase = "running"
       follow(metadata.image())
     })
-    const canJoin = (image: Image) => sharesPartitions(image) && isEveryNodeAtLeast(image, shardGroupsSince)
+    const canJoin = (image: Image) => sharesPartitions(image) && clusterHas(image, "shard-groups")
     const location = () => ({
       nodeId,
       host: options.host,

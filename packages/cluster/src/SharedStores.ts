@@ -2,9 +2,9 @@
  * Joins the engines whose store all nodes use (s3, hdfs) with the metadata, which say who has which partition. Engines start before the
  * metadata do, so that a node has recovered its disk before others count on it; `layer` gives them the metadata once they are there.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { groupOf } from "@effectmq/metadata/core/Groups"
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { groupOfStored } from "./SharedEngine.js"
 import { areMoving } from "./ShardGroups.js"
@@ -26,9 +26,6 @@ import { followOwners } from "./internal/sharedPartitions.js"
 import { notOwner, SharedEngine, topicOfStored } from "./SharedEngine.js"
 
 type EngineLayer = Layer.Layer<ShardEngine, StorageError>
-
-/** The first release that can take over a partition whose batches were merged into shared objects. */
-const sharedObjectsSince = "0.7.1"
 
 export class SharedStores implements Sharing {
   private readonly engines: Array<{ readonly store: ShardEngineService; readonly ofNode: SharedEngine }> = []
@@ -77,7 +74,7 @@ export class SharedStores implements Sharing {
   /** Shared objects rule out a downgrade, so they also wait for the compatibility level. */
   knowsSharedObjects(): boolean {
     const image = this.started?.image()
-    return image !== undefined && hasChange(image, "shared-objects") && isEveryNodeAtLeast(image, sharedObjectsSince)
+    return image !== undefined && hasChange(image, "shared-objects") && clusterHas(image, "shared-objects")
   }
 
   readonly layer = Layer.scopedDiscard(

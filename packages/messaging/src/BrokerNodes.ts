@@ -1,6 +1,7 @@
 /**
  * The brokers of the cluster as each of them sees the others: who is there, and whose business a name is. A node alone has none of it.
  */
+import { versionHas } from "@effectmq/schemas/Features"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import {
   generalGroupsOf,
@@ -15,8 +16,6 @@ import {
 import type { Image } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { NodeTarget, NodeTransportService } from "@effectmq/network/NodeTransport"
-import { isAtLeast, shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
-import { scaleOutSince } from "@effectmq/schemas/rpc/GroupLink"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -78,7 +77,7 @@ export interface Peer extends NodeTarget {
 }
 
 export const isLegacyNode = (node: NodeState | undefined): boolean =>
-  node !== undefined && !isAtLeast(node.version, shardGroupsSince)
+  node !== undefined && !versionHas(node.version, "shard-groups")
 
 const nodesOf = ({ nodesById }: Image): ReadonlyArray<Peer> =>
   [...nodesById.values()].filter(takesPart).flatMap((node) => {
@@ -117,7 +116,7 @@ const viewOf = (peersOf: (image: Image) => ReadonlyArray<Peer>): Effect.Effect<B
         lost: others.flatMap(({ isLost, nodeId }) => (isLost ? [nodeId] : [])),
         legacy: others.flatMap(({ isLegacy, nodeId }) => (isLegacy === true ? [nodeId] : [])),
         older: others.flatMap(({ nodeId, version }) =>
-          version === undefined || isAtLeast(version, scaleOutSince) ? [] : [nodeId]
+          version === undefined || versionHas(version, "scale-out") ? [] : [nodeId]
         )
       }
     }

@@ -1,28 +1,22 @@
 /**
  * The port to the partitions of stored topics, whichever node of the cluster has them. A single node has them all.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { type ActiveGroup, perGroup } from "@effectmq/cluster/ShardGroups"
 import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
 import { ownerNodeOf } from "@effectmq/metadata/core/Groups"
-import { isEveryNodeAtLeast, topicWithId } from "@effectmq/metadata/core/Image"
+import { topicWithId } from "@effectmq/metadata/core/Image"
 import { has, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { NodeCallFailed } from "@effectmq/network/NodeCallFailed"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
-import { shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchLayout, batchRecordCount, sealBatch } from "@effectmq/schemas/record/RecordBatch"
-import {
-  endsOfManySince,
-  fetchSince,
-  partitionChannel,
-  type PartitionRefused,
-  PartitionRpcs
-} from "@effectmq/schemas/rpc/PartitionRpcs"
+import { partitionChannel, type PartitionRefused, PartitionRpcs } from "@effectmq/schemas/rpc/PartitionRpcs"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { makePause } from "@effectmq/schemas/Ticks"
 import { keep } from "@effectmq/storage/LentBatch"
@@ -235,10 +229,9 @@ const make = Effect.gen(function* () {
       let mayBeStored = false
       const untilMs = performance.now() + offlineMsMax
       const mayRepeat = (error: StorageError) =>
-        error instanceof OwnerUnavailable ||
-        (error instanceof Interrupted && isEveryNodeAtLeast(metadata.image(), shardGroupsSince))
+        error instanceof OwnerUnavailable || (error instanceof Interrupted && clusterHas(metadata.image(), "shard-groups"))
       const insists = (error: StorageError) =>
-        mayBeStored && !isFinal(error) && needsOutcome() && isEveryNodeAtLeast(metadata.image(), shardGroupsSince)
+        mayBeStored && !isFinal(error) && needsOutcome() && clusterHas(metadata.image(), "shard-groups")
       return Effect.gen(function* () {
         if (performance.now() - end.atMs > endMsMax) {
           end = { offset: (yield* call(id, (calls) => calls.Ends(id))).committedOffset, atMs: performance.now() }
@@ -279,7 +272,7 @@ const make = Effect.gen(function* () {
   ): Effect.Effect<ReadonlyArray<PartitionEnds>> => {
     const calls = callsAt(groupId)
     if (calls === undefined) return Effect.succeed(wanted.map(([{ name }, partition]) => offline(groupId, name, partition)))
-    if (!isEveryNodeAtLeast(metadata.image(), endsOfManySince)) return endsByLooks(wanted, service.look)
+    if (!clusterHas(metadata.image(), "ends-of-many")) return endsByLooks(wanted, service.look)
     return Effect.catchAll(
       endsByCall(wanted, (request) => calls.EndsOfMany(request)),
       ({ message, reason }) =>
@@ -288,7 +281,7 @@ const make = Effect.gen(function* () {
   }
 
   const sizesInGroup: typeof endsInGroup = (groupId, wanted) => {
-    const calls = isEveryNodeAtLeast(metadata.image(), endsOfManySince) ? callsAt(groupId) : undefined
+    const calls = clusterHas(metadata.image(), "ends-of-many") ? callsAt(groupId) : undefined
     const unknown = () => wanted.map(([{ name }, partition]) => offline(groupId, name, partition))
     if (calls === undefined) return Effect.sync(unknown)
     const asked = endsByCall(wanted, (request) => calls.EndsOfMany({ ...request, withDetails: true }))
@@ -304,15 +297,14 @@ const make = Effect.gen(function* () {
         topic,
         partitions,
         (partition) => ownerOf(metadata.image(), topic, partition),
-        (groupId, request) =>
-          isEveryNodeAtLeast(metadata.image(), endsOfManySince) ? callsAt(groupId)?.EndsOfMany(request) : undefined
+        (groupId, request) => (clusterHas(metadata.image(), "ends-of-many") ? callsAt(groupId)?.EndsOfMany(request) : undefined)
       ).pipe(
         Effect.map((endsByPartition) => (partition: number) => {
           const [id, ends] = [idOf(topic, partition), endsByPartition.get(partition)]
           return ends && new RemoteShard(id, callsOf(id), run, ends)
         })
       ),
-    readsAt: (shardGroupId) => (isEveryNodeAtLeast(metadata.image(), fetchSince) ? readsAt(shardGroupId) : undefined),
+    readsAt: (shardGroupId) => (clusterHas(metadata.image(), "partition-fetch") ? readsAt(shardGroupId) : undefined),
     appender: (topic, partition, needsOutcome) => {
       const id = idOf(topic, partition)
       return new RemoteShard(id, callsOf(id, needsOutcome), run)

@@ -2,6 +2,7 @@
  * Cluster mirrors, which copy topics from another Kafka-compatible cluster at equal offsets, and the state of each topic that they copy.
  * They have nothing to do with the mirrors of an AMQP virtual host.
  */
+import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 
@@ -173,4 +174,4 @@ export const mirroredTopics = definitionKind("mirrored-topic", MirroredTopic, {
 })
 
 /** The first release that keeps mirrored topics read-only. */
-export const clusterMirrorsSince = "0.7.1"
+export const clusterMirrorsSince = versionOf("cluster-mirrors")

@@ -1,6 +1,7 @@
 /**
  * A connector: it takes a stored topic to another system, or brings messages from there.
  */
+import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 import { filled, headerTemplates, jobFields, runFields, storedTopicName, text } from "./Rule.js"
@@ -173,20 +174,11 @@ export const anyConnectors = definitionKind("connector", AnyConnector, connector
 export const connectors = definitionKind("connector", Connector, connectorLimits)
 
 /** The first release that knows the types `postgres` and `kafka`, and batched webhooks. */
-export const sinksSince = "0.6.1"
+export const sinksSince = versionOf("database-connectors")
 
 /** Whether a node of release 0.6.0 can run it. */
 export const isKnownToFirstRelease = (options: AnyConnectorOptions): boolean =>
   options.type === "webhook" ? options.batch === undefined : options.type !== "postgres" && options.type !== "kafka"
-
-/** The first release that knows a webhook's `documentId` and `tombstones`, and a shovel's `attemptsMax`. */
-const deletionsSince = "0.7.1"
-
-/** An earlier release would ignore the table, and write plain files. */
-const icebergSince = "0.7.1"
-
-/** An earlier release would ignore these credentials, or could not read the target. */
-const rolesSince = "0.9.0"
 
 const needsRoles = ({ iceberg, s3 }: OptionsOf<"parquet">): boolean =>
   s3 !== undefined &&
@@ -198,10 +190,11 @@ const needsRoles = ({ iceberg, s3 }: OptionsOf<"parquet">): boolean =>
 
 /** The release that all nodes need for these options, if release 0.6.0 is not enough. */
 export const releaseNeededBy = (options: AnyConnectorOptions): string | undefined => {
-  if (options.type === "webhook" && (options.documentId ?? options.tombstones) !== undefined) return deletionsSince
-  if (options.type === "shovel" && options.attemptsMax !== undefined) return deletionsSince
-  if (options.type === "parquet" && needsRoles(options)) return rolesSince
-  if (options.type === "parquet" && options.iceberg !== undefined) return icebergSince
+  if (options.type === "webhook" && (options.documentId ?? options.tombstones) !== undefined)
+    return versionOf("connector-deletions")
+  if (options.type === "shovel" && options.attemptsMax !== undefined) return versionOf("connector-deletions")
+  if (options.type === "parquet" && needsRoles(options)) return versionOf("connector-roles")
+  if (options.type === "parquet" && options.iceberg !== undefined) return versionOf("iceberg")
   return isKnownToFirstRelease(options) ? undefined : sinksSince
 }
 

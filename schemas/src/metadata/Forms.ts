@@ -5,6 +5,7 @@
  * understands is still written as it knows it. The leader writes a form only once every registered node runs a release that
  * knows it (`releaseOf`).
  */
+import { versionOf } from "../Features.js"
 import { type Node, nodeVersion } from "./Node.js"
 
 /** Everything that has no row below. */
@@ -32,9 +33,9 @@ interface TopicLike {
   readonly epochOffsets?: unknown
 }
 /** Every release after 0.4.0 counts the leader epochs of partitions. */
-export const leaderEpochsSince = "0.4.1"
+export const leaderEpochsSince = versionOf("leader-epochs")
 /** The release that first had shard groups in the metadata. */
-export const shardGroupsSince = "0.6.0"
+export const shardGroupsSince = versionOf("shard-groups")
 const topicReleases = [firstRelease, "0.3.0", "0.4.0", leaderEpochsSince, shardGroupsSince]
 const firstForms = ({ cleanup, settings }: TopicLike): number => (settings === undefined && cleanup !== "compact,delete" ? 1 : 2)
 const newTopic = kind<TopicLike>(topicReleases, (topic) => {
@@ -68,7 +69,7 @@ const tenant = kind<{ readonly defaultQueueType?: unknown }>([firstRelease, "0.5
   defaultQueueType === undefined ? 1 : 2
 )
 /** The release that first deleted a tenant and all its contents with one event. */
-export const tenantContentsSince = "0.7.1"
+export const tenantContentsSince = versionOf("tenant-contents")
 const deletedTenant = kind<{ readonly withContents?: unknown }>([firstRelease, tenantContentsSince], ({ withContents }) =>
   withContents === undefined ? 1 : 2
 )
@@ -86,9 +87,9 @@ interface AmqpLike {
   readonly id?: unknown
 }
 /** The release that first stored who made a binding. */
-export const bindersSince = "0.6.0"
+export const bindersSince = versionOf("binders")
 /** The release that first gave every durable exchange and queue an id. */
-export const amqpIdsSince = "0.7.1"
+export const amqpIdsSince = versionOf("amqp-ids")
 const amqpReleases = ["0.3.0", "0.4.0", bindersSince, amqpIdsSince]
 const amqpForm = ({ binders, id, kind, placement }: AmqpLike): number =>
   id !== undefined ? 4 : (binders ?? placement) !== undefined ? 3 : kind === "operator-policy" ? 2 : 1
@@ -96,7 +97,7 @@ const amqpPut = kind<{ readonly definition: AmqpLike }>(amqpReleases, ({ definit
 const amqpChange = kind<{ readonly put: ReadonlyArray<AmqpLike> }>(amqpReleases, ({ put }) => Math.max(1, ...put.map(amqpForm)))
 const amqp = kind(["0.3.0"], () => 1)
 /** The release that first had definitions, such as connectors and the compatibility level. */
-export const definitionsSince = "0.6.0"
+export const definitionsSince = versionOf("definitions")
 const definitions = kind([definitionsSince], () => 1)
 const groups = kind([shardGroupsSince], () => 1)
 
@@ -152,15 +153,4 @@ export const releaseOf = (value: { readonly _tag: string }): string | undefined 
   return release === firstRelease ? undefined : release
 }
 
-const numbersOf = (release: string): ReadonlyArray<number> => (release.match(/\d+/g) ?? []).slice(0, 3).map(Number)
-
-/** Whether a node of that version knows what came with the release. */
-export const isAtLeast = (version: string, release: string): boolean => {
-  const has = numbersOf(version)
-  const wants = numbersOf(release)
-  for (let at = 0; at < 3; at++) {
-    const difference = (has[at] ?? 0) - (wants[at] ?? 0)
-    if (difference !== 0) return difference > 0
-  }
-  return true
-}
+export { isAtLeast } from "../Version.js"

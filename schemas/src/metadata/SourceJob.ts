@@ -64,6 +64,3 @@ export const sourceJobName = (mirrorId: string, topic: string, jobId: string): s
 
 /** By `sourceJobName`. A definition outlives the job at the source and the mirror, because the job may be defined here later. */
 export const sourceJobs = definitionKind("source-job", SourceJob, { countMax: 20_000, valueLengthMax: 256 * 1024 })
-
-/** The first release whose mirrors ask for the jobs of their source. */
-export const sourceJobsSince = "0.9.0"

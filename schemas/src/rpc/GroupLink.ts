@@ -4,13 +4,14 @@
  * On `groups/2`, one connection carries all links that a node opens to another node. Each frame starts with a `SharedFrame` byte and the link's number as an
  * unsigned varint.
  */
+import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 
 export const sharedLinksChannel = "groups/2"
 /** To and from release 0.6.0: one connection for each link. */
 export const groupLinkChannel = "groups/1"
 /** The first release that shares connections, routes and client ids as docs/adr/0019 describes. */
-export const scaleOutSince = "0.6.1"
+export const scaleOutSince = versionOf("scale-out")
 
 /**
  * A link that belongs to a node, and not to one of its groups, names the node's *endpoint* as its origin. Releases before 0.9.0 take that

@@ -3,8 +3,6 @@
  */
 import * as Schema from "effect/Schema"
 
-export const handoverSince = "0.9.0"
-
 const Int = Schema.Number
 const Text = Schema.String
 

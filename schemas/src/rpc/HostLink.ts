@@ -10,8 +10,6 @@ import { QueuePlacement, type WithoutCall } from "./QueueLink.js"
 export const hostLinkChannel = "amqp-host/1"
 
 export const holdingsChannel = "amqp-holdings/1"
-/** The first release whose mirrors outlive their home. */
-export const lastingMirrorsSince = "0.9.0"
 
 const call = Schema.Number
 

@@ -59,9 +59,6 @@ const Commit = Rpc.make("Commit", {
 
 export class IcebergRpcs extends RpcGroup.make(Commit) {}
 
-/** The first release that knows `CommitParts`. It is a call of its own, because an earlier committer must not ignore the new fields. */
-export const icebergPartsSince = "0.9.0"
-
 export const DataPart = Schema.Struct({
   ...DataFile.fields,
   /** The rows are of several periods, so the file belongs to a partition spec without fields. */

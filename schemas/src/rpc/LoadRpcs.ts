@@ -3,6 +3,7 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
+import { versionOf } from "../Features.js"
 import * as Rpc from "@effect/rpc/Rpc"
 import * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -26,6 +27,6 @@ export const RedirectClients = Rpc.make("RedirectClients", {
 
 export const loadChannel = "load/1"
 /** The release that first answered these calls. */
-export const loadCallsSince = "0.6.1"
+export const loadCallsSince = versionOf("load-calls")
 
 export class LoadRpcs extends RpcGroup.make(ReportLoad, RedirectClients) {}

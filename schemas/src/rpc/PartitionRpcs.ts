@@ -3,6 +3,7 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is. A newer call is sent only once every registered node knows it.
  */
+import { versionOf } from "../Features.js"
 import * as Rpc from "@effect/rpc/Rpc"
 import * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -51,7 +52,7 @@ export const Ends = Rpc.make("Ends", {
 })
 
 /** The first release that answers `EndsOfMany`. */
-export const endsOfManySince = "0.7.1"
+export const endsOfManySince = versionOf("ends-of-many")
 
 /** The offsets are in the order of the partitions in the request. A partition that is among `refusals` has the offsets 0. */
 export const EndsOfMany = Rpc.make("EndsOfMany", {
@@ -97,7 +98,7 @@ export const OffsetForTimestamp = Rpc.make("OffsetForTimestamp", {
 })
 
 /** The first release that answers `Fetch`. */
-export const fetchSince = "0.6.1"
+export const fetchSince = versionOf("partition-fetch")
 
 /**
  * Reads as a `read_committed` consumer, and waits up to `waitMs` at the end of the partition. Outside of the partition, or with a `bytesMax`

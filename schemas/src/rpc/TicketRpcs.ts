@@ -3,6 +3,7 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
+import { versionOf } from "../Features.js"
 import * as Rpc from "@effect/rpc/Rpc"
 import * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -16,6 +17,6 @@ export const ExchangeTicketSeed = Rpc.make("ExchangeTicketSeed", { payload: Tick
 
 export const ticketChannel = "tickets/1"
 /** The release that first answered this call. */
-export const ticketCallsSince = "0.7.1"
+export const ticketCallsSince = versionOf("ticket-calls")
 
 export class TicketRpcs extends RpcGroup.make(ExchangeTicketSeed) {}

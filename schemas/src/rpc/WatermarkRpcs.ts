@@ -7,8 +7,6 @@ import * as Rpc from "@effect/rpc/Rpc"
 import * as RpcGroup from "@effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
-export const watermarksSince = "0.9.0"
-
 export const watermarksPerCallMax = 512
 
 /** The tenant, the topic's id, the partition, and its leader epoch. */

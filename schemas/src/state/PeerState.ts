@@ -15,10 +15,11 @@
  * | `heard/<node>` | `Heard` |
  * | `will/<node>/<client id>` | the connection of that node's client whose will this node has published or cancelled |
  */
+import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 
 /** The keys `will/` are written only if every node runs this release or a later one. */
-export const willRecordsSince = "0.8.1"
+export const willRecordsSince = versionOf("will-records")
 
 const Offsets = Schema.Array(Schema.Number)
 

@@ -1,16 +1,15 @@
 /**
  * The controllers of one group while this node owns it, with the services that they see.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { makePause, nextTurn } from "@effectmq/schemas/Ticks"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { groupOf, isReplicated } from "@effectmq/metadata/core/Groups"
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { Meters, type MetersService } from "@effectmq/metrics/Meters"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
-import { handoverSince } from "@effectmq/schemas/rpc/Handover"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
@@ -162,7 +161,7 @@ export class Activation implements ActiveGroup, LinkOwner {
       if (nextEpoch !== undefined) yield* until(() => this.isServing || this.isLeaving || !handover.mayHaveReceived)
       if (!this.isServing || this.isLeaving) return
       yield* handover.depart(
-        isEveryNodeAtLeast(host.metadata.image(), handoverSince) ? nextEpoch : undefined,
+        clusterHas(host.metadata.image(), "handover") ? nextEpoch : undefined,
         host.isStopping(),
         until,
         deadlineMs

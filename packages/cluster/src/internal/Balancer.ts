@@ -2,6 +2,7 @@
  * Measures this node's load and reports it to others. On request it collects the load of all brokers and spreads their connections. On the
  * metadata leader it also balances automatically, if that is turned on.
  */
+import { versionHas } from "@effectmq/schemas/Features"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { canServe, groupsOf } from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
@@ -11,9 +12,8 @@ import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { NodeTransport, type NodeTransportService } from "@effectmq/network/NodeTransport"
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { NodeAddress } from "@effectmq/schemas/metadata/Node"
-import { LoadRpcs, loadCallsSince, loadChannel, type NodeLoad } from "@effectmq/schemas/rpc/LoadRpcs"
+import { LoadRpcs, loadChannel, type NodeLoad } from "@effectmq/schemas/rpc/LoadRpcs"
 import * as Effect from "effect/Effect"
 import * as FiberHandle from "effect/FiberHandle"
 import * as Layer from "effect/Layer"
@@ -109,7 +109,7 @@ export const makeBalancer = (nodeId: number, transport: NodeTransportService | u
       const callsOf = (other: number) => {
         if (other === nodeId) return local
         const node = metadata.image().nodesById.get(String(other))
-        if (node?.rpcAddress === undefined || !isAtLeast(node.version, loadCallsSince)) return undefined
+        if (node?.rpcAddress === undefined || !versionHas(node.version, "load-calls")) return undefined
         return peers?.at({ nodeId: other, address: node.rpcAddress })
       }
       /** undefined if the node does not answer. */

@@ -5,6 +5,7 @@
  * A link from another node's endpoint ends when that node is fenced.
  * All links to another node share one connection. Two implicit groups use the plain channel between their nodes, as release 0.5 does.
  */
+import { versionHas } from "@effectmq/schemas/Features"
 import { groupOf, isAlive, isImplicit, ownerNodeOf } from "@effectmq/metadata/core/Groups"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import {
@@ -16,8 +17,7 @@ import {
   NodeUnreachable
 } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
-import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
-import { GroupLinkHello, groupLinkChannel, nodeOfEndpoint, scaleOutSince } from "@effectmq/schemas/rpc/GroupLink"
+import { GroupLinkHello, groupLinkChannel, nodeOfEndpoint } from "@effectmq/schemas/rpc/GroupLink"
 import * as Effect from "effect/Effect"
 import { LocalLink } from "./LocalLink.js"
 import { NodeConnections } from "./NodeConnections.js"
@@ -127,7 +127,7 @@ export class GroupLinks {
     const owner = ownerNodeOf(image, peer.groupId)
     const address = owner?.rpcAddress
     if (owner === undefined || address === undefined || this.nodes === undefined) return unreachable()
-    if (!isPlain && this.connections !== undefined && isAtLeast(owner.version, scaleOutSince)) {
+    if (!isPlain && this.connections !== undefined && versionHas(owner.version, "scale-out")) {
       return Effect.map(this.connections.open(owner, greet), () => made as NodeLink)
     }
     return Effect.map(

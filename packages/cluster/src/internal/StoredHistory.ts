@@ -6,9 +6,10 @@
  * - The forks are in the group's `ForkTable`. In an object store they are also in the shard's `ForkSlot`, where another group finds them.
  * - Once openings are recorded, each one is durable before anything is appended. A list that could miss one is dropped.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { randomInt } from "node:crypto"
 import { reductionOf, rewindsOf } from "@effectmq/metadata/core/histories"
-import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import type { Image } from "@effectmq/metadata/core/Image"
 import { firstEpochOf } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Fork, Opening, PartitionForks } from "@effectmq/schemas/state/PartitionForks"
@@ -20,8 +21,6 @@ import type { ForkTable } from "./ForkTable.js"
 
 export const forksMax = 100
 export const openingsMax = 32
-/** An earlier release opens a partition without recording it. */
-const openingsSince = "0.7.1"
 
 const newId = (): number => randomInt(2 ** 47, 2 ** 48)
 
@@ -137,7 +136,7 @@ export class StoredHistory implements PartitionHistory {
   }
 
   private canRecordOpenings(): boolean {
-    return this.canRollBack && isEveryNodeAtLeast(this.image(), openingsSince)
+    return this.canRollBack && clusterHas(this.image(), "recorded-openings")
   }
 
   /** It replaces an opening at the same offset, because a copy from that time may since have had other records under the earlier id. */

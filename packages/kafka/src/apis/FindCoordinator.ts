@@ -1,8 +1,8 @@
 /**
  * FindCoordinator: which node looks after a group or a transactional id.
  */
+import { versionOf } from "@effectmq/schemas/Features"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { transactionsSince } from "@effectmq/schemas/rpc/TransactionRpcs"
 import * as Effect from "effect/Effect"
 import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
@@ -52,7 +52,7 @@ type Coordinator = NonNullable<ResponseOf<typeof table>["coordinators"]>[number]
 const groupKey = 0
 const transactionKey = 1
 
-const tooOld = `transactions are refused until every node runs ${transactionsSince}`
+const tooOld = `transactions are refused until every node runs ${versionOf("transactions")}`
 
 export const findCoordinator = apiWith(
   table,

@@ -1,7 +1,7 @@
 /**
  * Kafka's controller for partitions: the engines of one shard group, and what its partitions know of their producers.
  */
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { clusterHas } from "@effectmq/schemas/Features"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { HeapWatch } from "@effectmq/metrics/HeapWatch"
 import type { Live } from "@effectmq/schemas/config/Live"
@@ -17,7 +17,6 @@ import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import type { ProducerLimits } from "../producers/ProducerSequences.js"
 import { ProducerStore } from "../producers/ProducerStore.js"
-import { mergedBatchesSince } from "./producerSnapshots.js"
 
 export interface PartitionGroup {
   readonly engines: ShardEnginesService
@@ -65,7 +64,7 @@ export const activatePartitions = (
         })
         store.configure(limits.current)
         store.isHeapFull = () => heap.nearlyFull() !== undefined
-        store.mayMerge = () => metadata === undefined || isEveryNodeAtLeast(metadata.image(), mergedBatchesSince)
+        store.mayMerge = () => metadata === undefined || clusterHas(metadata.image(), "merged-batches")
         producersByTenant.set(tenant, store)
         return store
       }).pipe(opening)

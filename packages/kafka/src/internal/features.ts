@@ -1,7 +1,8 @@
 /**
  * The feature levels that ApiVersions reports [KIP-584]. Clients choose protocols by them.
  */
-import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { clusterHas } from "@effectmq/schemas/Features"
+import type { Image } from "@effectmq/metadata/core/Image"
 import type { KafkaOptions } from "../KafkaOptions.js"
 import { defaultTransactionOptions } from "../TransactionOptions.js"
 import { hasTransactions } from "./transactions/Transactions.js"
@@ -14,7 +15,7 @@ interface Feature {
 }
 
 /** Any node may become a group's coordinator, and older ones know neither the consumer protocol nor share groups. */
-const groupsLevel = (image: Image): number => (isEveryNodeAtLeast(image, "0.6.0") ? 1 : 0)
+const groupsLevel = (image: Image): number => (clusterHas(image, "modern-groups") ? 1 : 0)
 
 /** Kafka's 4.0-IV3. Tools take the broker's version from it, and show a level that is newer than themselves as unknown. */
 const metadataLevel = 25

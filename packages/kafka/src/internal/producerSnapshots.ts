@@ -14,9 +14,6 @@ export const snapshotBytesMax = 15 * 1024 * 1024
 /** An object store rewrites the snapshot with each manifest, so batches are merged much earlier there. */
 const sharedUnmergedBytesMax = 1024 * 1024
 
-/** Earlier releases refuse a retry within a merged entry as out of order, which is fatal for librdkafka and makes Java's client send a duplicate. */
-export const mergedBatchesSince = "0.8.1"
-
 /** The largest snapshot that is stored in this shard. */
 export const storedBytesMaxOf = (store: Shard): number => Math.min(snapshotBytesMax, batchLimitsOf(store).sharedBytesMax)
 

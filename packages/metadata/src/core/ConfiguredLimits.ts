@@ -2,8 +2,9 @@
  * The limits of the metadata that an operator can change. Only the leader checks a limit, and the other nodes apply its events, so nodes
  * with different settings cannot diverge.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import type { KeyName } from "@effectmq/schemas/config/Settings"
-import { type Image, isEveryNodeAtLeast } from "./Image.js"
+import type { Image } from "./Image.js"
 import { limits } from "./limits.js"
 
 export interface ConfiguredLimits {
@@ -98,6 +99,6 @@ const earlierLimits: Required<ConfiguredLimits> = {
 }
 
 export const limitInForce = (image: Image, name: keyof ConfiguredLimits, configured: ConfiguredLimits = limits): number =>
-  isEveryNodeAtLeast(image, "0.7.1")
+  clusterHas(image, "configured-limits")
     ? (configured[name] ?? limits[name])
     : Math.min(configured[name] ?? limits[name], earlierLimits[name])

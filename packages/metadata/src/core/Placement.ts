@@ -6,18 +6,15 @@
  * One in a store that all nodes share goes to another group as soon as its own is offline. A node alone has all partitions, and nothing
  * is written down.
  */
+import { versionHas } from "@effectmq/schemas/Features"
 import { type GroupTables, generalGroupsOf, groupOf, isImplicit, isOffline, ownerNodeOf, preferredOwnerOf } from "./Groups.js"
 import { nameKey, topicOf } from "./Image.js"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { type PartitionCopy, streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { auditTopic } from "@effectmq/schemas/ReservedTopics"
 import type { Image } from "./Image.js"
-
-/** The release that first shared partitions. */
-const sharingSince = "0.4.0"
 
 const known = new WeakMap<Image["nodesById"], boolean>()
 
@@ -26,7 +23,7 @@ export const sharesPartitions = ({ groupsById, nodesById }: GroupTables): boolea
   if (nodesById.size < 2) return false
   let shares = known.get(nodesById)
   if (shares === undefined) {
-    shares = [...nodesById.values()].every(({ version }) => isAtLeast(version, sharingSince))
+    shares = [...nodesById.values()].every(({ version }) => versionHas(version, "shared-partitions"))
     known.set(nodesById, shares)
   }
   return shares

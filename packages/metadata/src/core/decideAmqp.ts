@@ -1,12 +1,12 @@
 /**
  * The command that changes a virtual host: what is put and what is deleted happens together, so that a queue goes with its bindings.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { UnknownTenant } from "@effectmq/schemas/errors/MetadataError"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
-import { amqpIdsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { groupOf } from "./Groups.js"
-import { isEveryNodeAtLeast, nameKey } from "./Image.js"
+import { nameKey } from "./Image.js"
 import { limits } from "./limits.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { configuredShareReached } from "./TenantShare.js"
@@ -46,7 +46,7 @@ export const changeAmqp: DecideOne<"ChangeAmqp"> = (
       if (!deletedKeys.has(amqpDefinitionKey(one)))
         return refuse(invalidBecause("emptiedPrefix", emptiedPrefix, "a definition with this prefix would remain"))
   }
-  const hasIds = isEveryNodeAtLeast(image, amqpIdsSince)
+  const hasIds = clusterHas(image, "amqp-ids")
   const events: Array<MetadataEvent> = []
   let own = 0
   for (const key of deletedKeys) {

@@ -1,17 +1,17 @@
 /**
  * Commands on tenants.
  */
+import { clusterHas, versionHas, versionOf } from "@effectmq/schemas/Features"
 import { LimitReached, TenantExists, TenantInUse, UnknownTenant, UpgradeNeeded } from "@effectmq/schemas/errors/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { deletedHosts, deletedHostsMax, deletedHostsName, hostDigestOf } from "@effectmq/schemas/metadata/DeletedHosts"
-import { isAtLeast, tenantContentsSince } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
 import * as Either from "effect/Either"
 import { limitInForce, settingByLimit } from "./ConfiguredLimits.js"
-import { aclRulesOf, type Image, isEveryNodeAtLeast, nameKey } from "./Image.js"
+import { aclRulesOf, type Image, nameKey } from "./Image.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
 import { checkInt, checkTenant } from "./validate.js"
 
@@ -76,9 +76,9 @@ const storedEventOverhead = 32
  * the tenant's queues have been deleted.
  */
 export const upgradeNeededForDeletion = (image: Image, tenant: string): UpgradeNeeded | undefined => {
-  const older = [...image.nodesById.values()].find(({ version }) => !isAtLeast(version, tenantContentsSince))
+  const older = [...image.nodesById.values()].find(({ version }) => !versionHas(version, "tenant-contents"))
   if (older === undefined || tenant === defaultTenant) return undefined
-  const release = releasedVersionOf(tenantContentsSince)
+  const release = releasedVersionOf(versionOf("tenant-contents"))
   let length = 0
   for (const event of contentDeletions(image, tenant)) {
     const object = event._tag === "AmqpDeleted" ? image.amqpByKey.get(nameKey(tenant, event.key)) : undefined
@@ -91,8 +91,7 @@ export const upgradeNeededForDeletion = (image: Image, tenant: string): UpgradeN
 
 /** The events that delete a tenant with its users, queues and streams. Returns undefined if one command cannot do that. */
 export const virtualHostDeletion = (image: Image, tenant: string): ReadonlyArray<MetadataEvent> | undefined => {
-  if (tenant === defaultTenant || !image.tenantsById.has(tenant) || !isEveryNodeAtLeast(image, tenantContentsSince))
-    return undefined
+  if (tenant === defaultTenant || !image.tenantsById.has(tenant) || !clusterHas(image, "tenant-contents")) return undefined
   if (image.usersByName.sizeOf(tenant) + image.topicsByName.sizeOf(tenant) > listedCountMax) return undefined
   const events: Array<MetadataEvent> = []
   for (const [, topic] of image.topicsByName.withPrefix(nameKey(tenant, ""))) {
@@ -120,7 +119,7 @@ export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, 
     })
   const refusal = refusalOfDeletion(image, tenant)
   if (refusal !== undefined) return refuse(refusal)
-  const hasShortForm = isEveryNodeAtLeast(image, tenantContentsSince)
+  const hasShortForm = clusterHas(image, "tenant-contents")
   const withContents = () => done({ _tag: "TenantDeleted", tenant, withContents: true })
   if (hasShortForm && image.amqpByKey.sizeOf(tenant) > listedCountMax) return withContents()
   const events: Array<MetadataEvent> = []

@@ -1,6 +1,7 @@
 /**
  * Commands on topics. Filters bound to topics may overlap: a message then goes to every topic it matches.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { checkMirroredTopic } from "../internal/checkMirroredTopic.js"
 import { checkMirroredPartitions, checkPartitionCount } from "../internal/checkPartitionCount.js"
 import { groupOf } from "./Groups.js"
@@ -13,12 +14,11 @@ import {
   UnknownTenant,
   UnknownTopic
 } from "@effectmq/schemas/errors/MetadataError"
-import { leaderEpochsSince } from "@effectmq/schemas/metadata/Forms"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
-import { type Image, isEveryNodeAtLeast, topicOf, topicWithId } from "./Image.js"
+import { type Image, topicOf, topicWithId } from "./Image.js"
 import { limits } from "./limits.js"
 import type { ConfiguredLimits } from "./ConfiguredLimits.js"
 import { configuredShareReached } from "./TenantShare.js"
@@ -185,7 +185,7 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command, _pas
 
 /** While an older node is registered, partitions move within their epoch: it could not read the event. */
 const epochsAfter = (image: Image, topic: Topic, owners: ReadonlyArray<number>): Topic["leaderEpochs"] => {
-  if (!isEveryNodeAtLeast(image, leaderEpochsSince)) return undefined
+  if (!clusterHas(image, "leader-epochs")) return undefined
   const epochs = owners.map((owner, index) => {
     const former = topic.owners?.[index] ?? 0
     return former === 0 || former === owner ? firstEpochOf(topic, index) : leaderEpochOf(image, topic, index) + 1

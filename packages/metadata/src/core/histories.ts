@@ -2,6 +2,7 @@
  * A shard group's history is the line of metadata under which its shards are written. A restore begins a new one, and records how far the
  * old one is included. So a topic that is missing after a restore is known either as deleted, or as newer than the restored metadata.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { groupReductions, restoredHistories, rewinds } from "@effectmq/schemas/metadata/RestoredHistories"
@@ -9,7 +10,7 @@ import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { recordsOf } from "./admission.js"
 import { groupOf, groupsOf } from "./Groups.js"
-import { type Image, isEveryNodeAtLeast } from "./Image.js"
+import type { Image } from "./Image.js"
 
 /** Changes when the metadata are restored or begun anew. A topic that is missing after such a change was not necessarily deleted. */
 export const historyOf = (image: Image, groupId: number): string =>
@@ -50,13 +51,10 @@ export const rewindsOf = (image: Image, { topicId }: Pick<Topic, "topicId">): nu
   return all !== undefined && topicId <= all.version ? all.count : 0
 }
 
-/** An earlier release would open the group's partitions without a fork. */
-const reductionsSince = "0.7.1"
-
 /** For a group that the removal of a node reduces: the event after which its partitions fork. Each of two replicas has every acknowledged write. */
 export const recordReduction = (image: Image, { groupId, replicas }: ShardGroup): ReadonlyArray<MetadataEvent> => {
   const mayHaveLost = replicas.length > 0 && (groupOf(image, groupId)?.replicas.length ?? 0) > 2
-  if (!mayHaveLost || !isEveryNodeAtLeast(image, reductionsSince)) return []
+  if (!mayHaveLost || !clusterHas(image, "forks-after-loss")) return []
   const { version } = image
   const value = JSON.stringify({ version })
   return [

@@ -4,14 +4,14 @@
  * The absence of a topic from the metadata does not prove that it was deleted. A restored cluster lacks the topics that were created after
  * its backup, and must be able to open them again. So only these records allow a node to remove another node's leftovers.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { type DeletedTopic, deletedTopics } from "@effectmq/schemas/metadata/DeletedTopic"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { type ConfiguredLimits, limitInForce } from "./ConfiguredLimits.js"
-import { type Image, isEveryNodeAtLeast, topicOf } from "./Image.js"
+import { type Image, topicOf } from "./Image.js"
 
 const objectEngines = ["s3", "hdfs"]
-const deletedTopicsSince = "0.7.1"
 
 /** A deletion is never refused for lack of room. Beyond the limit, only the owners of the partitions remove them. */
 export const recordDeletedTopics = (
@@ -26,7 +26,7 @@ export const recordDeletedTopics = (
     if (topic === undefined) continue
     const { createdAtMs, engine, formerEngines = [], name, tenant, topicId } = topic
     const engines = objectEngines.filter((one) => one === engine || formerEngines.includes(one))
-    if (engines.length === 0 || !isEveryNodeAtLeast(image, deletedTopicsSince)) continue
+    if (engines.length === 0 || !clusterHas(image, "deleted-topics")) continue
     const countMax = limitInForce(image, "deletedTopicsMax", configured)
     if (image.definitions.setOf(kind, defaultTenant).byName.size + records.length >= countMax) break
     const value = JSON.stringify({ tenant, name, createdAtMs, engines } satisfies DeletedTopic)

@@ -2,9 +2,10 @@
  * Keeps out a node whose release would break a feature that the cluster uses. The admin API turns such a feature on only when all
  * registered nodes know it, and this check covers the nodes that are added or rolled back later.
  */
-import { clusterMirrors, clusterMirrorsSince } from "@effectmq/schemas/metadata/ClusterMirror"
+import { versionHas, versionOf } from "@effectmq/schemas/Features"
+import { clusterMirrors } from "@effectmq/schemas/metadata/ClusterMirror"
 import { type AnyConnector, anyConnectors, releaseNeededBy } from "@effectmq/schemas/metadata/Connector"
-import { definitionsSince, isAtLeast, shardGroupsSince } from "@effectmq/schemas/metadata/Forms"
+import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import { version as ownVersion } from "@effectmq/schemas/Version"
 import { recordedLevelOf, releaseOfLevel } from "./compatibility.js"
@@ -14,7 +15,7 @@ function* releasesOfFeatures(image: Image): Generator<string | undefined> {
   // A level without a record follows from the nodes themselves, and enables no new format.
   const level = recordedLevelOf(image)
   if (level !== undefined) yield releaseOfLevel(level)
-  if (image.definitions.ofKind(clusterMirrors.kind).size > 0) yield clusterMirrorsSince
+  if (image.definitions.ofKind(clusterMirrors.kind).size > 0) yield versionOf("cluster-mirrors")
   for (const { byName } of image.definitions.ofKind(anyConnectors.kind).values()) {
     for (const { value } of byName.values()) yield releaseNeededBy((JSON.parse(value) as AnyConnector).options)
   }
@@ -23,7 +24,7 @@ function* releasesOfFeatures(image: Image): Generator<string | undefined> {
 /** Returns the release that the node needs, or undefined if its version is enough. */
 export const releaseNeededToJoin = (image: Image, { nodeId, version }: Pick<Node, "nodeId" | "version">): string | undefined => {
   // A release without definitions stops at the first one, before it registers. If such a version meets one, a composition has chosen it.
-  if (!isAtLeast(version, definitionsSince)) return image.groupsById.size > 0 ? shardGroupsSince : undefined
+  if (!versionHas(version, "definitions")) return image.groupsById.size > 0 ? versionOf("shard-groups") : undefined
   if (isAtLeast(version, ownVersion)) return undefined
   // A registered node may always restart.
   if (image.nodesById.get(String(nodeId))?.version === version) return undefined

@@ -8,9 +8,9 @@
  * - A node that has the only replica of a shard group is not replaced by an empty data directory, because its disk may only be unmounted.
  *   For the same reason, an empty data directory waits until the other replicas of each group are known to have all acknowledged writes.
  */
+import { versionHas } from "@effectmq/schemas/Features"
 import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import { type MetadataError, MetadataUnavailable, NodeIdTaken } from "@effectmq/schemas/errors/MetadataError"
-import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { RebuildItem, RebuildStore } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "@effect/rpc/Rpc"
@@ -31,7 +31,6 @@ export interface RebuildSourceParts {
   readonly peers: ClusterPeersService
 }
 
-const rebuildsSince = "0.7.1"
 const callBackMsMax = 2_000
 const chunkBytesMax = 256 * 1024
 
@@ -40,7 +39,7 @@ const notYet = (message: string) => new MetadataUnavailable({ reason: "busy", me
 /** The leader that the node can ask for a new store. undefined while another node is of a release that cannot answer. */
 export const rebuildSourceFor = (raft: RaftNodeService, { nodesById }: Image, nodeId: number): Member | undefined => {
   const { leaderId, membership } = raft.status()
-  const isKnown = [...nodesById.values()].every((node) => node.nodeId === nodeId || isAtLeast(node.version, rebuildsSince))
+  const isKnown = [...nodesById.values()].every((node) => node.nodeId === nodeId || versionHas(node.version, "metadata-rebuild"))
   return isKnown ? membership.members.find((member) => member.nodeId === leaderId) : undefined
 }
 

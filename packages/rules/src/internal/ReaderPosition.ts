@@ -20,8 +20,8 @@
  * | `<run>/successor`       | 1 if the run continues the one at the mirror's source             |
  * | `site-<shared id>`      | the id of the last `Handover` that any run has continued          |
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import type { JobPosition } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -36,8 +36,6 @@ import { type Handover, handoverOf } from "./secondSite.js"
 import { type BatchEvidence, TargetHistory } from "./TargetHistory.js"
 
 type Key = "" | "/life" | "/fork" | "/target" | "/first" | "/taken" | "/checksums" | "/handover" | "/inherited" | "/successor"
-
-const checksumsSince = "0.7.1"
 
 export interface ReadLog {
   readonly topic: () => Topic
@@ -254,7 +252,7 @@ export class ReaderPosition {
     const { job, log, sink } = this
     if (sink.namesRecords !== true || this.get("/checksums") !== undefined) return Effect.void
     const { namedUntil, openedAt } = log.life
-    if (!Number.isFinite(openedAt) || !isEveryNodeAtLeast(job.host.metadata.image(), checksumsSince)) return Effect.void
+    if (!Number.isFinite(openedAt) || !clusterHas(job.host.metadata.image(), "position-checksums")) return Effect.void
     const from = isNew ? 0 : Math.max(this.offset, openedAt, namedUntil)
     // A full disk must not stop the connector. Losing this offset can only repeat records.
     return Effect.ignore(log.positions.store(log.topic().topicId, log.shard.id.partition, from, `${job.settings.run}/checksums`))

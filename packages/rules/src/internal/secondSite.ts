@@ -4,17 +4,12 @@
  * It then sends the rest of the copied records under the names that the source's job uses in the target, and later records under its own.
  * A target that stores positions therefore gets each record once, even if the source still runs or comes back.
  */
-import { type Image, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
+import { clusterHas } from "@effectmq/schemas/Features"
+import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { clusterMirrors, mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
-import {
-  type JobPosition,
-  type SourceJob,
-  sourceJobName,
-  sourceJobs,
-  sourceJobsSince
-} from "@effectmq/schemas/metadata/SourceJob"
+import { type JobPosition, type SourceJob, sourceJobName, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { JobSettings } from "./Job.js"
 import { digestOf } from "./jobIdentity.js"
@@ -43,7 +38,7 @@ export const sourceJobOf = (image: Image, topic: Topic, { sharedId }: Identity):
 const isUnasked = (image: Image, topic: Topic, { revision = 0 }: Identity): boolean => {
   const mirror = activeMirrorOf(image, topic)
   if (mirror === undefined || mirrorStateOf(image, topic)?.hasOwnFilter === true) return false
-  return (mirror.value.jobsAskedAtVersion ?? 0) < Math.max(revision, topic.topicId) && isEveryNodeAtLeast(image, sourceJobsSince)
+  return (mirror.value.jobsAskedAtVersion ?? 0) < Math.max(revision, topic.topicId) && clusterHas(image, "source-jobs")
 }
 
 /** The name of the mirror that keeps the job from reading the topic now. */
@@ -76,7 +71,7 @@ export const inboundAwaitedMirrorOf = (
   }
   return siteMirrorsOf(image, tenant).find(
     ({ value: { id, jobsAskedAtVersion = 0 } }) =>
-      runsAtSource(image, tenant, id, inboundId) || (jobsAskedAtVersion < revision && isEveryNodeAtLeast(image, sourceJobsSince))
+      runsAtSource(image, tenant, id, inboundId) || (jobsAskedAtVersion < revision && clusterHas(image, "source-jobs"))
   )?.name
 }
 
@@ -86,7 +81,7 @@ const handoverIdOf = (mirrorId: string): number => Number.parseInt(digestOf(mirr
 export const inboundHandoverOf = (image: Image, topic: Topic, inboundId: string | undefined) => {
   const positions = sourceJobOf(image, topic, { sharedId: inboundId })?.positions
   const state = mirrorStateOf(image, topic)
-  if (state?.seals === undefined || state.unchecked !== undefined || !isEveryNodeAtLeast(image, sourceJobsSince)) return undefined
+  if (state?.seals === undefined || state.unchecked !== undefined || !clusterHas(image, "source-jobs")) return undefined
   return { id: handoverIdOf(state.mirrorId), positions }
 }
 

@@ -4,8 +4,9 @@
  * A feed's home is the group of its virtual host if it consumes a local queue, else that of its topic's first partition, else the
  * group that runs the cluster's single jobs. The copy of a Kafka topic runs in every group that has one of the local partitions.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { runsSingleJobs } from "@effectmq/metadata/core/Groups"
-import { type Image, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
+import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { has, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { handedOverTopicsOf } from "./filterHandover.js"
@@ -31,9 +32,6 @@ export interface Share {
   readonly copy?: { readonly topic: Topic; readonly partitions: ReadonlyArray<number> }
 }
 
-/** Earlier releases copy all partitions in the group of the single jobs. */
-const dividedCopiesSince = "0.7.1"
-
 const namesOf = (partitions: Share["partitions"] = []) => partitions.map(([{ topicId }, at]) => `${topicId}/${at}`)
 
 export const signatureOf = ({ copy, handedOver, isHome, partitions }: Share): string =>
@@ -43,7 +41,7 @@ export const shareOf = (image: Image, groupId: number, { feed, into, job, rule, 
   const ownPartitionsOf = (topic: Topic) => [...Array(topic.partitions).keys()].filter((at) => has(image, groupId, topic, at))
   const isWaiting = inboundAwaitedMirrorOf(image, job.tenant, job.settings ?? {}, into) !== undefined
   const copied = into === undefined || isWaiting ? undefined : topicOf(image, job.tenant, into)
-  if (copied !== undefined && isEveryNodeAtLeast(image, dividedCopiesSince)) {
+  if (copied !== undefined && clusterHas(image, "divided-copies")) {
     const own = ownPartitionsOf(copied)
     return { partitions: [], isHome: own.length > 0, copy: { topic: copied, partitions: own } }
   }

@@ -1,10 +1,11 @@
 /**
  * Makes the secrets of users anew that have become cheap to guess, behind a login that knew the password.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { sameUser } from "@effectmq/metadata/core/preconditions"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { isEveryNodeAtLeast, userOf } from "@effectmq/metadata/core/Image"
+import { userOf } from "@effectmq/metadata/core/Image"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { User } from "@effectmq/schemas/metadata/User"
 import * as Effect from "effect/Effect"
@@ -35,7 +36,7 @@ export const renewsSecrets = (
         // The admin API takes accounts with the hash of the account in `default` for one user, so they are renewed together, at that tenant's cost.
         const withCopies = hasHash(defaultTenant)
         // An older leader would renew one of them alone.
-        if (withCopies && !isEveryNodeAtLeast(image, "0.6.1") && [...image.tenantsById.keys()].filter(hasHash).length > 1) return
+        if (withCopies && !clusterHas(image, "joint-renewal") && [...image.tenantsById.keys()].filter(hasHash).length > 1) return
         const { renew } = passwordsOf(passwords, image, withCopies ? defaultTenant : user.tenant)
         if (renew === undefined) return
         const before = {
@@ -43,7 +44,7 @@ export const renewsSecrets = (
           ...(scram === undefined ? {} : { scram }),
           ...(scram512 === undefined ? {} : { scram512 })
         }
-        const secrets = yield* renew(password, before, isEveryNodeAtLeast(metadata.image(), "0.4.0"))
+        const secrets = yield* renew(password, before, clusterHas(metadata.image(), "scram-512"))
         if (secrets === undefined) return
         // The command replaces the whole user, so it must not bring back a role that was revoked during the hashing.
         const guards = { replacing: passwordHash, preconditions: [sameUser(user.tenant, user.name, known)] }

@@ -1,9 +1,8 @@
 /**
  * Requests the archives of a backup from the admin API.
  */
+import { versionHas, versionOf } from "@effectmq/schemas/Features"
 import { randomUUID } from "node:crypto"
-import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
-import { backupCallsSince } from "@effectmq/schemas/admin/Backup"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -49,9 +48,9 @@ export const backupArchives = (
     for (const [at, { nodeId, version }] of nodes.entries()) {
       if (nodeIds.indexOf(nodeId) < at)
         return yield* failed(`node ${nodeId} was named twice: give the address of each node, not that of a load balancer`)
-      if (!isAtLeast(version, backupCallsSince))
+      if (!versionHas(version, "backup-calls"))
         return yield* failed(
-          `node ${nodeId} runs release ${version}: back up each node separately until all run ${backupCallsSince}`
+          `node ${nodeId} runs release ${version}: back up each node separately until all run ${versionOf("backup-calls")}`
         )
     }
     const backupId = randomUUID()

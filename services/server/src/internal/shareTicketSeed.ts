@@ -4,14 +4,14 @@
  * Each broker with a TLS listener exchanges its seed with the live broker of the lowest id, and both keep the preferred one. Until they
  * agree, a client that changes nodes only makes a full handshake.
  */
+import { versionHas } from "@effectmq/schemas/Features"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as NodeRpcBrief from "@effectmq/network/NodeRpcBrief"
 import type { NodeTransport } from "@effectmq/network/NodeTransport"
 import { TicketSeeds } from "@effectmq/network/TicketSeeds"
 import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
-import { TicketRpcs, ticketCallsSince, ticketChannel } from "@effectmq/schemas/rpc/TicketRpcs"
+import { TicketRpcs, ticketChannel } from "@effectmq/schemas/rpc/TicketRpcs"
 import { repeatOnTicks } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,7 +26,7 @@ const exchangeRegularly = (ownNodeId: number) =>
       const [target] = [...metadata.image().nodesById.values()]
         .filter(({ fencedAtMs, nodeId, roles }) => nodeId < ownNodeId && fencedAtMs === undefined && roles.includes("broker"))
         .flatMap(({ nodeId, rpcAddress: address, version }) =>
-          address !== undefined && isAtLeast(version, ticketCallsSince) ? [{ nodeId, address }] : []
+          address !== undefined && versionHas(version, "ticket-calls") ? [{ nodeId, address }] : []
         )
         .sort((left, right) => left.nodeId - right.nodeId)
       peers.retain(target === undefined ? [] : [target.nodeId])

@@ -2,9 +2,9 @@
  * Decides whether the replicas that a restore could use were captured with every acknowledged write. A problem is worth another attempt.
  * A warning names a limit that another attempt would not remove.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { groupOf, groupsOf, isOffline } from "@effectmq/metadata/core/Groups"
-import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
-import { backupCallsSince } from "@effectmq/schemas/admin/Backup"
+import type { Image } from "@effectmq/metadata/core/Image"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { BackupFindings, PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
 
@@ -35,7 +35,7 @@ const verdictOn = (group: ShardGroup, { after, before, hasQuorum, nodeIds, pause
   // A restore prefers only the replicas that the metadata list as in sync.
   const preferred = included.filter((nodeId) => nodeId === primary || inSync.includes(nodeId))
   if (preferred.length > 0 && preferred.every((nodeId) => caughtUp.includes(nodeId))) return "current"
-  return isEveryNodeAtLeast(after, backupCallsSince) ? "behind" : "unconfirmed"
+  return clusterHas(after, "backup-calls") ? "behind" : "unconfirmed"
 }
 
 export const checkCapture = (capture: Capture): BackupFindings => {

@@ -1,8 +1,9 @@
 /**
  * Stores a user's account together with its ACL rules, so that simultaneous changes on several nodes cannot leave a mixture of both.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { aclOf, type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { aclOf, type Image } from "@effectmq/metadata/core/Image"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AccountStep, Precondition } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Effect from "effect/Effect"
@@ -15,7 +16,7 @@ const stepsAtOnceMax = 500
 export const changeAccounts = (image: Image, steps: ReadonlyArray<AccountStep>, preconditions: ReadonlyArray<Precondition>) =>
   Effect.gen(function* () {
     const controller = yield* Controller
-    if (!isEveryNodeAtLeast(image, "0.7.1")) {
+    if (!clusterHas(image, "change-accounts")) {
       for (const step of steps) yield* controller.submit({ ...step, ...(yield* stamp) })
       return
     }

@@ -1,14 +1,14 @@
 /**
  * How a new home learns the transient objects of its virtual hosts: before it opens any, it asks every live broker what its mirrors hold.
  */
+import { versionHas } from "@effectmq/schemas/Features"
 import { canServe } from "@effectmq/metadata/core/Groups"
 import type { NodeLinkAcceptor, NodeTransportService } from "@effectmq/network/NodeTransport"
 import type { Time } from "@effectmq/queues/Time"
 import { Wire } from "@effectmq/queues/Wire"
-import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import { endpointOfNode } from "@effectmq/schemas/rpc/GroupLink"
-import { Holding, HoldingsRequest, holdingsChannel, lastingMirrorsSince } from "@effectmq/schemas/rpc/HostLink"
+import { Holding, HoldingsRequest, holdingsChannel } from "@effectmq/schemas/rpc/HostLink"
 import { runInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Binding } from "../../exchanges/Binding.js"
@@ -122,7 +122,7 @@ export const gatherHoldings = (group: QueueLinks, nodes: NodeTransportService, o
     const request = { is: "ask", group: group.groupId, epoch: group.epoch } as const
     const image = group.metadata.image()
     const others = [...image.nodesById.values()].filter(
-      ({ nodeId, version }) => nodeId !== nodes.nodeId && canServe(image, nodeId) && isAtLeast(version, lastingMirrorsSince)
+      ({ nodeId, version }) => nodeId !== nodes.nodeId && canServe(image, nodeId) && versionHas(version, "lasting-mirrors")
     )
     const mirrors = (yield* Effect.forEach(others, (node) => ask(group, nodes, node, request), {
       concurrency: "unbounded"

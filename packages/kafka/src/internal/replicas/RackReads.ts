@@ -1,24 +1,19 @@
 /**
  * Fetches of consumers that name their rack [KIP-392]. A leader sends such a consumer to a follower in that rack, and the follower serves it.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
 import { groupOf, isAlive } from "@effectmq/metadata/core/Groups"
-import { isEveryNodeAtLeast, topicWithId } from "@effectmq/metadata/core/Image"
+import { topicWithId } from "@effectmq/metadata/core/Image"
 import { leaderEpochOf, servingGroupOf } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import {
-  WatermarkRpcs,
-  type WatermarksAnswer,
-  type WatermarksCall,
-  watermarkChannel,
-  watermarksSince
-} from "@effectmq/schemas/rpc/WatermarkRpcs"
+import { WatermarkRpcs, type WatermarksAnswer, type WatermarksCall, watermarkChannel } from "@effectmq/schemas/rpc/WatermarkRpcs"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -69,7 +64,7 @@ export class RackReader {
   /** Returns the rack-aware reader for one request, or undefined while a node of an earlier release is registered. */
   readerFor(rackId: string, { session }: Call): typeof readEntry | undefined {
     const { broker, metadata } = this.host
-    if (!isEveryNodeAtLeast(metadata.image(), watermarksSince)) return undefined
+    if (!clusterHas(metadata.image(), "follower-fetch")) return undefined
     const nearby = broker
       .brokers(session.connection)
       .flatMap(({ isFenced, nodeId, rack }) => (rack === rackId && !isFenced ? [nodeId] : []))

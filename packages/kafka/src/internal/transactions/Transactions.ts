@@ -2,8 +2,9 @@
  * Transactions on this node, as the handlers use them. A transactional id has a slot as a consumer group of its name would, and its
  * coordinator is in the shard group of that slot. docs/architecture/transactions.md has the whole way.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { type Activations, register } from "@effectmq/cluster/ShardGroups"
-import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import type { Image } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -15,8 +16,7 @@ import {
   type Enlisted,
   type SettleCall,
   TransactionRpcs,
-  transactionChannel,
-  transactionsSince
+  transactionChannel
 } from "@effectmq/schemas/rpc/TransactionRpcs"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
@@ -55,7 +55,7 @@ export interface TransactionsService {
 export class Transactions extends Context.Tag("@effectmq/kafka/Transactions")<Transactions, TransactionsService>() {}
 
 /** A node of an earlier release would store no marker, and give its readers aborted records. */
-export const hasTransactions = (image: Image): boolean => isEveryNodeAtLeast(image, transactionsSince)
+export const hasTransactions = (image: Image): boolean => clusterHas(image, "transactions")
 
 const unavailable: Enlisted = { errorCode: ErrorCode.coordinatorNotAvailable, serial: 0 }
 /** Longer than a write waits for its replicas. */

@@ -1,14 +1,14 @@
 /**
  * Connects a shard group to all other groups that are online, and keeps its view of them in step with the metadata.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { type Ownership, untilConfirmed } from "@effectmq/cluster/Ownership"
 import { generalGroupsOf, groupOf, haveGroupsChanged, mayHaveGoneOffline } from "@effectmq/metadata/core/Groups"
-import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import type { Image } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
 import { streamed } from "@effectmq/network/NodeStream"
 import type { NodeLink, NodeLinkHandler, NodeTransportService } from "@effectmq/network/NodeTransport"
-import { scaleOutSince } from "@effectmq/schemas/rpc/GroupLink"
 import { brokerChannel, brokerStreamChannel } from "@effectmq/schemas/rpc/PeerMessages"
 import { retainedChannel } from "@effectmq/schemas/rpc/RetainedMessages"
 import * as Effect from "effect/Effect"
@@ -156,7 +156,7 @@ export const make = (
             failsTogether: failingTogether(own?.replicas ?? [], replicas)
           }
         })
-        const isMixed = !isEveryNodeAtLeast(image, scaleOutSince)
+        const isMixed = !clusterHas(image, "scale-out")
         const isOffline = all.some((peer) => peer.isLost && groupIdOf(peer) === groupId)
         retained.followOutage(outageSinceMsOf(image))
         retained.follow(isMixed ? undefined : retainedLayoutOf(image, groupId), wasOffline)

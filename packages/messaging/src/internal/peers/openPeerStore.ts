@@ -1,10 +1,9 @@
 /**
  * Opens a tenant's `PeerStore` with what the metadata and the options say about its shard group and its records of wills.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { groupOf } from "@effectmq/metadata/core/Groups"
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { willRecordsSince } from "@effectmq/schemas/state/PeerState"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
@@ -25,7 +24,7 @@ const tooManyWills = "further wills get no record, and can arrive twice after a 
 export const openPeerStore = (shard: Shard, { groupId, metadata, tenant, time }: Owner, willBytesMax: () => number | undefined) =>
   Effect.flatMap(Effect.runtime<never>(), (runtime) => {
     const history = groupOf(metadata.image(), groupId)?.history
-    const recordsWills = () => isEveryNodeAtLeast(metadata.image(), willRecordsSince)
+    const recordsWills = () => clusterHas(metadata.image(), "will-records")
     const onFull = () => void Runtime.runFork(runtime)(Effect.annotateLogs(Effect.logWarning(tooManyWills), { tenant, groupId }))
     return PeerStore.open(shard, time, newName, history, recordsWills, { bytesMax: willBytesMax, onFull })
   })

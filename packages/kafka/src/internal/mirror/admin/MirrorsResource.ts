@@ -1,6 +1,7 @@
 /**
  * `/mirrors`. A mirror reaches the node's network and secrets, so only administrators of the cluster define one.
  */
+import { clusterHas, versionOf } from "@effectmq/schemas/Features"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import {
@@ -20,12 +21,11 @@ import type { Resources } from "@effectmq/admin/Protocol"
 import { TenantQuery as query } from "@effectmq/admin/Queries"
 import { administrator, type Routes, viewer } from "@effectmq/admin/Routes"
 import { randomId } from "@effectmq/metadata/Controller"
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { LagHistory } from "@effectmq/schemas/admin/LagHistory"
 import { MirrorView, PromoteMirrorBody, ResumeMirrorBody } from "@effectmq/schemas/admin/Mirrors"
-import { type ClusterMirror, clusterMirrors, clusterMirrorsSince, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
+import { type ClusterMirror, clusterMirrors, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { jobNamePattern } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
@@ -62,7 +62,6 @@ const routes: Routes = {
   "DELETE /mirrors/:name": administrator("Deletes a mirror; its topics stay, and become writable", { query })
 }
 
-const cloudLoginsSince = "0.9.0"
 const promoteSecondsDefault = 20
 /** A partition whose shard group is offline is sealed later. The answer then has the state `promoting`. */
 const sealMsMax = 8000
@@ -117,13 +116,13 @@ export const mirrorResources = (
     if (!jobNamePattern.test(name)) return yield* badRequest("a name has 1 to 100 letters, digits, - and _")
     if (user !== undefined && authenticator.holds?.({ tenant: tenantId, user, superuser: false }) === false)
       return yield* badRequest(`there is no user ${user} in tenant ${tenantId}`)
-    if (!isEveryNodeAtLeast((yield* Metadata).image(), clusterMirrorsSince))
+    if (!clusterHas((yield* Metadata).image(), "cluster-mirrors"))
       return yield* conflict(
-        `an older node would let clients write to mirrored topics: upgrade all nodes to ${releasedVersionOf(clusterMirrorsSince)} first`
+        `an older node would let clients write to mirrored topics: upgrade all nodes to ${releasedVersionOf(versionOf("cluster-mirrors"))} first`
       )
     const needsNewLogin = (options.sasl?.extensions ?? options.iamRegion) !== undefined
-    if (needsNewLogin && !isEveryNodeAtLeast((yield* Metadata).image(), cloudLoginsSince))
-      return yield* conflict(`an older node could not log in this way: upgrade all nodes to ${cloudLoginsSince} first`)
+    if (needsNewLogin && !clusterHas((yield* Metadata).image(), "cloud-logins"))
+      return yield* conflict(`an older node could not log in this way: upgrade all nodes to ${versionOf("cloud-logins")} first`)
     const sourceClusterId = yield* Effect.mapError((yield* load).clusterIdOf(name, options), badRequest)
     yield* update({ tenant: tenantId, name }, (current, version) => {
       const siteSchemas = options.copiesSchemas === false ? undefined : (current?.value.siteSchemas ?? "wanted")

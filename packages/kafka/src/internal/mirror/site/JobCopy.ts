@@ -4,13 +4,14 @@
  * Invariant: the position of a rule is stored only when the topics that it writes are copied as far as they reached at that position.
  * Otherwise a failover would lose outputs whose inputs are here.
  */
-import { type Image, isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
+import { clusterHas } from "@effectmq/schemas/Features"
+import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { clusterMirrors, type MirrorDifference } from "@effectmq/schemas/metadata/ClusterMirror"
 import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
-import { filterRulesId, JobReport, sourceJobName, sourceJobs, sourceJobsSince } from "@effectmq/schemas/metadata/SourceJob"
+import { filterRulesId, JobReport, sourceJobName, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -64,7 +65,7 @@ export class JobCopy {
     // Without topics, the source is no longer asked, so new jobs must not wait for its answer.
     if (!isOfSite && context.definitionIn(image)?.value.jobsAskedAtVersion !== undefined)
       await context.changeMirror((mirror) => ({ ...mirror, jobsAskedAtVersion: undefined }))
-    if (!isOfSite || !isEveryNodeAtLeast(image, sourceJobsSince)) return { problems: [], warnings: [] }
+    if (!isOfSite || !clusterHas(image, "source-jobs")) return { problems: [], warnings: [] }
     const { isAwaited } = this
     this.failingSinceMs ??= performance.now()
     try {

@@ -2,20 +2,15 @@
  * The one committer of an Iceberg connector. It runs in the shard group of the topic's first partition, and gathers the proposals of all
  * groups into one snapshot. It stores nothing, so any group can take its place at any time.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { ownerNodeOf } from "@effectmq/metadata/core/Groups"
-import { isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
+import { topicOf } from "@effectmq/metadata/core/Image"
 import { ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
-import {
-  CommitFailed,
-  IcebergPartRpcs,
-  icebergChannelOf,
-  icebergPartsSince,
-  type PartsProposal
-} from "@effectmq/schemas/rpc/IcebergRpcs"
+import { CommitFailed, IcebergPartRpcs, icebergChannelOf, type PartsProposal } from "@effectmq/schemas/rpc/IcebergRpcs"
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -109,7 +104,7 @@ export const joinCommitter = (job: Job, access: TableAccess, groupId: number): E
         if (home === groupId) return local(proposal)
         const hasParts = proposal.files.some(({ isMixed, unstored }) => isMixed === true || unstored !== undefined)
         // A node has gone back to an earlier release since the batch was encoded.
-        if (hasParts && !isEveryNodeAtLeast(image(), icebergPartsSince)) return Effect.succeed("outdated")
+        if (hasParts && !clusterHas(image(), "iceberg-parts")) return Effect.succeed("outdated")
         // Within a shard group, the transport's peers are groups.
         const calls = peers.at({ nodeId: home, address: ownerNodeOf(image(), home)?.rpcAddress ?? "" })
         return Effect.mapError(hasParts ? calls.CommitParts(proposal) : calls.Commit(proposal), (error) =>

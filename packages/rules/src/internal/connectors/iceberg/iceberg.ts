@@ -5,16 +5,16 @@
  * ones to the committer, which joins them. No reader sees a file before its commit. A partition has one proposal at a time and stores its files
  * after a failed attempt, so an outage of the catalog takes no memory.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { createHash } from "node:crypto"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import * as FileEncoder from "@effectmq/export/FileEncoder"
 import { fitsTimestamp, type IcebergField } from "@effectmq/export/IcebergField"
-import { isEveryNodeAtLeast } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { FairQueue, inTurns } from "@effectmq/schemas/limits/FairQueue"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import type { IcebergOptions, OptionsOf } from "@effectmq/schemas/metadata/Connector"
-import { type DataPart, icebergPartsSince, type PartsProposal } from "@effectmq/schemas/rpc/IcebergRpcs"
+import type { DataPart, PartsProposal } from "@effectmq/schemas/rpc/IcebergRpcs"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { decodedSizeOf } from "@effectmq/topics/TopicReader"
 import * as Effect from "effect/Effect"
@@ -108,7 +108,7 @@ export const iceberg = (
     const seenByLog = new Map<string, number | undefined>()
     const pending = new PendingProposals()
     yield* Effect.addFinalizer(() => Effect.sync(() => pending.clear()))
-    const knowsParts = () => isEveryNodeAtLeast(metadata.image(), icebergPartsSince)
+    const knowsParts = () => clusterHas(metadata.image(), "iceberg-parts")
     let mixFromMs = 0
     const mayMix = () => knowsParts() && performance.now() >= mixFromMs
     /** As the table was last seen to be partitioned. */
