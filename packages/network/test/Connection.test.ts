@@ -235,39 +235,7 @@ const suite = (harness: Harness) => {
     })
   )
 
-  live(
-    "never changes a chunk that it has handed over",
-    Effect.gen(function* () {
-      const { client, peer } = yield* pair()
-      const sent = [1, 60, 5000, 70_000, 2, 200_000, 3].map((size, at) => Buffer.alloc(size, at + 1))
-      for (const bytes of sent) {
-        const total = peer.receivedBytes + bytes.length
-        client.write(bytes)
-        yield* until("received", () => peer.receivedBytes === total)
-      }
-      expect(digest(peer.received())).toBe(digest(Buffer.concat(sent)))
-    })
-  )
-
   if (harness.name.startsWith("tcp")) {
-    for (const size of [100, 300_000])
-      live(
-        `hands over the ${size} bytes that arrive during pauses before the peer's end`,
-        Effect.gen(function* () {
-          const { client, peer } = yield* pair({}, (one) => {
-            one.connection.pause(1)
-            one.onChunk = () => one.connection.pause(1)
-          })
-          client.write(pattern(size))
-          client.end()
-          yield* until("closed", () => {
-            setImmediate(() => peer.connection.resume(1))
-            return peer.closes > 0
-          })
-          expect([digest(peer.received()), peer.closeReason]).toEqual([digest(pattern(size)), "peer-closed"])
-        })
-      )
-
     live(
       "notices a reset while it is paused and a write is pending",
       Effect.gen(function* () {

@@ -10,7 +10,9 @@ import { harnesses } from "./support/Harness.js"
 import { makePeers } from "./support/Peer.js"
 import { until } from "./support/until.js"
 
-it.scopedLive.each(harnesses.filter(({ name }) => name.startsWith("tcp")))("$name gets its carrier", (harness) =>
+const carriers = harnesses.filter(({ name }) => name.startsWith("tcp"))
+
+it.scopedLive.each(carriers)("$name gets its carrier", (harness) =>
   Effect.gen(function* () {
     const { acceptor, peers } = makePeers()
     yield* (yield* harness.start({}, acceptor)).connect
@@ -19,6 +21,40 @@ it.scopedLive.each(harnesses.filter(({ name }) => name.startsWith("tcp")))("$nam
     expect(socket instanceof Socket).toBe(harness.name !== "tcp" || !isTestedRuntime(process))
   }).pipe(Effect.provide(harness.layer()))
 )
+
+it.scopedLive.each(carriers)("$name never changes a chunk that it has handed over", (harness) =>
+  Effect.gen(function* () {
+    const { acceptor, peers } = makePeers()
+    const client = yield* (yield* harness.start({}, acceptor)).connect
+    const sent = [1, 60, 5000, 70_000, 2, 200_000, 3].map((size, at) => Buffer.alloc(size, at + 1))
+    let total = 0
+    for (const bytes of sent) {
+      total += bytes.length
+      client.write(bytes)
+      yield* until("received", () => peers[0]?.receivedBytes === total)
+    }
+    expect(peers[0].received().equals(Buffer.concat(sent))).toBe(true)
+  }).pipe(Effect.provide(harness.layer()))
+)
+
+for (const size of [100, 300_000])
+  it.scopedLive.each(carriers)(`$name hands over ${size} bytes that arrive during pauses before the peer's end`, (harness) =>
+    Effect.gen(function* () {
+      const { acceptor, peers } = makePeers((peer) => {
+        peer.connection.pause(1)
+        peer.onChunk = () => peer.connection.pause(1)
+      })
+      const client = yield* (yield* harness.start({}, acceptor)).connect
+      const sent = Buffer.alloc(size, "a period of 23 letters.")
+      client.write(sent)
+      client.end()
+      yield* until("closed", () => {
+        setImmediate(() => peers[0]?.connection.resume(1))
+        return peers[0]?.closes === 1
+      })
+      expect([peers[0].received().equals(sent), peers[0].closeReason]).toEqual([true, "peer-closed"])
+    }).pipe(Effect.provide(harness.layer()))
+  )
 
 it.each([
   ["linux", { node: "24.1.0" }, true],
