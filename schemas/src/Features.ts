@@ -95,7 +95,7 @@ export interface VersionedNodes {
   readonly nodesById: { readonly size: number; values(): Iterable<{ readonly version: string }> }
 }
 
-export const versionOf = <F extends Feature>(feature: F): (typeof versionByFeature)[F] => versionByFeature[feature]
+export const versionOf = (feature: Feature): string => versionByFeature[feature]
 
 export const versionHas = (version: string, feature: Feature): boolean => isAtLeast(version, versionOf(feature))
 

@@ -120,14 +120,18 @@ it("a start frees the shards of a deleted virtual host, but not those that the m
     [hostDigestOf("deleted"), Date.now() + 600_000],
     [hostDigestOf("newer"), Date.now() - 600_000]
   ])
-  const image = apply(emptyImage, {
-    _tag: "DefinitionPut",
-    tenant: "default",
-    kind: deletedHosts.kind,
-    name: deletedHostsName,
-    revision: 1,
-    value
-  })
+  const image = apply(
+    emptyImage,
+    {
+      _tag: "DefinitionPut",
+      tenant: "default",
+      kind: deletedHosts.kind,
+      name: deletedHostsName,
+      revision: 1,
+      value
+    },
+    1
+  )
   await run(NodeQueues.open({ engine, run: fork, wasDeleted: wasHostDeleted(image) }))
   const tenants = async () =>
     (await run(engine.list)).flatMap(({ tenant, topic }) => (topic.startsWith("__amqp.") ? [tenant] : [])).sort()
