@@ -26,7 +26,7 @@ export const mutants = {
     path: machine,
     find: "const promised = raft.term !== durable.term || raft.votedFor !== durable.votedFor",
     replace: "const promised = raft.term !== durable.term",
-    seed: 9
+    seed: 1
   },
   "a term is not persisted": {
     path: machine,
