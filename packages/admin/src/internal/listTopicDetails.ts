@@ -1,5 +1,5 @@
 /**
- * `GET /topic-details`: topics with their sizes and rates. Topics are measured only while somebody asks for them.
+ * `GET /topic-details`: topics with their sizes and rates. Topics are measured only while clients request this list.
  */
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"

@@ -1,7 +1,7 @@
 /**
  * A plain TCP connection on Node's handle as carrier. It saves the memory and the work of a `net.Socket`, and behaves like `SocketCarrier`.
  *
- * Like a socket, a paused connection goes on reading a little. It therefore notices that its peer has gone, and a short pause costs no system call.
+ * Like a socket, a paused connection continues to read until it holds 16 KiB. It therefore notices that its peer has gone, and a short pause costs no system call.
  */
 import { Buffer } from "node:buffer"
 import type { Carrier, PeerAddress } from "./Carrier.js"

@@ -91,7 +91,7 @@ const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reserved
 
 /**
  * Warms up those of MQTT, Kafka and AMQP that the node serves over TCP or TLS. `offered` names the node's protocols, if it does not have all.
- * A failure costs only speed, so it is logged and the node goes on.
+ * A failure costs only speed, so it is logged and the node continues to serve.
  */
 export const warmUp = (
   settings: Settings,
