@@ -13,15 +13,15 @@ beforeAll(() => {
   return () => Object.assign(thresholds, usual)
 })
 
-/** The sessions `d0`, `d1`, ... have the filters, and have missed the message "old". */
-const restarted = async (filters: ReadonlyArray<string>) => {
+/** The sessions `d0`, `d1`, ... have the filters, and have missed the messages of the backlog. */
+const restarted = async (filters: ReadonlyArray<string>, backlog: ReadonlyArray<string> = ["old"]) => {
   const world = await MqttWorld.make({ sources: 1 })
   for (const [at, filter] of filters.entries()) {
     const client = world.connect(`d${at}`, persistent)
     client.subscribe(filter, { qos: 1 })
     client.cut()
   }
-  world.connect("publisher").publish("news", "old", { qos: 1, messageId: 1 })
+  for (const payload of backlog) world.connect("publisher").publish("news", payload, { qos: 1, messageId: 1 })
   return world.crash()
 }
 
@@ -76,18 +76,27 @@ it("does not bring back a dormant session that a clean start has ended", async (
   expect([world.tenant.registry.size, (await world.crash()).tenant.registry.size]).toEqual([1, 1])
 })
 
-it.each([8, 2200])("one of %i sessions gets a message once, at whatever point of its way it is rebuilt", async (count) => {
-  const world = await restarted(Array(count).fill("news"))
-  const { registry } = world.tenant
-  for (let at = 6; at < count; at++) registry.get(`d${at}`)
-  sendNew(world.connect("publisher"))
-  for (let at = 0; at < 5; at++) {
-    registry.get(`d${at}`)
-    world.time.endTurn()
-    if (at > 0) for (const shard of world.shards) shard.commit()
+// A session with a backlog reads the log anyway, which would hide a missed delivery.
+it.each<[number, Array<string>]>([
+  [8, []],
+  [8, ["old"]],
+  [2200, []],
+  [2200, ["old"]]
+])(
+  "one of %i sessions with the backlog %j gets a message once, at whatever point of its way it is rebuilt",
+  async (count, backlog) => {
+    const world = await restarted(Array(count).fill("news"), backlog)
+    const { registry } = world.tenant
+    for (let at = 6; at < count; at++) registry.get(`d${at}`)
+    sendNew(world.connect("publisher"))
+    for (let at = 0; at < 5; at++) {
+      registry.get(`d${at}`)
+      world.time.endTurn()
+      if (at > 0) for (const shard of world.shards) shard.commit()
+    }
+    for (let at = 0; at < 7; at++) expect(await received(world, `d${at}`)).toEqual([...backlog, "new"])
   }
-  for (let at = 0; at < 7; at++) expect(await received(world, `d${at}`)).toEqual(["old", "new"])
-})
+)
 
 it("counts each waiting message once, and then logs only the messages that have a subscriber", async () => {
   const world = await restarted(["news", "news"])
