@@ -33,7 +33,9 @@ const driverOverAnyLibrary = {
   name: "sqlite-library",
   setup: (build) =>
     build.onResolve({ filter: /^better-sqlite3$/ }, ({ importer }) =>
-      importer.includes("sql-sqlite-node") ? { path: join(root, "packages/storage/dist/internal/BundledDatabase.js") } : undefined
+      importer.includes("sql-sqlite-node")
+        ? { path: join(root, "packages/storage/dist/sqlite/internal/BundledDatabase.js") }
+        : undefined
     )
 }
 

@@ -58,7 +58,7 @@ const sourceModules = () =>
   [...foldersByName()].flatMap(([name, folder]) =>
     readdirSync(join(root, folder, "src"), { recursive: true })
       .map(withSlashes)
-      .filter((file) => file.endsWith(".ts") && !file.endsWith(".d.ts") && !file.startsWith("internal/"))
+      .filter((file) => file.endsWith(".ts") && !file.endsWith(".d.ts") && !file.split("/").includes("internal"))
       .map((file) => file.slice(0, -".ts".length))
       .map((module) => ({ name: `${name}/${module}`, compiled: join(root, folder, "dist", module) }))
   )
@@ -139,10 +139,13 @@ export const copyDeclarations = (dist) => {
   const folders = foldersByName()
   const targetOf = (name) => join(dist, "types", `${name}.d.ts`)
   const sourcesByTarget = new Map(publicModules().map(({ compiled, name }) => [targetOf(name), `${compiled}.d.ts`]))
+  const movedByName = new Map(movedModules().map((module) => [module.name, module]))
   const locate = (specifier, source, target) => {
     const beside = (file) => join(dirname(file), specifier.replace(/\.js$/, ".d.ts"))
     if (specifier.startsWith(".")) return [beside(source), beside(target)]
     const [, library, module] = /^@effectmq\/([^/]+)\/(.+)$/.exec(specifier) ?? []
+    const moved = movedByName.get(`${library}/${module}`)
+    if (moved !== undefined) return [`${moved.compiled}.d.ts`, targetOf(moved.target)]
     if (folders.has(library))
       return [join(root, folders.get(library), "dist", `${module}.d.ts`), targetOf(`${library}/${module}`)]
     if (specifier === "jose") return [join(root, "node_modules", "jose", "dist", "types", "index.d.ts"), targetOf("jose/index")]

@@ -3,7 +3,7 @@
  */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { available } from "@effectmq/storage/SqliteDriver"
+import { available } from "@effectmq/storage/sqlite/SqliteDriver"
 import * as Effect from "effect/Effect"
 import { connectAsync } from "mqtt"
 import { expect, it, onTestFinished } from "vitest"

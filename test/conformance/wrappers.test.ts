@@ -4,10 +4,10 @@
  */
 import { SharedEngine } from "@effectmq/cluster/SharedEngine"
 import * as EncryptedEngine from "@effectmq/storage/EncryptedEngine"
-import { Keyring, type KeyringService } from "@effectmq/storage/Keyring"
+import { Keyring, type KeyringService } from "@effectmq/storage/encryption/Keyring"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
-import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
+import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -28,10 +28,10 @@ import { namespace } from "../../packages/cluster/src/internal/namespace.js"
 import { WriteGate } from "../../packages/cluster/src/internal/WriteGate.js"
 import { journalEngine } from "../../packages/journal/src/internal/journalEngine.js"
 import { JournalShard, type JournalWriter } from "../../packages/journal/src/internal/JournalShard.js"
-import { EncryptedShard } from "../../packages/storage/src/internal/encryption/EncryptedShard.js"
-import { MovableShard } from "../../packages/storage/src/internal/move/MovableShard.js"
-import { SharedShard } from "../../packages/storage/src/internal/sharedTier/SharedShard.js"
-import { TieredShard } from "../../packages/storage/src/internal/tier/TieredShard.js"
+import { EncryptedShard } from "../../packages/storage/src/encryption/internal/EncryptedShard.js"
+import { MovableShard } from "../../packages/storage/src/topics/internal/MovableShard.js"
+import { SharedShard } from "../../packages/storage/src/tier/internal/shared/SharedShard.js"
+import { TieredShard } from "../../packages/storage/src/tier/internal/TieredShard.js"
 
 type OptionalKey<A> = { [K in keyof A]-?: undefined extends A[K] ? K : never }[keyof A]
 

@@ -5,7 +5,7 @@
 import type { OpenedSessions, SessionStoreService } from "@effectmq/mqtt/SessionStore"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord, type RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import type { DiskService } from "@effectmq/storage/Disk"
+import type { DiskService } from "@effectmq/storage/disk/Disk"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"

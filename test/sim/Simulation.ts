@@ -3,7 +3,7 @@
  * pass and kills the node, all drawn from one seed. Then faults stop, everybody comes back, everything drains, and what
  * happened is judged. The same seed gives the same run.
  */
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { VirtualHost } from "@effectmq/testing/VirtualHost"
 import { checks, retainedNow } from "./Checks.js"

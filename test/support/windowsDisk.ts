@@ -3,8 +3,8 @@
  * A call that breaks a rule fails, and so does its test, even if the code under test swallows the error.
  */
 import { basename } from "node:path"
-import { DiskError, type DiskFile } from "@effectmq/storage/Disk"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { DiskError, type DiskFile } from "@effectmq/storage/disk/Disk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { afterAll, afterEach, expect } from "vitest"
 
 interface Handle {

@@ -28,7 +28,7 @@ describe("calls", () => {
 
   it("sockets and HTTP only in network, admin, client, services, the HDFS client and the sandbox of simulated applications", () => {
     const allowed =
-      /^(packages\/(network|admin|client)|services\/[^/]+|packages\/storage\/src\/internal\/hdfs|packages\/testing\/src\/internal\/application)\/|\/SimulatedRegistry\.ts$/
+      /^(packages\/(network|admin|client)|services\/[^/]+|packages\/storage\/src\/objectStores\/internal\/hdfs|packages\/testing\/src\/internal\/application)\/|\/SimulatedRegistry\.ts$/
     expect(importsOf(/^(node:)?(net|tls|https?|http2|dgram)$|^ws$/, allowed, "use the listeners of network")).toEqual([])
   })
 
@@ -80,11 +80,11 @@ describe("calls", () => {
   it("no direct read of an HTTP request's body, which may never end", () => {
     const among = product.filter(
       (source) =>
-        source.path !== "packages/admin/src/bodyText.ts" &&
+        source.path !== "packages/admin/src/http/bodyText.ts" &&
         source.imports.some((one) => one.specifier.endsWith("/HttpServerRequest"))
     )
     const pattern = /\b(request|client)\.(text|json|arrayBuffer|urlParamsBody)\b|\bschemaBody\w+/g
-    expect(callsOf(among, pattern, "use bodyText of @effectmq/admin/bodyText")).toEqual([])
+    expect(callsOf(among, pattern, "use bodyText of @effectmq/admin/http/bodyText")).toEqual([])
   })
 
   it("no timeouts by setConfig, which works only in the first test file of a process", () => {
@@ -105,33 +105,33 @@ describe("calls", () => {
   it("a service is optional only where its absence has a meaning", () => {
     const servicesByPath: Readonly<Record<string, string>> = {
       // Required by the type of `layerStrict`; only a deprecated `layer` can be without them.
-      "packages/admin/src/CallerRights.ts": "Authorizer Bans",
-      "packages/admin/src/LoginsResource.ts": "Authenticator Authorizer Bans",
-      "packages/admin/src/RoutingResource.ts": "Authorizer Bans",
-      "packages/admin/src/internal/principalCallers.ts": "Authenticator Bans",
-      "packages/amqp/src/StreamTopics.ts": "Metadata Controller",
-      "packages/amqp/src/internal/NodeHosts.ts": "Metadata Controller",
-      "packages/amqp/src/internal/spread/GroupHosts.ts": "Controller",
+      "packages/admin/src/callers/CallerRights.ts": "Authorizer Bans",
+      "packages/admin/src/access/LoginsResource.ts": "Authenticator Authorizer Bans",
+      "packages/admin/src/routing/RoutingResource.ts": "Authorizer Bans",
+      "packages/admin/src/callers/internal/principalCallers.ts": "Authenticator Bans",
+      "packages/amqp/src/topics/StreamTopics.ts": "Metadata Controller",
+      "packages/amqp/src/cluster/internal/NodeHosts.ts": "Metadata Controller",
+      "packages/amqp/src/cluster/internal/GroupHosts.ts": "Controller",
       "packages/kafka/src/Login.ts": "Messaging",
       "packages/kafka/src/internal/DelayedRecords.ts": "Messaging",
       "services/server/src/admin/AdminApi.ts": "ConsumerGroups AmqpServer",
       // Released types that cannot gain a need. Without `Bans` no user is banned, and without the others a binding diverts nothing for a user.
-      "packages/admin/src/EventsResource.ts": "AdminServer",
+      "packages/admin/src/watches/EventsResource.ts": "AdminServer",
       "packages/registry/src/SchemaValidation.ts": "Authenticator Authorizer",
       "packages/security/src/Actor.ts": "Bans",
       // The answer says that the feature is off.
-      "packages/admin/src/AuditResource.ts": "AuditReader",
-      "packages/admin/src/EncryptionResource.ts": "KeyRotation",
-      "packages/admin/src/RecordsResource.ts": "BrokerPublisher",
+      "packages/admin/src/audit/AuditResource.ts": "AuditReader",
+      "packages/admin/src/cluster/EncryptionResource.ts": "KeyRotation",
+      "packages/admin/src/topics/RecordsResource.ts": "BrokerPublisher",
       "packages/kafka/src/ClusterMirrors.ts": "KafkaServer",
       "packages/kafka/src/apis/DescribeQuorum.ts": "ClusterControl",
       // There are no keys without encryption, and nobody to offer exchanges to without a publisher.
-      "packages/admin/src/internal/backup/prepareEngines.ts": "Keyring",
-      "packages/amqp/src/internal/BrokerExchanges.ts": "BrokerPublisher",
+      "packages/admin/src/backup/internal/prepareEngines.ts": "Keyring",
+      "packages/amqp/src/messages/internal/BrokerExchanges.ts": "BrokerPublisher",
       // Shared code that also runs without a broker around it.
-      "packages/admin/src/OtherNodes.ts": "Metadata NodeState MetricsExporter Meters",
+      "packages/admin/src/forwarding/OtherNodes.ts": "Metadata NodeState MetricsExporter Meters",
       "packages/amqp/src/admin/AmqpDeclarations.ts": "ShardEngines",
-      "packages/amqp/src/internal/admin/transientNames.ts": "ClusterLook",
+      "packages/amqp/src/admin/internal/transientNames.ts": "ClusterLook",
       "packages/cluster/src/FixedPlacement.ts": "Metadata Controller ShardEngines",
       "packages/cluster/src/ShardGroups.ts": "Metadata",
       "packages/kafka/src/internal/ConsumerTraces.ts": "Metadata",
@@ -164,7 +164,7 @@ describe("calls", () => {
   })
 
   it("only TopicShard derives the options of a topic's shards", () => {
-    const among = product.filter(({ path }) => path !== "packages/storage/src/TopicShard.ts")
+    const among = product.filter(({ path }) => path !== "packages/storage/src/topics/TopicShard.ts")
     expect(callsOf(among, /\bshardOptionsOf\(/g, "use openPartition of storage/TopicShard")).toEqual([])
   })
 

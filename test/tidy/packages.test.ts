@@ -27,3 +27,14 @@ it("every old import path in an exports map leads to a file", () => {
   )
   expect(targets.filter((path) => !path.includes("*") && !paths.includes(path))).toEqual([])
 })
+
+it("the exports map shuts every folder named internal", () => {
+  const open = libraries().flatMap((folder) => {
+    const { exports } = JSON.parse(read(`${folder}/package.json`))
+    return paths
+      .flatMap((path) => new RegExp(`^${folder}/src(.*?/internal)/`).exec(path)?.[1] ?? [])
+      .filter((internal) => exports[`.${internal}/*`] !== null)
+      .map((internal) => `${folder}/package.json: add ".${internal}/*": null to "exports"`)
+  })
+  expect([...new Set(open)]).toEqual([])
+})

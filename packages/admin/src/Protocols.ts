@@ -13,10 +13,10 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
-import { joinedTogether } from "./joinedTogether.js"
+import { joinedTogether } from "./protocols/joinedTogether.js"
 import { NodeState } from "./NodeState.js"
 import { type Protocol, ServedProtocols, type Started } from "./Protocol.js"
-import type { OpenBeyondLoopback } from "./ProtocolListeners.js"
+import type { OpenBeyondLoopback } from "./protocols/ProtocolListeners.js"
 import { ServerSettings } from "./ServerSettings.js"
 
 export type AnyProtocol = Protocol<never, { readonly message: string }, unknown>

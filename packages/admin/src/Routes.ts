@@ -33,7 +33,7 @@ import { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { AdminRole } from "@effectmq/schemas/metadata/User"
 import * as Schema from "effect/Schema"
 import * as SchemaAST from "effect/SchemaAST"
-import * as Queries from "./Queries.js"
+import * as Queries from "./http/Queries.js"
 
 export interface RouteWords {
   readonly about: string

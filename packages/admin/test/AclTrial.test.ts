@@ -5,7 +5,7 @@ import { TenantAcl } from "@effectmq/metadata/core/TenantAcl"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { ValidityClock } from "@effectmq/security/core/ValidityClock"
 import { expect, it, vi } from "vitest"
-import { judge, rulesForAction, trialIn, trialOf } from "../src/AclTrial.js"
+import { judge, rulesForAction, trialIn, trialOf } from "../src/access/AclTrial.js"
 
 const whos = [
   {},

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { LagHistories, summedWithHistories } from "../src/LagHistories.js"
+import { LagHistories, summedWithHistories } from "../src/monitoring/LagHistories.js"
 
 const historyOf = (lagsByTime: Readonly<Record<number, number>>, nowMs: number) => {
   const histories = new LagHistories()

@@ -1,6 +1,6 @@
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import { firstOf, type PageWanted, pageOf } from "../src/NamePages.js"
+import { firstOf, type PageWanted, pageOf } from "../src/http/NamePages.js"
 
 const names = Array.from({ length: 30_000 }, (_, index) => `device-${(index * 7919) % 30_000}`)
 const page = (wanted: PageWanted) =>

@@ -12,8 +12,8 @@ import * as Layer from "effect/Layer"
 import * as TestClock from "effect/TestClock"
 import * as TestContext from "effect/TestContext"
 import { expect, it } from "vitest"
-import { requestOf } from "../src/internal/forwardedHttp.js"
-import * as OtherNodes from "../src/OtherNodes.js"
+import { requestOf } from "../src/forwarding/internal/forwardedHttp.js"
+import * as OtherNodes from "../src/forwarding/OtherNodes.js"
 
 const transportOf = (nodeId: number) =>
   SocketNodeTransport.layer({ nodeId, secret: "the secret of this test", listen: { host: "127.0.0.1", port: 0 } }).pipe(

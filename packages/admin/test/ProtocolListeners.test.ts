@@ -1,7 +1,7 @@
 import { resolve } from "@effectmq/schemas/config/Settings"
 import * as Either from "effect/Either"
 import { describe, expect, it } from "vitest"
-import { protocolLimits, protocolListeners } from "../src/ProtocolListeners.js"
+import { protocolLimits, protocolListeners } from "../src/protocols/ProtocolListeners.js"
 
 const places = (protocol: "amqp" | "kafka", flags: ReadonlyArray<string>, open = false) => {
   const resolved = Either.getOrThrow(resolve({ flags }))

@@ -12,7 +12,7 @@ import * as Stream from "effect/Stream"
 import * as TestClock from "effect/TestClock"
 import { ServedProtocols } from "../src/Protocol.js"
 import * as ServerSettings from "../src/ServerSettings.js"
-import * as TenantRemoval from "../src/TenantRemoval.js"
+import * as TenantRemoval from "../src/access/TenantRemoval.js"
 
 const withTenant = (image: Image, name: string): Image => ({
   ...image,

@@ -9,8 +9,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/TestClock"
-import { BackupParticipant, layer, pauseMsMax } from "../src/internal/backup/BackupParticipant.js"
-import { type Capture, checkCapture } from "../src/internal/backup/checkCapture.js"
+import { BackupParticipant, layer, pauseMsMax } from "../src/backup/internal/BackupParticipant.js"
+import { type Capture, checkCapture } from "../src/backup/internal/checkCapture.js"
 
 it.effect("resumes writes when the coordinator is lost, and does not confirm that pause", () => {
   let pauses = 0

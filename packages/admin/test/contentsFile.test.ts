@@ -1,6 +1,6 @@
 import { finishAtOnce } from "@effectmq/schemas/Ticks"
 import { expect, it } from "vitest"
-import { encodeContents, problemsInContents } from "../src/internal/backup/contentsFile.js"
+import { encodeContents, problemsInContents } from "../src/backup/internal/contentsFile.js"
 
 const contentsOf = (count: number, problems?: ReadonlyArray<string>) => ({
   format: 1,

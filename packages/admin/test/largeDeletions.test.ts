@@ -12,10 +12,10 @@ import { roleGrants, roles } from "@effectmq/schemas/metadata/Role"
 import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { AdminCaller } from "../src/AdminCaller.js"
-import { deleteUnusedTenant } from "../src/internal/deleteUnusedTenant.js"
-import { granteesOfRole } from "../src/internal/granteesOfRole.js"
-import * as RolesResource from "../src/RolesResource.js"
+import { AdminCaller } from "../src/callers/AdminCaller.js"
+import { deleteUnusedTenant } from "../src/access/internal/deleteUnusedTenant.js"
+import { granteesOfRole } from "../src/access/internal/granteesOfRole.js"
+import * as RolesResource from "../src/access/RolesResource.js"
 
 const run = <E>(test: Effect.Effect<void, E, Metadata | Controller>) =>
   Effect.runPromise(Effect.provide(test, MetadataStore.layerMemory()))

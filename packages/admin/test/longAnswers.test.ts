@@ -2,8 +2,15 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, expect, it, onTestFinished, vi } from "vitest"
-import { type Answered, fetchedAnswer, HeldAnswers, heldAnswersMax, partBytes, textOf } from "../src/internal/longAnswers.js"
-import { type Portion, portionBytes, unreadMsMax, whole } from "../src/internal/Portion.js"
+import {
+  type Answered,
+  fetchedAnswer,
+  HeldAnswers,
+  heldAnswersMax,
+  partBytes,
+  textOf
+} from "../src/forwarding/internal/longAnswers.js"
+import { type Portion, portionBytes, unreadMsMax, whole } from "../src/watches/internal/Portion.js"
 
 const wholeAnswer = (...given: Parameters<typeof fetchedAnswer<never>>) =>
   Effect.flatMap(fetchedAnswer(...given), (first) => (first === undefined ? Effect.succeed(undefined) : whole(first)))

@@ -5,10 +5,10 @@ import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { expect, it, onTestFinished, vi } from "vitest"
-import * as EventsResource from "../src/EventsResource.js"
-import { answerOfBytes, isSameAnswer } from "../src/internal/answerBytes.js"
-import { portionBytes } from "../src/internal/Portion.js"
-import * as Watches from "../src/Watches.js"
+import * as EventsResource from "../src/watches/EventsResource.js"
+import { answerOfBytes, isSameAnswer } from "../src/watches/internal/answerBytes.js"
+import { portionBytes } from "../src/watches/internal/Portion.js"
+import * as Watches from "../src/watches/Watches.js"
 
 /** The pieces of the first event. */
 const piecesOf = (answer: Watches.Answer) =>

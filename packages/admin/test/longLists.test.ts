@@ -10,10 +10,10 @@ import { Table } from "@effectmq/metadata/core/Table"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { AdminCaller, administrator } from "../src/AdminCaller.js"
-import * as BansResource from "../src/BansResource.js"
-import * as ClusterResource from "../src/ClusterResource.js"
-import * as TenantsResource from "../src/TenantsResource.js"
+import { AdminCaller, administrator } from "../src/callers/AdminCaller.js"
+import * as BansResource from "../src/access/BansResource.js"
+import * as ClusterResource from "../src/cluster/ClusterResource.js"
+import * as TenantsResource from "../src/access/TenantsResource.js"
 
 /** The values need only the members that the route reads. */
 const tableOf = <V>(entries: ReadonlyArray<readonly [string, object]>): Table<V> =>

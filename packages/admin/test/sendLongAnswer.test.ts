@@ -15,12 +15,12 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { okList } from "../src/AdminRequest.js"
+import { okList } from "../src/http/AdminRequest.js"
 import { withErrors } from "../src/AdminServer.js"
-import { fetchedAnswer, HeldAnswers } from "../src/internal/longAnswers.js"
-import { firstPortionOf, longBodyOf, type Portion, responseOf, unreadMsMax } from "../src/internal/Portion.js"
-import { sendLongAnswer } from "../src/internal/sendLongAnswer.js"
-import { parseList } from "../src/internal/slicedJson.js"
+import { fetchedAnswer, HeldAnswers } from "../src/forwarding/internal/longAnswers.js"
+import { firstPortionOf, longBodyOf, type Portion, responseOf, unreadMsMax } from "../src/watches/internal/Portion.js"
+import { sendLongAnswer } from "../src/http/internal/sendLongAnswer.js"
+import { parseList } from "../src/http/internal/slicedJson.js"
 
 const padding = "x".repeat(1000)
 

@@ -5,10 +5,10 @@ import type { AddressInfo } from "node:net"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
-import { errorResponse, ok } from "../src/AdminRequest.js"
+import { errorResponse, ok } from "../src/http/AdminRequest.js"
 import { AdminServer } from "../src/AdminServer.js"
-import type { AdminView } from "../src/AdminView.js"
-import { serveView } from "../src/internal/serveView.js"
+import type { AdminView } from "../src/protocols/AdminView.js"
+import { serveView } from "../src/protocols/internal/serveView.js"
 
 it("lets the event loop turn between the reads of one request", async () => {
   const server = createServer().listen(0, "127.0.0.1")

@@ -3,9 +3,9 @@
  */
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import type { AdminCallerService } from "../src/AdminCaller.js"
-import { SignIns } from "../src/SignIns.js"
-import * as Watches from "../src/Watches.js"
+import type { AdminCallerService } from "../src/callers/AdminCaller.js"
+import { SignIns } from "../src/callers/SignIns.js"
+import * as Watches from "../src/watches/Watches.js"
 
 const viewerOf = (tenant: string | undefined): AdminCallerService => ({ role: "viewer", user: "vera", tenant })
 

@@ -6,11 +6,12 @@
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { listenForClients } from "@effectmq/cluster/listenForClients"
-import { ConnectionChanges } from "./internal/ConnectionChanges.js"
-import { DroppedMessages } from "./internal/DroppedMessages.js"
-import { stopClients } from "./internal/stopClients.js"
+import { tenantOfHost } from "@effectmq/schemas/VirtualHostName"
+import { ConnectionChanges } from "./server/internal/ConnectionChanges.js"
+import { DroppedMessages } from "./messages/internal/DroppedMessages.js"
+import { stopClients } from "./server/internal/stopClients.js"
 import { scopedTime } from "@effectmq/messaging/groupTime"
-import { NodeHosts } from "./internal/NodeHosts.js"
+import { NodeHosts } from "./cluster/internal/NodeHosts.js"
 import { randomBytes } from "node:crypto"
 import type { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime } from "@effectmq/messaging/Time"
@@ -39,28 +40,27 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import type * as HostHomes from "./cluster/HostHomes.js"
-import type { AmqpClient } from "./AmqpClient.js"
-import { registerMeters } from "./AmqpMeters.js"
-import { AmqpConnection } from "./connection/AmqpConnection.js"
-import { type AmqpOptions, defaultAmqpOptions } from "./connection/AmqpOptions.js"
-import { AmqpCounters, type ConnectionContext, type RelayedClient } from "./connection/ConnectionContext.js"
+import type { AmqpClient } from "./server/AmqpClient.js"
+import { registerMeters } from "./metrics/AmqpMeters.js"
+import { AmqpConnection } from "./amqp091/AmqpConnection.js"
+import { type AmqpOptions, defaultAmqpOptions } from "./server/AmqpOptions.js"
+import { AmqpCounters, type ConnectionContext, type RelayedClient } from "./server/ConnectionContext.js"
 import { Definitions } from "./Definitions.js"
-import { PublisherBlock } from "./internal/PublisherBlock.js"
-import { makeLogin } from "./LoginService.js"
-import { ProtocolChoice } from "./ProtocolChoice.js"
+import { PublisherBlock } from "./server/internal/PublisherBlock.js"
+import { makeLogin } from "./access/LoginService.js"
+import { ProtocolChoice } from "./server/ProtocolChoice.js"
 import { Queues } from "./Queues.js"
-import { tenantOfHost } from "./VirtualHostName.js"
-import type { VirtualHosts } from "./VirtualHosts.js"
+import type { VirtualHosts } from "./hosts/VirtualHosts.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { PacketTraces } from "@effectmq/network/PacketTraces"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
-import { Amqp10Connection } from "./internal/amqp10/Amqp10Connection.js"
-import { type RelayedPeer, relayedProtocol } from "./internal/amqp10/Opening.js"
-import type { Amqp10Context } from "./internal/amqp10/Peer.js"
-import { topologyEvents } from "./internal/events/topologyEvents.js"
-import type { ServedConnection } from "./internal/ServedConnection.js"
-import { replyTakerOf } from "./connection/replies.js"
+import { Amqp10Connection } from "./amqp10/internal/Amqp10Connection.js"
+import { type RelayedPeer, relayedProtocol } from "./amqp10/internal/Opening.js"
+import type { Amqp10Context } from "./amqp10/internal/Peer.js"
+import { topologyEvents } from "./hosts/internal/events/topologyEvents.js"
+import type { ServedConnection } from "./server/internal/ServedConnection.js"
+import { replyTakerOf } from "./amqp091/replies.js"
 
 /** Where its address cannot be had the server does not start, or starts without it, with a warning in the log or without a word. */
 export type AmqpListener = ListenOptions & { readonly ifUnavailable?: IfUnavailable }
@@ -141,7 +141,7 @@ const make = (given: AmqpServerOptions) =>
     const eventSource =
       hasEvents === true
         ? yield* Effect.flatMap(
-            Effect.promise(() => import("./internal/events/startEvents.js")),
+            Effect.promise(() => import("./hosts/internal/events/startEvents.js")),
             ({ startEvents }) => startEvents({ nodeId, nodeName, blockedBy, waitingMax, tenant: defaultTenant })
           )
         : undefined

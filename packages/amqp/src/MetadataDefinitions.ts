@@ -3,11 +3,11 @@
  */
 import { clusterHas } from "@effectmq/schemas/Features"
 import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
-import { kindsInOrder as order, largeChangeOf, tenantOfKey } from "./internal/largeChange.js"
-import { clusterNameOf, hostLimitsOf, userLimitsOf } from "./internal/storedLimits.js"
-import { tableOfText, tableText } from "./internal/storedTables.js"
-import { submitChange } from "./internal/submitChange.js"
-import { warnOfReplicas } from "./internal/warnOfReplicas.js"
+import { kindsInOrder as order, largeChangeOf, tenantOfKey } from "./hosts/internal/largeChange.js"
+import { clusterNameOf, hostLimitsOf, userLimitsOf } from "./access/internal/storedLimits.js"
+import { tableOfText, tableText } from "./hosts/internal/storedTables.js"
+import { submitChange } from "./hosts/internal/submitChange.js"
+import { warnOfReplicas } from "./cluster/internal/warnOfReplicas.js"
 import { perGroup } from "@effectmq/cluster/ShardGroups"
 import type { DefinitionsService } from "./Definitions.js"
 import { isCutOff } from "@effectmq/metadata/catchUp"
@@ -18,10 +18,10 @@ import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/sche
 import { partition } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { type FieldTable, isInteger } from "./codec/FieldTable.js"
+import { type FieldTable, isInteger } from "./amqp091/codec/FieldTable.js"
 import { Definitions, definitionKey, policyKind } from "./Definitions.js"
 import type { Binding } from "./exchanges/Binding.js"
-import type { Definition, DefinitionChange } from "./exchanges/Definitions.js"
+import type { Definition, DefinitionChange } from "./hosts/Definitions.js"
 
 /** `withBinders`: false while a node could not read them. */
 export const toStored = (definition: Definition, withBinders = true): AmqpDefinition => {

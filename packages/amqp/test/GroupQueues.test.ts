@@ -14,7 +14,7 @@ import { version } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it } from "vitest"
-import { GroupQueues } from "../src/internal/spread/GroupQueues.js"
+import { GroupQueues } from "../src/cluster/internal/GroupQueues.js"
 import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 import * as Queues from "../src/Queues.js"
 

@@ -7,9 +7,9 @@ import { releaseOf } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
-import type { IntegerType } from "../src/codec/FieldTable.js"
+import type { IntegerType } from "../src/amqp091/codec/FieldTable.js"
 import { Definitions } from "../src/Definitions.js"
-import type { Definition } from "../src/exchanges/Definitions.js"
+import type { Definition } from "../src/hosts/Definitions.js"
 import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 
 const bindingOf = (type: IntegerType, value: number): Definition => ({

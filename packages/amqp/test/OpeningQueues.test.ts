@@ -7,12 +7,12 @@ import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { emptyTable, text } from "../src/codec/FieldTable.js"
+import { emptyTable, text } from "../src/amqp091/codec/FieldTable.js"
 import { Definitions } from "../src/Definitions.js"
-import type { Definition, DefinitionChange } from "../src/exchanges/Definitions.js"
+import type { Definition, DefinitionChange } from "../src/hosts/Definitions.js"
 import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 import * as Queues from "../src/Queues.js"
-import { VirtualHosts } from "../src/VirtualHosts.js"
+import { VirtualHosts } from "../src/hosts/VirtualHosts.js"
 
 const bindingOf = (routingKey: string, source = "amq.direct") =>
   ({ source, destination: "jobs", destinationKind: "queue", routingKey, arguments: emptyTable }) as const

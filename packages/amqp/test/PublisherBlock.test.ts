@@ -1,7 +1,7 @@
 import * as HeapWatch from "@effectmq/metrics/HeapWatch"
+import { WritePressure } from "@effectmq/queues/WritePressure"
 import { expect, it } from "vitest"
-import { PublisherBlock } from "../src/internal/PublisherBlock.js"
-import { WritePressure } from "../src/queue/WritePressure.js"
+import { PublisherBlock } from "../src/server/internal/PublisherBlock.js"
 
 const node = () => {
   const disk = { roomBytes: 2 ** 30 }

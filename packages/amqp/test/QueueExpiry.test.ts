@@ -1,16 +1,16 @@
 /**
  * `x-expires` counts only the time in which clients can reach the virtual host.
  */
+import { MemoryBudget } from "@effectmq/queues/MemoryBudget"
+import { noStorage } from "@effectmq/queues/QueueStorage"
+import { WritePressure } from "@effectmq/queues/WritePressure"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { long, tableOf } from "../src/codec/FieldTable.js"
+import { long, tableOf } from "../src/amqp091/codec/FieldTable.js"
 import { Definitions, layerMemory } from "../src/Definitions.js"
-import { MemoryBudget } from "../src/queue/MemoryBudget.js"
 import { MessageQueue } from "../src/queue/MessageQueue.js"
 import { declarationOf } from "../src/queue/QueueArguments.js"
-import { noStorage } from "../src/queue/QueueStorage.js"
-import { WritePressure } from "../src/queue/WritePressure.js"
-import { VirtualHosts } from "../src/VirtualHosts.js"
+import { VirtualHosts } from "../src/hosts/VirtualHosts.js"
 import { QueueWorld } from "./QueueWorld.js"
 
 const expiresMs = 60_000

@@ -1,8 +1,8 @@
+import type { Publisher, Queue } from "@effectmq/queues/Queue"
+import { WritePressure } from "@effectmq/queues/WritePressure"
 import { expect, it } from "vitest"
-import type { AmqpMessage } from "../src/AmqpMessage.js"
-import { QueueHandover } from "../src/internal/QueueHandover.js"
-import type { Publisher, Queue } from "../src/queue/Queue.js"
-import { WritePressure } from "../src/queue/WritePressure.js"
+import type { AmqpMessage } from "../src/messages/AmqpMessage.js"
+import { QueueHandover } from "../src/messages/internal/QueueHandover.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
 
 const queueOf = (name: string) => {

@@ -3,7 +3,7 @@
  */
 import * as fc from "effect/FastCheck"
 import { expect, it } from "vitest"
-import { QueueHistory } from "../src/internal/admin/QueueHistory.js"
+import { QueueHistory } from "../src/admin/internal/QueueHistory.js"
 
 const makeQueue = (name = "q") => {
   const values = { ready: 0, unacknowledged: 0, published: 0, delivered: 0 }

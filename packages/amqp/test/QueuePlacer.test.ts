@@ -1,12 +1,12 @@
 /**
  * The choice of a shard group for a new queue does not read the existing queues.
  */
+import type { Queue } from "@effectmq/queues/Queue"
 import { expect, it, vi } from "vitest"
-import { emptyTable } from "../src/codec/FieldTable.js"
-import type { QueueDefinition } from "../src/exchanges/Definitions.js"
+import { emptyTable } from "../src/amqp091/codec/FieldTable.js"
+import type { QueueDefinition } from "../src/hosts/Definitions.js"
 import { Topology } from "../src/exchanges/Topology.js"
-import { QueuePlacer } from "../src/internal/spread/QueuePlacer.js"
-import type { Queue } from "../src/queue/Queue.js"
+import { QueuePlacer } from "../src/cluster/internal/QueuePlacer.js"
 
 const definitionOf = (name: string, group?: number): QueueDefinition => ({
   name,

@@ -2,9 +2,9 @@
  * Queues with the formats of AMQP: messages with a number, a host that writes down, a consumer that keeps what it gets.
  */
 import { ManualTime } from "@effectmq/testing/ManualTime"
-import { type AmqpMessage, framedMessage } from "../src/AmqpMessage.js"
-import { writeProperties } from "../src/codec/ContentHeader.js"
-import type { FieldTable } from "../src/codec/FieldTable.js"
+import { type AmqpMessage, framedMessage } from "../src/messages/AmqpMessage.js"
+import { writeProperties } from "../src/amqp091/codec/ContentHeader.js"
+import type { FieldTable } from "../src/amqp091/codec/FieldTable.js"
 import { MemoryBudget } from "@effectmq/queues/MemoryBudget"
 import { MessageQueue } from "../src/queue/MessageQueue.js"
 import type {

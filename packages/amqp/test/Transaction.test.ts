@@ -2,11 +2,11 @@
  * Consumer timeouts at each step of a commit.
  */
 import { Gathering } from "@effectmq/queues/Gathering"
+import type { Delivery, Publisher } from "@effectmq/queues/Queue"
 import { expect, it } from "vitest"
-import { ChannelConsumer } from "../src/connection/ChannelConsumer.js"
-import { Transaction } from "../src/connection/Transaction.js"
-import { Unacked } from "../src/connection/Unacked.js"
-import type { Delivery, Publisher } from "../src/queue/Queue.js"
+import { ChannelConsumer } from "../src/amqp091/ChannelConsumer.js"
+import { Transaction } from "../src/amqp091/Transaction.js"
+import { Unacked } from "../src/amqp091/Unacked.js"
 import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
 
 /** A transaction has acknowledged two messages and published a third. Each step of its commit takes a turn. */

@@ -1,20 +1,20 @@
 /**
  * A virtual host that opens with stored messages, and the dead letters between its queues.
  */
+import { MemoryBudget } from "@effectmq/queues/MemoryBudget"
+import type { Publisher } from "@effectmq/queues/Queue"
+import { noStorage } from "@effectmq/queues/QueueStorage"
+import { WritePressure } from "@effectmq/queues/WritePressure"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, vi } from "vitest"
-import { emptyTable, long, tableOf, text } from "../src/codec/FieldTable.js"
-import { publish } from "../src/connection/publish.js"
+import { emptyTable, long, tableOf, text } from "../src/amqp091/codec/FieldTable.js"
+import { publish } from "../src/amqp091/publish.js"
 import { Definitions, layerMemory } from "../src/Definitions.js"
-import type { Definition, QueueDefinition } from "../src/exchanges/Definitions.js"
-import { type HostPorts, VirtualHost } from "../src/exchanges/VirtualHost.js"
-import { MemoryBudget } from "../src/queue/MemoryBudget.js"
+import type { Definition, QueueDefinition } from "../src/hosts/Definitions.js"
+import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
 import { MessageQueue } from "../src/queue/MessageQueue.js"
-import type { Publisher } from "../src/queue/Queue.js"
 import { declarationOf } from "../src/queue/QueueArguments.js"
-import { noStorage } from "../src/queue/QueueStorage.js"
-import { WritePressure } from "../src/queue/WritePressure.js"
-import { VirtualHosts } from "../src/VirtualHosts.js"
+import { VirtualHosts } from "../src/hosts/VirtualHosts.js"
 import { idOf, messageOf, QueueWorld } from "./QueueWorld.js"
 
 const queueOf = (name: string, given = emptyTable): QueueDefinition => ({

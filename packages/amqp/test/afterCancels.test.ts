@@ -1,10 +1,10 @@
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { expect, it } from "vitest"
-import { afterCancels } from "../src/internal/afterCancels.js"
-import { composite, compositeOf } from "../src/internal/amqp10/codec/Composite.js"
-import type { Value } from "../src/internal/amqp10/codec/Value.js"
-import { ConsumerLink } from "../src/internal/amqp10/links/ConsumerLink.js"
-import { Session } from "../src/internal/amqp10/Session.js"
+import { afterCancels } from "../src/cluster/internal/afterCancels.js"
+import { composite, compositeOf } from "../src/amqp10/internal/codec/Composite.js"
+import type { Value } from "../src/amqp10/internal/codec/Value.js"
+import { ConsumerLink } from "../src/amqp10/internal/links/ConsumerLink.js"
+import { Session } from "../src/amqp10/internal/Session.js"
 import { QueueWorld } from "./QueueWorld.js"
 
 const closing = () => {

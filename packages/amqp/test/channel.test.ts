@@ -1,11 +1,11 @@
 /** What a channel remembers, beside plain models: confirms and deliveries that wait. */
+import type { Delivery } from "@effectmq/queues/Queue"
 import * as fc from "fast-check"
 import { describe, expect, it, vi } from "vitest"
-import { Channel } from "../src/connection/Channel.js"
-import type { ChannelConsumer } from "../src/connection/ChannelConsumer.js"
-import { Confirms } from "../src/connection/Confirms.js"
-import { type Holder, Unacked } from "../src/connection/Unacked.js"
-import type { Delivery } from "../src/queue/Queue.js"
+import { Channel } from "../src/amqp091/Channel.js"
+import type { ChannelConsumer } from "../src/amqp091/ChannelConsumer.js"
+import { Confirms } from "../src/amqp091/Confirms.js"
+import { type Holder, Unacked } from "../src/amqp091/Unacked.js"
 
 describe("confirms", () => {
   it("tell each message once, as it was settled, however they come", () => {

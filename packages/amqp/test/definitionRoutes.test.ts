@@ -2,14 +2,14 @@
  * An export of definitions, whose lists are read one after the other while clients change them.
  */
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
-import type { AdminCall, AdminList } from "@effectmq/admin/AdminView"
+import type { AdminCall, AdminList } from "@effectmq/admin/protocols/AdminView"
 import type { Caller } from "@effectmq/schemas/admin/SignIn"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { expect, it } from "vitest"
-import { definitionRoutes } from "../src/internal/management/definitionRoutes.js"
-import { ViewRequest } from "../src/internal/management/ViewRequest.js"
+import { definitionRoutes } from "../src/admin/internal/management/definitionRoutes.js"
+import { ViewRequest } from "../src/admin/internal/management/ViewRequest.js"
 
 it("exports no binding of a queue that was declared after the queues were read, also if all of those were exclusive", async () => {
   const exclusive = Array.from({ length: 100 }, (_, at) => ({ name: `amq.gen-${100 + at}`, exclusive: true }))

@@ -3,7 +3,7 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { openTopics } from "../src/SharedTopics.js"
+import { openTopics } from "../src/topics/SharedTopics.js"
 import { messageOf } from "./QueueWorld.js"
 
 it("while the heap is nearly full, a delayed exchange refuses a client's message, but a dead letter still waits", () => {

@@ -1,16 +1,16 @@
 /** Exchanges beside a plain model, and what a virtual host promises of its objects. */
+import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { bool, emptyTable, type Field, type FieldTable, tableOf, text } from "../src/codec/FieldTable.js"
+import { bool, emptyTable, type Field, type FieldTable, tableOf, text } from "../src/amqp091/codec/FieldTable.js"
 import type { Binding } from "../src/exchanges/Binding.js"
-import type { Policy } from "../src/exchanges/Definitions.js"
+import type { Policy } from "../src/hosts/Definitions.js"
 import { HashMatcher } from "../src/exchanges/HashMatcher.js"
 import type { Matcher } from "../src/exchanges/Matcher.js"
 import { ModulusMatcher } from "../src/exchanges/ModulusMatcher.js"
-import { policyFor } from "../src/exchanges/Policies.js"
+import { policyFor } from "../src/hosts/Policies.js"
 import { RecentHistoryMatcher } from "../src/exchanges/RecentHistoryMatcher.js"
 import { TopicMatcher } from "../src/exchanges/TopicMatcher.js"
-import { hostOfTenant, tenantOfHost } from "../src/VirtualHostName.js"
 import { idOf, messageOf } from "./QueueWorld.js"
 
 const binding = (destination: string, routingKey: string): Binding => ({

@@ -2,12 +2,12 @@
  * A mirror outlives its link and its home, and no change is confirmed that a routing mirror lacks.
  */
 import { expect, it, vi } from "vitest"
-import { emptyTable } from "../src/codec/FieldTable.js"
+import { emptyTable } from "../src/amqp091/codec/FieldTable.js"
 import type { HostedQueue } from "../src/exchanges/Topology.js"
-import type { VirtualHost } from "../src/exchanges/VirtualHost.js"
-import type { MirrorHost } from "../src/internal/spread/MirrorHost.js"
-import { applyMsMax } from "../src/internal/spread/MirrorSeat.js"
-import { proxyOf } from "../src/internal/spread/TopologyCopy.js"
+import type { VirtualHost } from "../src/hosts/VirtualHost.js"
+import type { MirrorHost } from "../src/cluster/internal/MirrorHost.js"
+import { applyMsMax } from "../src/cluster/internal/MirrorSeat.js"
+import { proxyOf } from "../src/cluster/internal/TopologyCopy.js"
 import { bind, declareExchange, declareQueue, outcomeOf, start } from "./MirroredWorld.js"
 import { plainConsume, TestConsumer } from "./QueueWorld.js"
 

@@ -5,7 +5,7 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import { expect, it, vi } from "vitest"
-import { loggedStream } from "../src/internal/spread/loggedStream.js"
+import { loggedStream } from "../src/cluster/internal/loggedStream.js"
 
 it("a control message with a wrong field ends its link with a warning, and nothing behind it is read", () => {
   const warnings: Array<object> = []

@@ -1,13 +1,13 @@
 import type { Interceptor } from "@effectmq/messaging/Interceptor"
 import { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { SpansService } from "@effectmq/metrics/Spans"
+import { noProgress } from "@effectmq/queues/Progress"
 import { expect, it } from "vitest"
-import { framedMessage } from "../src/AmqpMessage.js"
-import { writeProperties } from "../src/codec/ContentHeader.js"
-import { type Field, text } from "../src/codec/FieldTable.js"
-import { passDeadLetter, passMessage } from "../src/internal/passMessage.js"
-import { work } from "../src/internal/Work.js"
-import { noProgress } from "../src/queue/Progress.js"
+import { framedMessage } from "../src/messages/AmqpMessage.js"
+import { writeProperties } from "../src/amqp091/codec/ContentHeader.js"
+import { type Field, text } from "../src/amqp091/codec/FieldTable.js"
+import { passDeadLetter, passMessage } from "../src/messages/internal/passMessage.js"
+import { work } from "../src/exchanges/internal/Work.js"
 
 const keys = Array.from({ length: 100 }, (_, at) => text(`key${at}`))
 

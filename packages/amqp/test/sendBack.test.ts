@@ -2,8 +2,8 @@ import type { Delivery, GetCallback, Publisher, Queue } from "@effectmq/queues/Q
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it } from "vitest"
-import type { VirtualHost } from "../src/exchanges/VirtualHost.js"
-import { sendBack } from "../src/internal/sendBack.js"
+import type { VirtualHost } from "../src/hosts/VirtualHost.js"
+import { sendBack } from "../src/messages/internal/sendBack.js"
 import { bury, type Death } from "../src/queue/Deaths.js"
 import { messageOf } from "./QueueWorld.js"
 

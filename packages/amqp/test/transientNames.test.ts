@@ -1,12 +1,12 @@
 /**
  * When an import through another node asks the home of a virtual host for its transient objects.
  */
-import { ClusterLook, type Look } from "@effectmq/admin/Watches"
+import { ClusterLook, type Look } from "@effectmq/admin/watches/Watches"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { hostOf } from "../src/admin/AmqpHost.js"
 import { AmqpServer } from "../src/AmqpServer.js"
-import { makeQueueNameCheck } from "../src/internal/admin/transientNames.js"
+import { makeQueueNameCheck } from "../src/admin/internal/transientNames.js"
 
 /** The home has these queues, in the order of their names. Those that end in 5 are transient. */
 const queues = Array.from({ length: 20_000 }, (_, at) => ({

@@ -6,7 +6,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { rightsReader } from "../src/internal/admin/userRights.js"
+import { rightsReader } from "../src/admin/internal/userRights.js"
 
 it.each<[AclRule["who"], boolean]>([
   [{ user: "bob" }, true],

@@ -30,7 +30,7 @@ import {
 } from "@effectmq/network/NodeTransport"
 import { type GenerationReport, generationsChannel } from "@effectmq/schemas/rpc/Generations"
 import { Ticker } from "@effectmq/schemas/Ticks"
-import { Disk } from "@effectmq/storage/Disk"
+import { Disk } from "@effectmq/storage/disk/Disk"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"

@@ -1,7 +1,7 @@
 /**
  * Reads without a retriable error, in a group whose proofs of ownership fail.
  */
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { stepDownMsMax, waitingReadsMax } from "../src/internal/WaitingReads.js"
 import { type Confirmed, soleOwnership, untilConfirmed } from "../src/Ownership.js"

@@ -15,7 +15,7 @@
  */
 import * as SqlClient from "@effect/sql/SqlClient"
 import type { SqlError } from "@effect/sql/SqlError"
-import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
+import * as SqliteDriver from "@effectmq/storage/sqlite/SqliteDriver"
 import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

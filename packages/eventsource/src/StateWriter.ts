@@ -7,8 +7,8 @@
  * - Things share a batch only within the engine's limit. So a thing is refused as too large only if its own records are.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
-import { asLent } from "@effectmq/storage/FrameMemory"
+import { batchLimitsOf } from "@effectmq/storage/batches/batchLimitsOf"
+import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 

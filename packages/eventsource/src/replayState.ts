@@ -7,7 +7,7 @@
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { replayRecords } from "@effectmq/storage/replayShard"
+import { replayRecords } from "@effectmq/storage/shards/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"

@@ -3,10 +3,10 @@
  * has its last acknowledged value or a later one. If the disk has recovered, every key has the value that memory had.
  */
 import { env } from "node:process"
-import { Disk } from "@effectmq/storage/Disk"
+import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
-import { type Fault, SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import * as Effect from "effect/Effect"

@@ -1,6 +1,6 @@
 /** Does to a SQLite file what no event store does. */
 import * as SqlClient from "@effect/sql/SqlClient"
-import * as SqliteClient from "@effectmq/storage/SqliteClient"
+import * as SqliteClient from "@effectmq/storage/sqlite/SqliteClient"
 import * as Effect from "effect/Effect"
 
 export const alterFile = (filename: string, ...statements: ReadonlyArray<string>): Promise<void> =>

@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import type { SqliteDriver } from "@effectmq/storage/SqliteDriver"
+import type { SqliteDriver } from "@effectmq/storage/sqlite/SqliteDriver"
 import { driverCases } from "@effectmq/testing/SqliteDrivers"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

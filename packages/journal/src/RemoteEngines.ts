@@ -17,11 +17,11 @@ import {
   type RemoteShardState
 } from "@effectmq/schemas/journal/RemoteShards"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
-import { inFlightBytesFor } from "@effectmq/storage/DiskReserve"
+import { inFlightBytesFor } from "@effectmq/storage/disk/DiskReserve"
 import { compacts, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { congestedBytes, entryBytes, pendingBytesMax } from "./core/limits.js"
 import { fromFailure, type Run } from "./internal/calls.js"

@@ -3,10 +3,10 @@
  */
 import { encodeEntry } from "@effectmq/schemas/journal/JournalEntry"
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
-import { Disk } from "@effectmq/storage/Disk"
-import { DiskReserve, Reserve } from "@effectmq/storage/DiskReserve"
+import { Disk } from "@effectmq/storage/disk/Disk"
+import { DiskReserve, Reserve } from "@effectmq/storage/disk/DiskReserve"
 import * as FileEngine from "@effectmq/storage/FileEngine"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { append, batchOf, plainOptions, run, start } from "@effectmq/testing/EngineHarness"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -3,10 +3,10 @@
  */
 import type { NodeLink, NodeLinkAcceptor, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
-import { Disk } from "@effectmq/storage/Disk"
+import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import type { Shard } from "@effectmq/storage/Shard"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { batchOf, readAll, run, start } from "@effectmq/testing/EngineHarness"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"

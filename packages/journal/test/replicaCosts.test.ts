@@ -2,10 +2,10 @@
  * What a replica spends on a batch, over the file engine: bytes written, new memory and checksums.
  */
 import { encodeEntry } from "@effectmq/schemas/journal/JournalEntry"
-import { Disk, type DiskFile } from "@effectmq/storage/Disk"
+import { Disk, type DiskFile } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
-import { asLent, trimFrames } from "@effectmq/storage/FrameMemory"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { asLent, trimFrames } from "@effectmq/storage/batches/FrameMemory"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { append, batchOf, idOf, plainOptions, readAll, recordsOf, run, start } from "@effectmq/testing/EngineHarness"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"

@@ -4,7 +4,7 @@
  * This layer depends on the protocol layers, and adds `/mirrors` to the admin API. The protocol layers must be built with `ShardLifecycle`,
  * which keeps mirrored topics read-only. The code that copies is loaded only when the first mirror is defined.
  */
-import { type LagFigures, LagHistories } from "@effectmq/admin/LagHistories"
+import { type LagFigures, LagHistories } from "@effectmq/admin/monitoring/LagHistories"
 import { ServedProtocols } from "@effectmq/admin/Protocol"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import type { Controller } from "@effectmq/metadata/Controller"

@@ -2,7 +2,7 @@
  * Kafka's registration with a node: listeners, settings, clients and admin resources.
  */
 import { define, withFallbacks } from "@effectmq/admin/Protocol"
-import { protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
+import { protocolLimits, protocolListeners } from "@effectmq/admin/protocols/ProtocolListeners"
 import { clashes, configuredNow, ServerSettings, type ServerSettingsService } from "@effectmq/admin/ServerSettings"
 import { judgeChange } from "@effectmq/schemas/config/DynamicSettings"
 import type { Settings } from "@effectmq/schemas/config/Settings"

@@ -9,9 +9,9 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { CommittedReader } from "@effectmq/storage/CommittedReader"
+import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { ReadOptions, Shard } from "@effectmq/storage/Shard"
-import { abortedRangesMax, TransactionIndex } from "@effectmq/storage/TransactionIndex"
+import { abortedRangesMax, TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
 
 const builder = new RecordBatchBuilder()
 const batchOf = (producerId: number) => {

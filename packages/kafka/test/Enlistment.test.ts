@@ -1,5 +1,5 @@
 import { batchProducerId } from "@effectmq/schemas/record/RecordBatch"
-import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
+import { TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
 import { expect, it, vi } from "vitest"
 import { plainProblem } from "../src/internal/transactions/Enlistment.js"
 import type { Partition } from "../src/topics/Partition.js"

@@ -2,7 +2,7 @@
  * The requests of one consumer that reads 100,000 partitions, and the work for many topics and offsets.
  */
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import * as TopicShards from "@effectmq/storage/TopicShards"
+import * as TopicShards from "@effectmq/storage/topics/TopicShards"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"

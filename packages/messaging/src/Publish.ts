@@ -3,7 +3,7 @@
  * of the log that subscribers get.
  */
 import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import type { Destinations } from "./core/Destinations.js"
 import type { Route } from "./core/RouteTable.js"
 import type { PartialRoute } from "./internal/PartialRoute.js"

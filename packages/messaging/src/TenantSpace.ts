@@ -5,7 +5,7 @@
  * them when it has committed; retained and stream copies beside it. The publisher's `Acknowledger` is called when all of it
  * is durable: at once where nothing had to be stored.
  */
-import { reserveReached } from "@effectmq/storage/withinReserve"
+import { reserveReached } from "@effectmq/storage/disk/withinReserve"
 import * as Effect from "effect/Effect"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { countBacklog } from "./log/BacklogCount.js"

@@ -2,7 +2,7 @@
  * QoS 1 messages for persistent sessions in other groups commit only there, unless that group cannot take them.
  */
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

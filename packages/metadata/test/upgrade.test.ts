@@ -11,7 +11,7 @@ import { emptyContents, make as makeStore, type MemoryContents } from "@effectmq
 import { RaftStore, RaftStoreError, type RaftStoreService } from "@effectmq/raft/RaftStore"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
-import { Disk, DiskError, type DiskService } from "@effectmq/storage/Disk"
+import { Disk, DiskError, type DiskService } from "@effectmq/storage/disk/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"

@@ -2,7 +2,7 @@
 import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
 import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
-import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
+import { batchLimitsOf } from "@effectmq/storage/batches/batchLimitsOf"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -9,7 +9,7 @@ import type { Time } from "./Time.js"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
-import { replayShard } from "@effectmq/storage/replayShard"
+import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"

@@ -4,10 +4,10 @@
  */
 import { systemTime, type Time } from "../src/Time.js"
 import { liveOf } from "@effectmq/schemas/config/Live"
-import { Disk } from "@effectmq/storage/Disk"
+import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
-import { type Fault, SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

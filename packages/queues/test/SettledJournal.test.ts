@@ -4,7 +4,7 @@
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
-import { replayShard } from "@effectmq/storage/replayShard"
+import { replayShard } from "@effectmq/storage/shards/replayShard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { plainOptions, run, start } from "@effectmq/testing/EngineHarness"
 import * as Effect from "effect/Effect"

@@ -3,7 +3,7 @@
  * files of the latest incident.
  */
 import { basename, dirname, join } from "node:path"
-import { type DiskService, replaceWhole } from "@effectmq/storage/Disk"
+import { type DiskService, replaceWhole } from "@effectmq/storage/disk/Disk"
 import { exists, sqliteSuffixes, witnessPath } from "./internal/store/StoreFiles.js"
 
 export interface DamagedStore {

@@ -4,8 +4,8 @@
  */
 import type { Entry } from "@effectmq/schemas/raft/Entry"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
-import { envelopeOverheadBytes, generationOf, isEnvelope } from "@effectmq/storage/Envelope"
-import { Keyring } from "@effectmq/storage/Keyring"
+import { envelopeOverheadBytes, generationOf, isEnvelope } from "@effectmq/storage/encryption/Envelope"
+import { Keyring } from "@effectmq/storage/encryption/Keyring"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

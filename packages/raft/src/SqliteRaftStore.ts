@@ -10,10 +10,10 @@
  * - Everything is checked at open; what SQLite does to the file is heard of: it makes no checkpoint of its own accord.
  */
 import * as SqlClient from "@effect/sql/SqlClient"
-import type { Ballast } from "@effectmq/storage/Ballast"
-import { Disk, type DiskError } from "@effectmq/storage/Disk"
+import type { Ballast } from "@effectmq/storage/disk/Ballast"
+import { Disk, type DiskError } from "@effectmq/storage/disk/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
-import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
+import * as SqliteDriver from "@effectmq/storage/sqlite/SqliteDriver"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

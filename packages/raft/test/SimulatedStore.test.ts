@@ -1,6 +1,6 @@
 /** The suite over the durable store on a simulated disk, with the real engine compiled to wasm. */
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
-import { Disk } from "@effectmq/storage/Disk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
+import { Disk } from "@effectmq/storage/disk/Disk"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { SimulatedSqlite } from "@effectmq/testing/SimulatedSqlite"
 import * as Effect from "effect/Effect"

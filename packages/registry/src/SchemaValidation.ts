@@ -5,7 +5,7 @@
  * - A message must fit every binding that holds for it. Of those it fails, the strictest decides: refuse, dead-letter, count.
  * - While no binding exists, messages skip the pipeline and no schema library is loaded.
  */
-import { callerClientId } from "@effectmq/admin/CallerRights"
+import { callerClientId } from "@effectmq/admin/callers/CallerRights"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"

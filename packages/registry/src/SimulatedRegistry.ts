@@ -4,10 +4,10 @@
  */
 import { createServer, type Server } from "node:http"
 import { Duplex } from "node:stream"
-import type { Gate } from "@effectmq/admin/AdminGuard"
+import type { Gate } from "@effectmq/admin/callers/AdminGuard"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
-import { SignIns } from "@effectmq/admin/SignIns"
-import { WrongGuesses } from "@effectmq/admin/WrongGuesses"
+import { SignIns } from "@effectmq/admin/callers/SignIns"
+import { WrongGuesses } from "@effectmq/admin/callers/WrongGuesses"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"

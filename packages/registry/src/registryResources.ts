@@ -15,11 +15,11 @@ import {
   pathPart,
   query,
   tenant
-} from "@effectmq/admin/AdminRequest"
-import { callerMay, callerPermissions, checkNotDenied, forbidden, principalIn } from "@effectmq/admin/CallerRights"
-import { namesOf } from "@effectmq/admin/NamePages"
+} from "@effectmq/admin/http/AdminRequest"
+import { callerMay, callerPermissions, checkNotDenied, forbidden, principalIn } from "@effectmq/admin/callers/CallerRights"
+import { namesOf } from "@effectmq/admin/http/NamePages"
 import type { Resources } from "@effectmq/admin/Protocol"
-import { NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
+import { NamesQuery, TenantQuery } from "@effectmq/admin/http/Queries"
 import { operator, type Routes, viewer } from "@effectmq/admin/Routes"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Registry from "@effectmq/schemas/admin/Registry"

@@ -2,7 +2,7 @@
  * RocketMQ's registration with a node. The server is loaded only where it is turned on.
  */
 import { define, withFallbacks } from "@effectmq/admin/Protocol"
-import { type ProtocolListener, protocolLimits, protocolListeners } from "@effectmq/admin/ProtocolListeners"
+import { type ProtocolListener, protocolLimits, protocolListeners } from "@effectmq/admin/protocols/ProtocolListeners"
 import type { BoundListener } from "@effectmq/network/Listener"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Context from "effect/Context"

@@ -11,7 +11,7 @@ import {
   type Compression,
   sealBatch
 } from "@effectmq/schemas/record/RecordBatch"
-import { codecOf } from "./internal/Codecs.js"
+import { codecOf } from "./batches/internal/Codecs.js"
 
 /** The maximum decompressed size of a batch's records. */
 export const unpackedBytesMax = 64 * 1024 * 1024

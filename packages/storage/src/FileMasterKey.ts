@@ -8,9 +8,9 @@ import { createHmac } from "node:crypto"
 import { readFile } from "node:fs/promises"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { unwrapKey, wrapKey } from "./internal/encryption/keyWrap.js"
-import { MasterKey, type MasterKeyService } from "./MasterKey.js"
-import { definiteError } from "./WriteOutcome.js"
+import { unwrapKey, wrapKey } from "./encryption/internal/keyWrap.js"
+import { MasterKey, type MasterKeyService } from "./encryption/MasterKey.js"
+import { definiteError } from "./shards/WriteOutcome.js"
 
 export interface FileMasterKeyOptions {
   readonly path: string

@@ -9,8 +9,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Queue from "effect/Queue"
-import { type EncryptedStore, Keyring } from "./Keyring.js"
-import { definiteError } from "./WriteOutcome.js"
+import { type EncryptedStore, Keyring } from "./encryption/Keyring.js"
+import { definiteError } from "./shards/WriteOutcome.js"
 
 export interface KeyRotationOptions {
   readonly generation: number

@@ -13,14 +13,14 @@ import { Steps } from "@effectmq/schemas/Ticks"
 import { nodeClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { dueInSteps, passPauseMs } from "./internal/cleaningPasses.js"
-import { guard } from "./internal/guard.js"
+import { dueInSteps, passPauseMs } from "./shards/internal/cleaningPasses.js"
+import { guard } from "./shards/internal/guard.js"
 import { type MemoryEntry, type MemoryHost, MemoryShard } from "./internal/MemoryShard.js"
-import { hasRetention } from "./internal/Retention.js"
+import { hasRetention } from "./shards/internal/Retention.js"
 import { compacts, type ShardOptions } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
-import { definiteError } from "./WriteOutcome.js"
+import { definiteError } from "./shards/WriteOutcome.js"
 
 export interface MemoryEngineOptions {
   /** Bytes that all shards may hold together; 256 MiB. */

@@ -8,10 +8,10 @@ import * as fs from "node:fs"
 import { dirname, join } from "node:path"
 import { pid } from "node:process"
 import * as Layer from "effect/Layer"
-import { Disk, DiskError, type DiskErrorCode, type DiskFile, type DiskService } from "./Disk.js"
-import { hasBetterSqlite, openBetterSqlite, openPrebuilt } from "./internal/SqliteLibraries.js"
-import { isWindows, renamePausesMs, retryWhileBusy, syncDirectory, unlinkPausesMs } from "./internal/systemFiles.js"
-import { SqliteFile } from "./SqliteClient.js"
+import { Disk, DiskError, type DiskErrorCode, type DiskFile, type DiskService } from "./disk/Disk.js"
+import { hasBetterSqlite, openBetterSqlite, openPrebuilt } from "./sqlite/internal/SqliteLibraries.js"
+import { isWindows, renamePausesMs, retryWhileBusy, syncDirectory, unlinkPausesMs } from "./disk/internal/systemFiles.js"
+import { SqliteFile } from "./sqlite/SqliteClient.js"
 
 interface OpenFile extends DiskFile {
   readonly descriptor: number

@@ -8,13 +8,13 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import * as FileEngine from "./FileEngine.js"
-import { ShardMoves } from "./internal/move/ShardMoves.js"
+import { ShardMoves } from "./topics/internal/ShardMoves.js"
 import * as MemoryEngine from "./MemoryEngine.js"
-import type { PartitionHistory } from "./PartitionHistory.js"
+import type { PartitionHistory } from "./topics/PartitionHistory.js"
 import type { ShardOptions } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
-import { definiteError } from "./WriteOutcome.js"
+import { definiteError } from "./shards/WriteOutcome.js"
 
 export interface ShardEnginesService {
   /** Fails with `no-engine` where this deployment does not have it. */

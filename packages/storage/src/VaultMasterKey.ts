@@ -9,8 +9,8 @@ import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Agent, type Dispatcher, request } from "undici"
-import { MasterKey, type MasterKeyService } from "./MasterKey.js"
-import { definiteError } from "./WriteOutcome.js"
+import { MasterKey, type MasterKeyService } from "./encryption/MasterKey.js"
+import { definiteError } from "./shards/WriteOutcome.js"
 
 export interface VaultMasterKeyOptions {
   readonly url: string

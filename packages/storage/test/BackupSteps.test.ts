@@ -3,10 +3,10 @@
  */
 import { Steps } from "@effectmq/schemas/Ticks"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { writeFully } from "../src/Disk.js"
+import { writeFully } from "../src/disk/Disk.js"
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
 import { Segment } from "../src/internal/file/Segment.js"
-import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { append, idOf, readAll, seeded, startBare } from "./Support.js"
 
 const count = 300

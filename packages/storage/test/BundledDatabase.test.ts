@@ -1,5 +1,5 @@
 import { expect, it, onTestFinished } from "vitest"
-import { openAdapted } from "../src/internal/BundledDatabase.js"
+import { openAdapted } from "../src/sqlite/internal/BundledDatabase.js"
 
 it("a prebuilt library runs statements as the SQLite driver expects of better-sqlite3", () => {
   const database = openAdapted(":memory:")

@@ -9,9 +9,9 @@ import { type FileLogOptions, fileLogDefaults } from "../src/internal/file/FileL
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
 import { flushLog, rewriteLog } from "../src/internal/file/rewriteLog.js"
 import { scrub } from "../src/internal/file/Scrub.js"
-import { lend } from "../src/LentBatch.js"
+import { lend } from "../src/batches/LentBatch.js"
 import type { Shard } from "../src/Shard.js"
-import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { append, appendBatch, batchOf, idOf, readAll, run, seeded, startBare } from "./Support.js"
 
 const options: Partial<FileLogOptions> = {

@@ -4,8 +4,8 @@
 import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { expect, it, onTestFinished, vi } from "vitest"
 import type { ShardOptions } from "../src/Shard.js"
-import { SimulatedDisk } from "../src/SimulatedDisk.js"
-import { withoutCompaction } from "../src/TopicShard.js"
+import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
+import { withoutCompaction } from "../src/topics/TopicShard.js"
 import { append, run, seeded, startBare } from "./Support.js"
 
 const intervalMs = 30_000

@@ -1,5 +1,5 @@
-import type { DiskFile } from "@effectmq/storage/Disk"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import type { DiskFile } from "@effectmq/storage/disk/Disk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
 import { appendBatch, batchOf, recordsOf, run, seeded, startBare } from "./Support.js"
 

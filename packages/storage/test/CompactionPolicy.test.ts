@@ -1,7 +1,7 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { type CompactedShard, dueCompactionEnd, runsMayNeedCompaction } from "../src/internal/compaction/CompactionPolicy.js"
-import { withoutCompaction } from "../src/TopicShard.js"
+import { withoutCompaction } from "../src/topics/TopicShard.js"
 
 it("removes expired tombstones, except while compaction is paused", async () => {
   const dueEndWith = (options: object) => {

@@ -4,12 +4,12 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as Layer from "effect/Layer"
 import { describe, expect, it } from "vitest"
-import { Disk, type DiskService } from "../src/Disk.js"
-import { DiskReserve, Reserve } from "../src/DiskReserve.js"
+import { Disk, type DiskService } from "../src/disk/Disk.js"
+import { DiskReserve, Reserve } from "../src/disk/DiskReserve.js"
 import * as FileEngine from "../src/FileEngine.js"
 import type { Shard } from "../src/Shard.js"
-import { SimulatedDisk } from "../src/SimulatedDisk.js"
-import { reserveReached, withinReserve } from "../src/withinReserve.js"
+import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
+import { reserveReached, withinReserve } from "../src/disk/withinReserve.js"
 import { append, idOf, plainOptions, readAll, run, seeded, start, startBare, until } from "./Support.js"
 
 const mebibyte = 2 ** 20

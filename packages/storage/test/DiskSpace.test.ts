@@ -8,7 +8,7 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
-import { directoryBytes } from "../src/DiskSpace.js"
+import { directoryBytes } from "../src/disk/DiskSpace.js"
 
 it("counts nested files, counts a hard link once, and follows no symbolic link", async () => {
   const root = mkdtempSync(join(tmpdir(), "effectmq-size-"))

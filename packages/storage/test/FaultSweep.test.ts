@@ -5,9 +5,9 @@
  */
 import { env } from "node:process"
 import { setBaseOffset } from "@effectmq/schemas/record/RecordBatch"
-import { DiskError } from "@effectmq/storage/Disk"
+import { DiskError } from "@effectmq/storage/disk/Disk"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
-import { type Fault, SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { describe, expect, it } from "vitest"
 import { append, batchOf, entryOf, idOf, plainOptions, readAll, type Running, run, seeded, startBare } from "./Support.js"

@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest"
 import { FileHandles } from "../src/internal/file/FileHandles.js"
-import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { seeded } from "./Support.js"
 
 it("very many reads take turns in order, also if some fail, and hold up no write", async () => {

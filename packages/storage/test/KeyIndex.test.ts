@@ -1,5 +1,5 @@
-import type { DiskFile } from "@effectmq/storage/Disk"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import type { DiskFile } from "@effectmq/storage/disk/Disk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it, onTestFinished } from "vitest"
 import { append, fileLayer, readAll, run, seeded, start, startBare } from "./Support.js"
 

@@ -1,9 +1,9 @@
 /**
  * Batches that the file engine writes once, to their segment, with a reference in the log.
  */
-import type { DiskFile } from "@effectmq/storage/Disk"
+import type { DiskFile } from "@effectmq/storage/disk/Disk"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { describe, expect, it } from "vitest"
 import { append, idOf, plainOptions, readAll, run, seeded, startBare, until } from "./Support.js"
 

@@ -1,11 +1,11 @@
 /**
  * When the file engine gives back the memory of batches that are trimmed.
  */
-import type { DiskFile } from "@effectmq/storage/Disk"
-import { embeddedIn, setDestination, setEmbedded } from "@effectmq/storage/EmbeddedBatches"
-import { asLent, takeLent, trimFrames } from "@effectmq/storage/FrameMemory"
-import { lend } from "@effectmq/storage/LentBatch"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import type { DiskFile } from "@effectmq/storage/disk/Disk"
+import { embeddedIn, setDestination, setEmbedded } from "@effectmq/storage/batches/EmbeddedBatches"
+import { asLent, takeLent, trimFrames } from "@effectmq/storage/batches/FrameMemory"
+import { lend } from "@effectmq/storage/batches/LentBatch"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
 import { appendBatch, batchOf, entryOf, plainOptions, run, seeded, startBare } from "./Support.js"
 

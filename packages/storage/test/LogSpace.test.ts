@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/TestClock"
 import * as TestContext from "effect/TestContext"
 import { expect, it } from "vitest"
-import type { Reserve } from "../src/DiskReserve.js"
+import type { Reserve } from "../src/disk/DiskReserve.js"
 import type { FileLog } from "../src/internal/file/FileLog.js"
 import { watchSpace } from "../src/internal/file/LogSpace.js"
 

@@ -1,7 +1,7 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it } from "vitest"
-import { NamedTurns } from "../src/internal/move/NamedTurns.js"
+import { NamedTurns } from "../src/topics/internal/NamedTurns.js"
 
 it("runs the callers of one name in their order, although one is interrupted, and other names beside them", async () => {
   const turns = new NamedTurns()

@@ -4,14 +4,14 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { expect, it } from "vitest"
-import { openFilesMax } from "../src/OpenFiles.js"
-import { SqliteError } from "../src/SqliteError.js"
+import { openFilesMax } from "../src/disk/OpenFiles.js"
+import { SqliteError } from "../src/sqlite/SqliteError.js"
 
 it("too many open files", () => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-files-"))
   const program = `
     import { make } from ${JSON.stringify(new URL("../dist/NodeDisk.js", import.meta.url))}
-    import { openFilesMax } from ${JSON.stringify(new URL("../dist/OpenFiles.js", import.meta.url))}
+    import { openFilesMax } from ${JSON.stringify(new URL("../dist/disk/OpenFiles.js", import.meta.url))}
     const open = []
     try {
       for (;;) open.push(make.open(${JSON.stringify(join(folder, "f"))}, "write"))

@@ -1,4 +1,4 @@
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
 import { ReadAhead } from "../src/internal/file/ReadAhead.js"
 import { Segment } from "../src/internal/file/Segment.js"

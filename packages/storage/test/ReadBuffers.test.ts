@@ -1,8 +1,8 @@
 /** The memory of large reads is used again, but never while a reader may look at it. */
-import { CommittedReader } from "@effectmq/storage/CommittedReader"
-import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
+import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
+import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it, onTestFinished } from "vitest"
 import { ReadAhead } from "../src/internal/file/ReadAhead.js"
 import { ReadBuffers } from "../src/internal/file/ReadBuffers.js"

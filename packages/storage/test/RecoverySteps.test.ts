@@ -3,7 +3,7 @@
  */
 import { expect, it, onTestFinished, vi } from "vitest"
 import { FileShard } from "../src/internal/file/FileShard.js"
-import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { seeded, startBare } from "./Support.js"
 
 it("lets the event loop turn while it ends the replay of many shards", async () => {

@@ -2,9 +2,9 @@
  * Batches that the write-ahead log already has inside a journal's entry.
  */
 import { setBaseOffset } from "@effectmq/schemas/record/RecordBatch"
-import type { DiskFile } from "@effectmq/storage/Disk"
+import type { DiskFile } from "@effectmq/storage/disk/Disk"
 import type { Shard } from "@effectmq/storage/Shard"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
 import { batchOf, entryOf, plainOptions, readAll, run, seeded, startBare } from "./Support.js"
 

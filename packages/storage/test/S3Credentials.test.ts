@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
-import { KeyRing, type PlainFetch, type S3Credentials } from "@effectmq/storage/S3Credentials"
+import { KeyRing, type PlainFetch, type S3Credentials } from "@effectmq/storage/objectStores/S3Credentials"
 import { expect, it, onTestFinished } from "vitest"
 
 const hourMs = 3_600_000

@@ -5,11 +5,11 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/TestClock"
 import * as TestContext from "effect/TestContext"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { DiskError } from "../src/Disk.js"
+import { DiskError } from "../src/disk/Disk.js"
 import type { FileLogOptions } from "../src/internal/file/FileLogOptions.js"
 import { flushLog, rewriteLog } from "../src/internal/file/rewriteLog.js"
 import { ShardEngine } from "../src/ShardEngine.js"
-import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { append, fileLayer, plainOptions, readAll, seeded, startBare, until } from "./Support.js"
 
 const deferred = { segmentsCheckedAtStartMax: 0, largeBatchBytes: 1024 }

@@ -1,6 +1,6 @@
 import { expect, it, onTestFinished } from "vitest"
-import { shardListing } from "../src/ShardListing.js"
-import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { shardListing } from "../src/shards/ShardListing.js"
+import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { fileLayer, idOf, plainOptions, run, seeded, start } from "./Support.js"
 
 it("converts each shard once for many listings, and all of them again after a removal", async () => {

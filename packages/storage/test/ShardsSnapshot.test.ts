@@ -7,7 +7,7 @@ import type { FileLog } from "../src/internal/file/FileLog.js"
 import type { FileShard } from "../src/internal/file/FileShard.js"
 import type { ShardsSnapshot } from "../src/internal/file/ShardsSnapshot.js"
 import { withCatalog } from "../src/internal/file/withCatalog.js"
-import { SimulatedDisk } from "../src/SimulatedDisk.js"
+import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { append, idOf, plainOptions, run, seeded, startBare } from "./Support.js"
 
 afterEach(() => void vi.restoreAllMocks())

@@ -1,8 +1,8 @@
 /**
  * The index of a growing segment is not synced at every checkpoint, so a power loss can bring back what an earlier run wrote there.
  */
-import type { DiskFile } from "@effectmq/storage/Disk"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import type { DiskFile } from "@effectmq/storage/disk/Disk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
 import { append, plainOptions, readAll, run, startBare } from "./Support.js"
 

@@ -2,11 +2,11 @@
  * What the suites of this package share: the helpers of `EngineHarness`, and engines on simulated disks.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { setEmbedded } from "@effectmq/storage/EmbeddedBatches"
-import { Disk, type DiskService } from "@effectmq/storage/Disk"
+import { setEmbedded } from "@effectmq/storage/batches/EmbeddedBatches"
+import { Disk, type DiskService } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import type { ShardEngine, ShardEngineService } from "@effectmq/storage/ShardEngine"
-import type { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import type { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { idOf, plainOptions, type Running, run } from "@effectmq/testing/EngineHarness"
 import * as Effect from "effect/Effect"

@@ -15,7 +15,7 @@ import {
   putStart,
   putStoreMark,
   TierCatalog
-} from "../src/internal/sharedTier/TierCatalog.js"
+} from "../src/tier/internal/shared/TierCatalog.js"
 
 const golden = readFileSync(new URL("../../../schemas/golden/state-shared-tier-1.txt", import.meta.url), "utf8")
 const shard = "default/a/0"

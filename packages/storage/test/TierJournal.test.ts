@@ -4,7 +4,7 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { runOf } from "../src/internal/objects/Run.js"
-import { forget, put, start, TierJournal } from "../src/internal/tier/TierJournal.js"
+import { forget, put, start, TierJournal } from "../src/tier/internal/TierJournal.js"
 
 const golden = readFileSync(new URL("../../../schemas/golden/state-tier-1.txt", import.meta.url), "utf8")
 const name = "default/a@b/0"

@@ -1,6 +1,6 @@
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
-import * as TopicShards from "@effectmq/storage/TopicShards"
+import * as TopicShards from "@effectmq/storage/topics/TopicShards"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { plainOptions } from "./Support.js"

@@ -1,7 +1,7 @@
 /**
  * Trimming, and what a restart makes of it.
  */
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { describe, expect, it } from "vitest"
 import { saveCatalog } from "../src/internal/file/Catalog.js"
 import { append, idOf, readAll, run, startBare, until } from "./Support.js"

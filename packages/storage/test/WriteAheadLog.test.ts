@@ -1,6 +1,6 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { DiskError } from "@effectmq/storage/Disk"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { DiskError } from "@effectmq/storage/disk/Disk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
 import { append, fileLayer, idOf, plainOptions, seeded, start, startBare } from "./Support.js"
 

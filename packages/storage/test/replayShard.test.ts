@@ -1,6 +1,6 @@
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { replayRecords } from "../src/replayShard.js"
+import { replayRecords } from "../src/shards/replayShard.js"
 import { append, run, start } from "./Support.js"
 
 it("replays the records of one large batch over several turns, from the start of the shard on", async () => {

@@ -2,7 +2,7 @@
  * When batches leave the memory of the file engine.
  */
 import { emptyCaches } from "@effectmq/schemas/limits/ProcessCaches"
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { EarlyCheckpoints, ticksBetweenCheckpoints } from "../src/internal/file/EarlyCheckpoints.js"
 import { appendBatch, batchOf, run, seeded, startBare } from "./Support.js"

@@ -6,7 +6,7 @@ import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { AppendCallback, ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 
 const refused = definiteError({ reason: "io", message: "as the test says" })

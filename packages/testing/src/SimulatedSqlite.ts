@@ -11,7 +11,7 @@
 import type * as SqlClient from "@effect/sql/SqlClient"
 import type { Connection } from "@effect/sql/SqlConnection"
 import { SqlError } from "@effect/sql/SqlError"
-import { clientOver, connectionOver } from "@effectmq/storage/SqliteConnection"
+import { clientOver, connectionOver } from "@effectmq/storage/sqlite/SqliteConnection"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import { DiskVfs, type DiskWork, type Machine } from "./internal/DiskVfs.js"

@@ -2,8 +2,8 @@
  * A simulated disk whose work takes a while, each call its own, and which stands still once the machine has stopped: nobody is
  * told of an error by a machine without power.
  */
-import type { DiskFile, DiskService } from "@effectmq/storage/Disk"
-import type { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import type { DiskFile, DiskService } from "@effectmq/storage/disk/Disk"
+import type { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import type { SeededRandom } from "./SeededRandom.js"
 
 /** One of its own for each: a promise keeps whoever waits for it. */

@@ -1,7 +1,7 @@
 /**
  * The SQLite drivers to run a suite over.
  */
-import { available, drivers, type SqliteDriver } from "@effectmq/storage/SqliteDriver"
+import { available, drivers, type SqliteDriver } from "@effectmq/storage/sqlite/SqliteDriver"
 import * as Effect from "effect/Effect"
 
 /** Each driver that loads here, and both in turn, so that each opens what the other wrote. Call `next` for every open. */

@@ -3,7 +3,7 @@
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { replayShard } from "@effectmq/storage/replayShard"
+import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { ManualShard } from "./ManualShard.js"

@@ -1,5 +1,5 @@
 /** The real SQLite on simulated disks: what it stores, what its machine gives it, and what is left when that stops. */
-import { type Fault, SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import type { SqlClient } from "@effect/sql/SqlClient"
 import * as SqlClientTag from "@effect/sql/SqlClient"
 import type { SqlError } from "@effect/sql/SqlError"

@@ -10,10 +10,10 @@
 import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
 import type { BatchSourceIds } from "@effectmq/eventsource/SourceId"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
+import { batchLimitsOf } from "@effectmq/storage/batches/batchLimitsOf"
 import type { AppendCallback, ReadOptions, ReadResult } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 
 export interface ShardEnds {

@@ -4,7 +4,7 @@
  * Invariant: the reader is given every committed batch from `position` on, in order, unless somebody else moves `position` past it.
  * Aborted transactions are left out, and an open one is waited for.
  */
-import { CommittedReader } from "@effectmq/storage/CommittedReader"
+import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"

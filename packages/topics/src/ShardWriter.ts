@@ -7,8 +7,8 @@
  */
 import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
 import type { SourceId } from "@effectmq/eventsource/SourceId"
-import { type BatchLimits, batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
-import { asLent } from "@effectmq/storage/FrameMemory"
+import { type BatchLimits, batchLimitsOf } from "@effectmq/storage/batches/batchLimitsOf"
+import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import type { AppendCallback } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { type FinishOptions, RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"

@@ -25,7 +25,7 @@ export const logins = (settings: Settings): Layer.Layer<never, never, Authentica
 
 export const topic = (settings: Settings): Layer.Layer<never, never, Controller | Metadata | ShardEngines> =>
   whereOn<Metadata | Controller | ShardEngines>(settings, async () =>
-    (await import("@effectmq/admin/AuditTopic")).layer({
+    (await import("@effectmq/admin/audit/AuditTopic")).layer({
       retentionMs: settings["audit.retentionDays"] * 86_400_000,
       retentionBytes: settings["audit.retentionBytes"]
     })

@@ -1,7 +1,7 @@
 /**
  * `import { startBroker } from "effectmq/broker"`: the presets for one node behind promises, for any program. See docs/how-to/embedding.md.
  */
-import { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
+import { OpenBeyondLoopback } from "@effectmq/admin/protocols/ProtocolListeners"
 import * as Amqp from "@effectmq/amqp/AmqpProtocol"
 import * as Kafka from "@effectmq/kafka/KafkaProtocol"
 import { Messaging } from "@effectmq/messaging/Messaging"

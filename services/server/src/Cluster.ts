@@ -1,7 +1,7 @@
 /**
  * The metadata of this node as the settings say: of a node alone, of a member of a cluster, or of one that only follows.
  */
-import { DiskReserve } from "@effectmq/storage/DiskReserve"
+import { DiskReserve } from "@effectmq/storage/disk/DiskReserve"
 import { join } from "node:path"
 import { RollbackGuard } from "@effectmq/cluster/RollbackGuard"
 import type { Meters } from "@effectmq/metrics/Meters"
@@ -31,7 +31,7 @@ import * as RpcRaftTransport from "@effectmq/raft/RpcRaftTransport"
 import { isObserver, membersOf, rolesOf } from "@effectmq/schemas/config/ClusterNodes"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { Member } from "@effectmq/schemas/raft/Membership"
-import { Disk } from "@effectmq/storage/Disk"
+import { Disk } from "@effectmq/storage/disk/Disk"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"

@@ -1,2 +1,2 @@
 /** The import path of 0.5.0. */
-export * from "@effectmq/admin/ConfigEntries"
+export * from "@effectmq/admin/config/ConfigEntries"

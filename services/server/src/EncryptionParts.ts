@@ -12,16 +12,16 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as DiskKeyring from "@effectmq/storage/DiskKeyring"
 import * as EncryptedEngine from "@effectmq/storage/EncryptedEngine"
-import { decryptFile, encryptFile } from "@effectmq/storage/EncryptedFile"
+import { decryptFile, encryptFile } from "@effectmq/storage/encryption/EncryptedFile"
 import * as FileMasterKey from "@effectmq/storage/FileMasterKey"
-import { Keyring, keysFolder } from "@effectmq/storage/Keyring"
+import { Keyring, keysFolder } from "@effectmq/storage/encryption/Keyring"
 import * as KeyRotation from "@effectmq/storage/KeyRotation"
-import { MasterKey, type MasterKeyService, succeeding } from "@effectmq/storage/MasterKey"
+import { MasterKey, type MasterKeyService, succeeding } from "@effectmq/storage/encryption/MasterKey"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Machine from "./Machine.js"
 
-export { isEncryptedFile } from "@effectmq/storage/EncryptedFile"
+export { isEncryptedFile } from "@effectmq/storage/encryption/EncryptedFile"
 
 const masterKey = (settings: Settings): Effect.Effect<MasterKeyService> =>
   Effect.gen(function* () {

@@ -8,7 +8,7 @@ import type { ObjectStore, ObjectStoreError } from "@effectmq/storage/ObjectStor
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
@@ -22,7 +22,7 @@ export const store = (settings: Settings, folder: string): Layer.Layer<ObjectSto
   const options = { url, user: settings["storage.hdfs.user"], folder: `${settings["storage.hdfs.folder"]}/${folder}` }
   return Layer.unwrapEffect(
     Effect.map(
-      Effect.promise(() => import("@effectmq/storage/HdfsObjectStore")),
+      Effect.promise(() => import("@effectmq/storage/objectStores/HdfsObjectStore")),
       (adapter) => adapter.layer(options)
     )
   ).pipe(Layer.mapError(refused))

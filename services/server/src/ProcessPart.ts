@@ -12,7 +12,7 @@
  * | data | `data.dir` | `data.dir/process-K` |
  */
 import { join, resolve } from "node:path"
-import { processesIn, processFolder, processStep } from "@effectmq/admin/ProcessLayout"
+import { processesIn, processFolder, processStep } from "@effectmq/admin/cluster/ProcessLayout"
 import { hasSomeRoles, memberOfText } from "@effectmq/schemas/config/ClusterNodes"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 

@@ -4,13 +4,13 @@
 import { join } from "node:path"
 import process from "node:process"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { credentialsOf, type Environment } from "@effectmq/storage/NodeIdentity"
+import { credentialsOf, type Environment } from "@effectmq/storage/objectStores/NodeIdentity"
 import type { Sharing } from "@effectmq/storage/ObjectEngine"
 import type { ObjectStore, ObjectStoreError } from "@effectmq/storage/ObjectStore"
 import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Machine from "./Machine.js"
@@ -45,7 +45,7 @@ const remoteStore = (
   }
   return Layer.unwrapEffect(
     Effect.map(
-      Effect.promise(() => import("@effectmq/storage/S3ObjectStore")),
+      Effect.promise(() => import("@effectmq/storage/objectStores/S3ObjectStore")),
       (adapter) => adapter.layer(options)
     )
   ).pipe(Layer.mapError(refused))

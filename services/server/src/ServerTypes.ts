@@ -4,7 +4,7 @@
 import type { AdminListenError, AdminServer } from "@effectmq/admin/AdminServer"
 import type { NodeState } from "@effectmq/admin/NodeState"
 import type { ServedProtocols } from "@effectmq/admin/Protocol"
-import type { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
+import type { OpenBeyondLoopback } from "@effectmq/admin/protocols/ProtocolListeners"
 import type { ServerSettings } from "@effectmq/admin/ServerSettings"
 import type { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { Messaging } from "@effectmq/messaging/Messaging"

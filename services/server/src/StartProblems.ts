@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import { unreadableFiles } from "./ConfigFile.js"
 import { hasProviders, providerProblems } from "./IdentityProviders.js"
 import { isLoopback } from "@effectmq/network/Loopback"
-import { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
+import { OpenBeyondLoopback } from "@effectmq/admin/protocols/ProtocolListeners"
 
 type Problems = Effect.Effect<ReadonlyArray<string>, never, FileSystem.FileSystem>
 type ByKey = Readonly<Record<string, unknown>>

@@ -9,7 +9,7 @@ import * as Scope from "effect/Scope"
 import * as Layer from "effect/Layer"
 import { vi } from "vitest"
 import { AdminServer } from "@effectmq/admin/AdminServer"
-import * as Watches from "@effectmq/admin/Watches"
+import * as Watches from "@effectmq/admin/watches/Watches"
 import { api, layer } from "./adminHarness.js"
 
 /** The events of a stream, one by one; undefined once it has ended. */

@@ -1,11 +1,11 @@
 /** A node serves the protocols that it is given, and its admin API has their resources and no others. */
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { expect, it } from "@effect/vitest"
-import { ok } from "@effectmq/admin/AdminRequest"
+import { ok } from "@effectmq/admin/http/AdminRequest"
 import { AdminServer } from "@effectmq/admin/AdminServer"
 import { NodeState } from "@effectmq/admin/NodeState"
 import { define } from "@effectmq/admin/Protocol"
-import { protocolLimits } from "@effectmq/admin/ProtocolListeners"
+import { protocolLimits } from "@effectmq/admin/protocols/ProtocolListeners"
 import { administrator, viewer } from "@effectmq/admin/Routes"
 import type { AmqpServer } from "@effectmq/amqp/AmqpServer"
 import * as Kafka from "@effectmq/kafka/KafkaProtocol"

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict"
 import { fileURLToPath } from "node:url"
 import { connectionsPossible } from "@effectmq/server/ConnectionRoom"
-import { openFilesMax } from "@effectmq/storage/OpenFiles"
+import { openFilesMax } from "@effectmq/storage/disk/OpenFiles"
 import { sleep } from "../processes.mjs"
 import { pooled, range, until } from "../scale/tasks.mjs"
 import { MqttClient } from "./MqttClient.mjs"

@@ -4,7 +4,7 @@
 import { Kafka, logLevel, Partitioners } from "kafkajs"
 import { connectAsync } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
-import { managementRouteNames } from "../../../packages/amqp/src/internal/management/managementApp.js"
+import { managementRouteNames } from "../../../packages/amqp/src/admin/internal/management/managementApp.js"
 import { restRoutes } from "../../../packages/registry/src/internal/rest/restRoutes.js"
 import { until } from "../../support/Until.js"
 import { isGuest, isStandIn } from "../broker.js"

@@ -4,7 +4,7 @@
  */
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
-import * as S3ObjectStore from "@effectmq/storage/S3ObjectStore"
+import * as S3ObjectStore from "@effectmq/storage/objectStores/S3ObjectStore"
 import { append, idOf, run, start } from "@effectmq/testing/EngineHarness"
 import * as Context from "effect/Context"
 import * as Layer from "effect/Layer"

@@ -2,7 +2,7 @@
  * One run of Kafka clients against a node that crashes, drawn from one seed: idempotent and transactional producers, and groups that read and commit. Then
  * faults stop and all is read once more: what was acknowledged is there, once, in order and where it was said to be.
  */
-import { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { VirtualHost } from "@effectmq/testing/VirtualHost"
 import { SlowDisk } from "@effectmq/testing/SlowDisk"

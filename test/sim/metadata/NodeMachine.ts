@@ -2,8 +2,8 @@
  * The machine that a simulated node runs on: its disk, which outlives its processes, and what goes wrong with it.
  */
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
-import { Disk } from "@effectmq/storage/Disk"
-import { type Fault, SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { Disk } from "@effectmq/storage/disk/Disk"
+import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import type { SeededRandom } from "@effectmq/testing/SeededRandom"
 import type { SimulatedSqlite } from "@effectmq/testing/SimulatedSqlite"
 import type { VirtualProcess } from "@effectmq/testing/VirtualProcess"

@@ -5,14 +5,14 @@
  * Nothing confirmed is lost, nothing comes back whose settling is durable, nothing is given out twice at a time, and a queue with a single
  * active consumer has no other.
  */
-import { type AmqpMessage, framedMessage } from "@effectmq/amqp/AmqpMessage"
+import { type AmqpMessage, framedMessage } from "@effectmq/amqp/messages/AmqpMessage"
 import { NodeQueues } from "@effectmq/amqp/queue/NodeQueues"
-import type { Consumer, Delivery, Publisher, Queue, QueueDeclaration, QueueHost, Subscription } from "@effectmq/amqp/queue/Queue"
-import { plainSettings } from "@effectmq/amqp/queue/QueueSettings"
-import { Disk } from "@effectmq/storage/Disk"
+import type { Consumer, Delivery, Publisher, Queue, QueueDeclaration, QueueHost, Subscription } from "@effectmq/amqp/legacy/Queue"
+import { plainSettings } from "@effectmq/amqp/legacy/QueueSettings"
+import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
-import { type Fault, SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { VirtualHost } from "@effectmq/testing/VirtualHost"
 import * as Context from "effect/Context"

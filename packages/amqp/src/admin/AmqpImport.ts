@@ -2,14 +2,14 @@
  * Takes over a definitions file of RabbitMQ: virtual hosts, users with their password hashes, permissions, exchanges, queues, bindings,
  * policies and limits. What cannot act here is listed with its reason, and does not stop the rest. A file may be imported again.
  */
-import { tenantOfHost } from "../VirtualHostName.js"
+import { tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import { AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
-import { audited, body, ok, tenant } from "@effectmq/admin/AdminRequest"
-import { clusterIdParameter, putParameter } from "../internal/admin/ParametersResource.js"
+import { audited, body, ok, tenant } from "@effectmq/admin/http/AdminRequest"
+import { clusterIdParameter, putParameter } from "./internal/ParametersResource.js"
 import { importShovels } from "./import/importShovels.js"
 import { importQueueLimits, importTenants, withQueueTypes } from "./import/importTenants.js"
 import { importTopology } from "./import/importTopology.js"

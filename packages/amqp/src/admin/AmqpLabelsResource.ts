@@ -2,7 +2,7 @@
  * `/amqp-labels`: description and tags of a virtual host.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, body, done, ok, readThenWrite, tenant } from "@effectmq/admin/AdminRequest"
+import { audited, body, done, ok, readThenWrite, tenant } from "@effectmq/admin/http/AdminRequest"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { AmqpLabels, amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"

@@ -2,13 +2,13 @@
  * `/amqp`: the queues, exchanges, bindings and policies of a tenant's virtual host. They are made as a client would make them, so that the
  * same rules hold.
  */
-import { tableToJson } from "../codec/JsonTable.js"
+import { tableToJson } from "../amqp091/codec/JsonTable.js"
 import { policyKind } from "../Definitions.js"
 import type { Binding } from "../exchanges/Binding.js"
 import type { Exchange } from "../exchanges/Exchange.js"
-import { isSamePolicy } from "../exchanges/Policies.js"
+import { isSamePolicy } from "../hosts/Policies.js"
 import type { HostedQueue, Topology } from "../exchanges/Topology.js"
-import type { VirtualHost } from "../exchanges/VirtualHost.js"
+import type { VirtualHost } from "../hosts/VirtualHost.js"
 import {
   AmqpBindingBody,
   type AmqpExchangeSummary,
@@ -36,27 +36,27 @@ import {
   pathPart,
   query,
   tenant
-} from "@effectmq/admin/AdminRequest"
-import { firstOf, pageOf } from "@effectmq/admin/NamePages"
-import { BindingsQuery, NamesQuery, TenantQuery } from "@effectmq/admin/Queries"
+} from "@effectmq/admin/http/AdminRequest"
+import { firstOf, pageOf } from "@effectmq/admin/http/NamePages"
+import { BindingsQuery, NamesQuery, TenantQuery } from "@effectmq/admin/http/Queries"
 import * as Schema from "effect/Schema"
 import { purgeQueue as purge, type QueueCounts } from "@effectmq/queues/Queue"
-import { emptyTable } from "../codec/FieldTable.js"
-import { AmqpError } from "../codec/ReplyCode.js"
-import { checkPolicyRetention } from "../internal/admin/checkPolicyRetention.js"
-import { checkPolicyTargets } from "../internal/admin/checkPolicyTargets.js"
-import { checkQueueLimits } from "../internal/admin/checkQueueLimits.js"
-import { checkAsClient } from "../internal/admin/taggedCallers.js"
+import { emptyTable } from "../amqp091/codec/FieldTable.js"
+import { AmqpError } from "../amqp091/codec/ReplyCode.js"
+import { checkPolicyRetention } from "./internal/checkPolicyRetention.js"
+import { checkPolicyTargets } from "./internal/checkPolicyTargets.js"
+import { checkQueueLimits } from "./internal/checkQueueLimits.js"
+import { checkAsClient } from "./internal/taggedCallers.js"
 import {
   checkBinding,
   checkExchangeDeclare,
   checkExchangeDelete,
   checkQueueDelete,
   queueToDeclare
-} from "../internal/hostRights.js"
-import { awaitCounts } from "../internal/admin/awaitCounts.js"
-import { hasCounts, knownCounts } from "../internal/knownCounts.js"
-import { checkCountsReadable } from "../internal/admin/checkCountsReadable.js"
+} from "../access/internal/hostRights.js"
+import { awaitCounts } from "./internal/awaitCounts.js"
+import { hasCounts, knownCounts } from "../cluster/internal/knownCounts.js"
+import { checkCountsReadable } from "./internal/checkCountsReadable.js"
 
 const condition = Schema.optional(Schema.BooleanFromString)
 export const DeleteExchangeQuery = Schema.Struct({ ...TenantQuery.fields, ifUnused: condition })

@@ -2,8 +2,8 @@
  * Who may make messages go somewhere. An operator needs the rights that its AMQP client would, or it could lead what it may not read
  * into a queue that it may. An administrator could give itself any right, and is not asked.
  */
-import { AdminCaller, mayAs } from "@effectmq/admin/AdminCaller"
-import { checkNotDenied } from "@effectmq/admin/CallerRights"
+import { AdminCaller, mayAs } from "@effectmq/admin/callers/AdminCaller"
+import { checkNotDenied } from "@effectmq/admin/callers/CallerRights"
 import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
 import { deniesName, deniesTopic, type Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"

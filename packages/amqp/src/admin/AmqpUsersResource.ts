@@ -12,7 +12,7 @@ import { inSteps } from "@effectmq/schemas/Ticks"
 import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
 import { sameAccounts, sameUser, sameUserRules } from "@effectmq/metadata/core/preconditions"
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { AdminCaller, mayAs } from "@effectmq/admin/AdminCaller"
+import { AdminCaller, mayAs } from "@effectmq/admin/callers/AdminCaller"
 import {
   AdminError,
   audited,
@@ -26,11 +26,11 @@ import {
   query,
   readThenWrite,
   tenant
-} from "@effectmq/admin/AdminRequest"
+} from "@effectmq/admin/http/AdminRequest"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { type Image, userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { forgetAmqpUser, hasPassword, secretsOf } from "@effectmq/admin/UsersResource"
+import { forgetAmqpUser, hasPassword, secretsOf } from "@effectmq/admin/access/UsersResource"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -42,10 +42,10 @@ import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { changeAccounts, ruleSteps } from "../internal/admin/changeAccounts.js"
-import { changeLimits } from "../internal/admin/HostsResource.js"
-import { noRights, type Rights, rightsReader } from "../internal/admin/userRights.js"
-import { userLimitsOf } from "../internal/storedLimits.js"
+import { changeAccounts, ruleSteps } from "./internal/changeAccounts.js"
+import { changeLimits } from "./internal/HostsResource.js"
+import { noRights, type Rights, rightsReader } from "./internal/userRights.js"
+import { userLimitsOf } from "../access/internal/storedLimits.js"
 import { AmqpServer } from "../AmqpServer.js"
 import { putLabels } from "./AmqpLabelsResource.js"
 import { passwordHashOf } from "./import/importUsers.js"

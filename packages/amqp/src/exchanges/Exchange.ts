@@ -1,10 +1,11 @@
 /**
  * One exchange: what it was declared as, its bindings, and the routes it has found already.
  */
+import type { Queue } from "@effectmq/queues/Queue"
 import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
-import type { FieldTable } from "../codec/FieldTable.js"
-import { AmqpError } from "../codec/ReplyCode.js"
+import type { FieldTable } from "../amqp091/codec/FieldTable.js"
+import { AmqpError } from "../amqp091/codec/ReplyCode.js"
 import { type Binding, bindingKey } from "./Binding.js"
 import { DirectMatcher } from "./DirectMatcher.js"
 import { FanoutMatcher } from "./FanoutMatcher.js"
@@ -14,7 +15,6 @@ import type { Matcher } from "./Matcher.js"
 import { ModulusMatcher } from "./ModulusMatcher.js"
 import { RandomMatcher } from "./RandomMatcher.js"
 import { RecentHistoryMatcher } from "./RecentHistoryMatcher.js"
-import type { Queue } from "../queue/Queue.js"
 import { TopicMatcher } from "./TopicMatcher.js"
 
 export interface ExchangeDeclaration {

@@ -2,12 +2,12 @@
  * Where one message goes: found through bindings, exchange to exchange, and through the alternate exchange of whoever took it nowhere.
  * One message enters a queue once, however many bindings lead there.
  */
+import type { Queue } from "@effectmq/queues/Queue"
 import { sharedExchange } from "@effectmq/schemas/RoutingKey"
-import type { Queue } from "../queue/Queue.js"
 import type { Binding } from "./Binding.js"
 import type { Exchange, Route } from "./Exchange.js"
 import type { Routed } from "./Matcher.js"
-import { work, workUnits } from "../internal/Work.js"
+import { work, workUnits } from "./internal/Work.js"
 
 export type { Route }
 

@@ -3,21 +3,21 @@
  *
  * Rights to topics are checked where a message enters `amq.topic`, so no way there is left out.
  */
+import { Gathering } from "@effectmq/queues/Gathering"
+import { watchQueue, watchTopics } from "@effectmq/queues/Progress"
+import type { DeadLetter, Progress, Publisher, Queue } from "@effectmq/queues/Queue"
 import { Cache } from "@effectmq/schemas/limits/Cache"
-import type { AmqpMessage } from "../AmqpMessage.js"
-import { watchQueue, watchTopics } from "../queue/Progress.js"
-import type { DeadLetter, Progress, Publisher, Queue } from "../queue/Queue.js"
+import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { type Binder, type Binding, bindingKey } from "./Binding.js"
 import type { Exchange } from "./Exchange.js"
-import { Gathering } from "./Gathering.js"
 import { admitsQueue, findRoute, mayWriteTopicOf, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
 import { RoutedMessage } from "./RoutedMessage.js"
-import { work, workUnits } from "../internal/Work.js"
+import { work, workUnits } from "./internal/Work.js"
 import { systemTime } from "@effectmq/messaging/Time"
-import { Forwarding, type ForwardingPorts, type Origin } from "../internal/Forwarding.js"
-import { HistoryReplays } from "../internal/HistoryReplays.js"
-import { PacedTasks } from "../internal/PacedTasks.js"
-import { RoutingGate } from "../internal/RoutingGate.js"
+import { Forwarding, type ForwardingPorts, type Origin } from "../access/internal/Forwarding.js"
+import { HistoryReplays } from "./internal/HistoryReplays.js"
+import { PacedTasks } from "../messages/internal/PacedTasks.js"
+import { RoutingGate } from "../hosts/internal/RoutingGate.js"
 
 export interface PublisherRights extends TopicRights {
   /** The same without a trace in the audit log. */

@@ -7,8 +7,8 @@
 import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
-import { eachBinding, type FewBindings, withBinding, withoutBinding } from "../internal/FewBindings.js"
-import { work } from "../internal/Work.js"
+import { eachBinding, type FewBindings, withBinding, withoutBinding } from "./internal/FewBindings.js"
+import { work } from "./internal/Work.js"
 
 /** Most nodes have one child or none, and so need no map. */
 class Node {

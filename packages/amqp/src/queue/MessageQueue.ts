@@ -4,7 +4,7 @@ import { MessageQueue as Engine } from "@effectmq/queues/MessageQueue"
 import type { QueueDeclaration, QueueHost } from "@effectmq/queues/Queue"
 import type { QueueStorage } from "@effectmq/queues/QueueStorage"
 import type { Turns } from "@effectmq/queues/Turns"
-import { queueFormats } from "../internal/QueueFormats.js"
+import { queueFormats } from "./internal/QueueFormats.js"
 
 export class MessageQueue extends Engine {
   constructor(declaration: QueueDeclaration, host: QueueHost, turns: Turns, budget: MemoryBudget, storage: QueueStorage) {

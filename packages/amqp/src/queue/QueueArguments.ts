@@ -4,14 +4,14 @@
  *
  * An argument of another type of queue and a wrong value are refused; one that nobody knows is kept and ignored.
  */
+import type { QueueDeclaration } from "@effectmq/queues/Queue"
+import type { Overflow, QueueKind, QueueSettings } from "@effectmq/queues/QueueSettings"
 import { EngineName } from "@effectmq/schemas/Ids"
 import { rabbitProfile } from "@effectmq/schemas/RabbitProfile"
 import * as Schema from "effect/Schema"
-import { emptyTable, type Field, type FieldTable } from "../codec/FieldTable.js"
-import { AmqpError } from "../codec/ReplyCode.js"
-import { isSharedTable } from "../internal/storedTables.js"
-import type { QueueDeclaration } from "./Queue.js"
-import type { Overflow, QueueKind, QueueSettings } from "./QueueSettings.js"
+import { emptyTable, type Field, type FieldTable } from "../amqp091/codec/FieldTable.js"
+import { AmqpError } from "../amqp091/codec/ReplyCode.js"
+import { isSharedTable } from "../hosts/internal/storedTables.js"
 
 /** Ten years: the longest time that RabbitMQ takes. */
 const durationMsMax = 315_360_000_000

@@ -10,22 +10,22 @@
  * "Has value" is 0 or 1, or 2 for AMQP 1.0's data sections: the value is their joined bytes, and the body before it is their heads.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
+import type { StreamFilter } from "@effectmq/queues/Queue"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { type EncodedHeaders, encodeHeaders } from "@effectmq/schemas/record/RecordHeaders"
-import { type AmqpMessage, framedMessage } from "../AmqpMessage.js"
-import { type Properties, readProperties, writeProperties } from "../codec/ContentHeader.js"
-import { type FieldTable, long } from "../codec/FieldTable.js"
-import { fromHeaders, toHeaders } from "../internal/PropertyHeaders.js"
+import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
+import { type Properties, readProperties, writeProperties } from "../amqp091/codec/ContentHeader.js"
+import { type FieldTable, long } from "../amqp091/codec/FieldTable.js"
+import { fromHeaders, toHeaders } from "../messages/internal/PropertyHeaders.js"
 import { amqpHeader, decodeAmqpHeader, MessageWriter } from "@effectmq/queues/MessageRecord"
-import type { StreamFilter } from "./Queue.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { StreamWriter } from "@effectmq/queues/MessageFormats"
 import { packedMessage } from "@effectmq/queues/QueueMessage"
-import type { HeaderFields } from "../internal/AmqpFormat.js"
-import { encodeDataSections, splitDataSections } from "../internal/amqp10/codec/DataSections.js"
-import { withJoinAnnotation } from "../internal/amqp10/codec/Sections.js"
-import { as091, withHeaders } from "../internal/Formats.js"
+import type { HeaderFields } from "../messages/internal/AmqpFormat.js"
+import { encodeDataSections, splitDataSections } from "../amqp10/internal/codec/DataSections.js"
+import { withJoinAnnotation } from "../amqp10/internal/codec/Sections.js"
+import { as091, withHeaders } from "../messages/internal/Formats.js"
 
 export const streamHeaders = (message: AmqpMessage): EncodedHeaders =>
   encodeHeaders([amqpHeader(message), ...toHeaders(readProperties(message.properties))])

@@ -1,6 +1,6 @@
 /** A link to a queue in another shard group, at `amqp.unacknowledgedMax`. */
 import { expect, it, vi } from "vitest"
-import { ConsumerLink } from "../../src/internal/amqp10/links/ConsumerLink.js"
+import { ConsumerLink } from "../../src/amqp10/internal/links/ConsumerLink.js"
 
 const linkWith = (noAck: boolean) => {
   const peer = { unsettledCount: 0, unsettledMax: 2, context: {} }

@@ -1,8 +1,8 @@
 import { expect, it, vi } from "vitest"
-import { composite, compositeOf } from "../../src/internal/amqp10/codec/Composite.js"
-import { binary, type Value } from "../../src/internal/amqp10/codec/Value.js"
-import { CoordinatorLink } from "../../src/internal/amqp10/links/CoordinatorLink.js"
-import { SentDeliveries } from "../../src/internal/amqp10/SentDeliveries.js"
+import { composite, compositeOf } from "../../src/amqp10/internal/codec/Composite.js"
+import { binary, type Value } from "../../src/amqp10/internal/codec/Value.js"
+import { CoordinatorLink } from "../../src/amqp10/internal/links/CoordinatorLink.js"
+import { SentDeliveries } from "../../src/amqp10/internal/SentDeliveries.js"
 
 it.each([
   ["accepted", false],

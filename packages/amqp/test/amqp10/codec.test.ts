@@ -10,19 +10,19 @@ import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { encodeHeaders } from "@effectmq/schemas/record/RecordHeaders"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { AmqpMessage, framedMessage } from "../../src/AmqpMessage.js"
-import { readProperties } from "../../src/codec/ContentHeader.js"
-import { composite, compositeOf } from "../../src/internal/amqp10/codec/Composite.js"
-import { readDescriptor } from "../../src/internal/amqp10/codec/FieldCursor.js"
-import { amqpHeader, encodeFrame, FrameSplitter } from "../../src/internal/amqp10/codec/Frames.js"
-import { noSections, readSections, ScannedMessage, withJoinAnnotation } from "../../src/internal/amqp10/codec/Sections.js"
+import { AmqpMessage, framedMessage } from "../../src/messages/AmqpMessage.js"
+import { readProperties } from "../../src/amqp091/codec/ContentHeader.js"
+import { composite, compositeOf } from "../../src/amqp10/internal/codec/Composite.js"
+import { readDescriptor } from "../../src/amqp10/internal/codec/FieldCursor.js"
+import { amqpHeader, encodeFrame, FrameSplitter } from "../../src/amqp10/internal/codec/Frames.js"
+import { noSections, readSections, ScannedMessage, withJoinAnnotation } from "../../src/amqp10/internal/codec/Sections.js"
 import {
   DispositionFields,
   putTransferHead,
   TransferFields,
   transferHeadBytes,
   writeAccepted
-} from "../../src/internal/amqp10/codec/Transfer.js"
+} from "../../src/amqp10/internal/codec/Transfer.js"
 import {
   binary,
   described,
@@ -34,12 +34,12 @@ import {
   string,
   symbol,
   type Value
-} from "../../src/internal/amqp10/codec/Value.js"
-import { checkValue, readValue, skipValue } from "../../src/internal/amqp10/codec/ValueReader.js"
-import { writeValue } from "../../src/internal/amqp10/codec/ValueWriter.js"
-import { sqlFilter } from "../../src/internal/amqp10/filter/SqlFilter.js"
-import { DeliveryEncoder } from "../../src/internal/amqp10/message/DeliveryEncoder.js"
-import { as091, changedLike, withHeaders } from "../../src/internal/Formats.js"
+} from "../../src/amqp10/internal/codec/Value.js"
+import { checkValue, readValue, skipValue } from "../../src/amqp10/internal/codec/ValueReader.js"
+import { writeValue } from "../../src/amqp10/internal/codec/ValueWriter.js"
+import { sqlFilter } from "../../src/amqp10/internal/filter/SqlFilter.js"
+import { DeliveryEncoder } from "../../src/amqp10/internal/message/DeliveryEncoder.js"
+import { as091, changedLike, withHeaders } from "../../src/messages/internal/Formats.js"
 import { streamMessageAt, streamWriter } from "../../src/queue/StreamMessage.js"
 
 const hex = (text: string) => Buffer.from(text.replaceAll(" ", ""), "hex")
@@ -110,7 +110,7 @@ it("the table is what the official descriptors generate", () => {
   const generated = execFileSync(process.execPath, [fileURLToPath(new URL("generate.mjs", import.meta.url))], {
     encoding: "utf8"
   })
-  expect(readFileSync(new URL("../../src/internal/amqp10/codec/generated/Composites.ts", import.meta.url), "utf8")).toBe(
+  expect(readFileSync(new URL("../../src/amqp10/internal/codec/generated/Composites.ts", import.meta.url), "utf8")).toBe(
     generated
   )
 })

@@ -1,9 +1,9 @@
 /**
  * A partition whose fork a full disk has refused. It can be read, trimmed and deleted, but it takes records only once the fork is durable.
  */
-import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
+import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 
 const refuse = (done: AppendCallback): number => {
   const message = "there is no space to store the new history of the partition"

@@ -8,7 +8,7 @@ import type { ShardId } from "@effectmq/schemas/ShardId"
 import { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { openGroupTable } from "./openGroupTable.js"
 

@@ -4,7 +4,7 @@
  * A file that is missing or unreadable proves nothing. The directory then gets a new id, which no other node has seen.
  */
 import { Generation } from "@effectmq/schemas/rpc/Generations"
-import { type DiskService, readWhole, replaceWhole } from "@effectmq/storage/Disk"
+import { type DiskService, readWhole, replaceWhole } from "@effectmq/storage/disk/Disk"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 

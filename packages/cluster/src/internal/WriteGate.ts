@@ -3,12 +3,12 @@
  */
 import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
-import { passBorrowing } from "@effectmq/storage/BorrowedRead"
-import { ForwardingShard } from "@effectmq/storage/ForwardingShard"
+import { passBorrowing } from "@effectmq/storage/batches/BorrowedRead"
+import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import type { AppendCallback, ReadOptions, Shard, SnapshotSlot } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { wrapEngine } from "@effectmq/storage/wrapEngine"
 import * as Effect from "effect/Effect"
 

@@ -24,10 +24,10 @@ import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { cursorsTopic, delayedExchangeTopic, heldTopic, transactionsTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
-import { replayShard } from "@effectmq/storage/replayShard"
+import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { openPartitionIn } from "@effectmq/storage/TopicShard"
+import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
 import * as Effect from "effect/Effect"
 
 const createSlots = (name: string) =>

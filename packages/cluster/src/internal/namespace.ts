@@ -4,7 +4,7 @@
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { shardListing } from "@effectmq/storage/ShardListing"
+import { shardListing } from "@effectmq/storage/shards/ShardListing"
 import { wrapEngine } from "@effectmq/storage/wrapEngine"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"

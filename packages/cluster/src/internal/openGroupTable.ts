@@ -9,7 +9,7 @@ import { StateTable } from "@effectmq/eventsource/StateTable"
 import type { WriterTime } from "@effectmq/eventsource/StateWriter"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
-import { type DamagedState, refusalToDiscard } from "@effectmq/storage/DamagedFiles"
+import { type DamagedState, refusalToDiscard } from "@effectmq/storage/recovery/DamagedFiles"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 

@@ -3,8 +3,8 @@
  * and a client that has stopped reading loses its turn.
  */
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import { addressOf, disconnect } from "@effectmq/admin/AdminGuard"
-import { AdminError } from "@effectmq/admin/AdminRequest"
+import { addressOf, disconnect } from "@effectmq/admin/callers/AdminGuard"
+import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { currentRequester, FairQueue } from "@effectmq/schemas/limits/FairQueue"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"

@@ -3,10 +3,10 @@
  */
 import type { Failure } from "@effectmq/schemas/journal/RemoteShards"
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import { withChecked } from "@effectmq/storage/CheckedBatch"
+import { withChecked } from "@effectmq/storage/batches/CheckedBatch"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange, StorageError, type StorageErrorReason } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import type * as Effect from "effect/Effect"
 
 /** Rejects with the effect's own error. */

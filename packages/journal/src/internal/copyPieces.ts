@@ -5,7 +5,7 @@ import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEn
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { Steps } from "@effectmq/schemas/Ticks"
-import { denseBatches } from "@effectmq/storage/denseBatches"
+import { denseBatches } from "@effectmq/storage/batches/denseBatches"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange } from "@effectmq/storage/StorageError"
 import { asStorageError, type Run, toJson } from "./calls.js"

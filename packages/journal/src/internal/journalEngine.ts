@@ -4,7 +4,7 @@
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { shardListing } from "@effectmq/storage/ShardListing"
+import { shardListing } from "@effectmq/storage/shards/ShardListing"
 import { wrapEngine } from "@effectmq/storage/wrapEngine"
 import * as Effect from "effect/Effect"
 import { asStorageError, keyOf, placeOf, toJson } from "./calls.js"

@@ -20,10 +20,10 @@ import {
   pathPart,
   query,
   tenant
-} from "@effectmq/admin/AdminRequest"
+} from "@effectmq/admin/http/AdminRequest"
 import { ConsumerGroups } from "./ConsumerGroups.js"
-import { namesOf } from "@effectmq/admin/NamePages"
-import { NamesQuery } from "@effectmq/admin/Queries"
+import { namesOf } from "@effectmq/admin/http/NamePages"
+import { NamesQuery } from "@effectmq/admin/http/Queries"
 
 const statusByReason: Readonly<Record<GroupRefused["reason"], number>> = {
   unknownGroup: 404,

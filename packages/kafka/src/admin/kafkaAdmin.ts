@@ -2,9 +2,9 @@
  * Kafka's part in the admin API.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { by } from "@effectmq/admin/ListOrder"
+import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
-import * as Queries from "@effectmq/admin/Queries"
+import * as Queries from "@effectmq/admin/http/Queries"
 import { operator, type Routes, viewer } from "@effectmq/admin/Routes"
 import * as Groups from "@effectmq/schemas/admin/Groups"
 import * as Effect from "effect/Effect"

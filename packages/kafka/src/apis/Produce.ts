@@ -11,7 +11,7 @@ import {
   batchRecordCount,
   setPartitionLeaderEpoch
 } from "@effectmq/schemas/record/RecordBatch"
-import { isAtReserve, reserveReached } from "@effectmq/storage/withinReserve"
+import { isAtReserve, reserveReached } from "@effectmq/storage/disk/withinReserve"
 import * as Effect from "effect/Effect"
 import { api, type Call, type Handler } from "../Api.js"
 import { Broker } from "../Broker.js"

@@ -1,4 +1,4 @@
 /**
  * The memory of large requests. Storage uses the same for what it encrypts.
  */
-export { asLent, leaveFrame, lendRecords, takeFrame, trimFrames } from "@effectmq/storage/FrameMemory"
+export { asLent, leaveFrame, lendRecords, takeFrame, trimFrames } from "@effectmq/storage/batches/FrameMemory"

@@ -1,7 +1,7 @@
 /**
  * Reads one partition for a fetch: whole batches as they are stored, or the error that the client is to hear.
  */
-import type { AbortedRange } from "@effectmq/storage/TransactionIndex"
+import type { AbortedRange } from "@effectmq/storage/shards/TransactionIndex"
 import * as Effect from "effect/Effect"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"

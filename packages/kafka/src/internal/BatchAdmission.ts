@@ -17,7 +17,7 @@ import {
   unpackRecordsAsync,
   unpackRecordsPooled
 } from "@effectmq/storage/DecompressBatch"
-import { leaveFrame } from "@effectmq/storage/FrameMemory"
+import { leaveFrame } from "@effectmq/storage/batches/FrameMemory"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { type BatchProblem, checkBatch } from "../topics/checkBatch.js"

@@ -7,7 +7,7 @@
  */
 import { batchBaseOffset, batchIsControl, batchIsTransactional, batchProducerId } from "@effectmq/schemas/record/RecordBatch"
 import type { ReadResult } from "@effectmq/storage/Shard"
-import type { AbortedRange, TransactionIndex } from "@effectmq/storage/TransactionIndex"
+import type { AbortedRange, TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
 
 export const abortedInFetch = (
   index: TransactionIndex,

@@ -4,7 +4,7 @@
 import { batchBaseOffset, batchIsControl, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import type { AbortedRange } from "@effectmq/storage/TransactionIndex"
+import type { AbortedRange } from "@effectmq/storage/shards/TransactionIndex"
 import * as Effect from "effect/Effect"
 import type { Call } from "../Api.js"
 import { emptyBatch } from "../fetch/emptyBatch.js"

@@ -2,7 +2,7 @@
  * Takes the snapshot of a partition's producers and transactions, and decides when one is due.
  */
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
-import { batchLimitsOf } from "@effectmq/storage/batchLimitsOf"
+import { batchLimitsOf } from "@effectmq/storage/batches/batchLimitsOf"
 import { compacts, type Shard } from "@effectmq/storage/Shard"
 import type { ProducerSnapshot } from "../producers/ProducerRecords.js"
 import { defaultProducerLimits } from "../producers/ProducerSequences.js"

@@ -14,11 +14,11 @@ import {
   batchProducerId,
   batchRecordCount
 } from "@effectmq/schemas/record/RecordBatch"
-import { replayShard } from "@effectmq/storage/replayShard"
+import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
-import { TransactionIndex } from "@effectmq/storage/TransactionIndex"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import { TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"

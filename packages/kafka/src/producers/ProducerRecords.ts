@@ -19,7 +19,7 @@
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { finishAtOnce } from "@effectmq/schemas/Ticks"
-import type { AbortedRange } from "@effectmq/storage/TransactionIndex"
+import type { AbortedRange } from "@effectmq/storage/shards/TransactionIndex"
 import { EncodedProducers, type ProducerState, writeProducer } from "../internal/ProducerState.js"
 
 export interface ProducerSnapshot<Producers = ReadonlyArray<ProducerState>> {

@@ -24,7 +24,7 @@ import { inSteps } from "@effectmq/schemas/Ticks"
 import type { Time } from "@effectmq/messaging/Time"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { OpeningTurns } from "../internal/OpeningTurns.js"
 import {

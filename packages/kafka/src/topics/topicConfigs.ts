@@ -6,7 +6,7 @@
  */
 import { EngineName } from "@effectmq/schemas/Ids"
 import { type Topic, type TopicConfig, topicSettingName } from "@effectmq/schemas/metadata/Topic"
-import { topicShardDefaults } from "@effectmq/storage/TopicShard"
+import { topicShardDefaults } from "@effectmq/storage/topics/TopicShard"
 import * as Schema from "effect/Schema"
 import type { KafkaOptions } from "../KafkaOptions.js"
 import {

@@ -2,7 +2,7 @@
  * A bound topic whose shards are not open yet. Publishes wait for the first try to open them; once that has failed they are refused.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import type { StreamBinding } from "../core/RouteTable.js"
 import type { Message } from "../Message.js"
 import type { PendingPublish } from "../Publish.js"

@@ -5,7 +5,7 @@
  * The exception is a removal from a node of release 0.8.3 or earlier, which cannot be refused (see `makeRoom`), and a replay beyond its limit.
  * The shard keeps a tombstone for a day, so the removals that are still needed are written again before that. See `renew`.
  */
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { AgedMap } from "./AgedMap.js"
 
 export const tooManyRemovals = definiteError({

@@ -5,7 +5,7 @@ import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
-import { outcomeOf } from "@effectmq/storage/WriteOutcome"
+import { outcomeOf } from "@effectmq/storage/shards/WriteOutcome"
 import {
   type Content,
   type Destination,

@@ -8,7 +8,7 @@
  */
 import { nextTurn } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
-import { replayShard } from "@effectmq/storage/replayShard"
+import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Slices } from "../core/Slices.js"

@@ -2,10 +2,10 @@
  * MQTT's part in the admin API.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { by, byClientId } from "@effectmq/admin/ListOrder"
-import { lookThrough } from "@effectmq/admin/NamePages"
+import { by, byClientId } from "@effectmq/admin/forwarding/ListOrder"
+import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
-import * as Queries from "@effectmq/admin/Queries"
+import * as Queries from "@effectmq/admin/http/Queries"
 import { operator, type Routes, viewer } from "@effectmq/admin/Routes"
 import * as Sessions from "@effectmq/schemas/admin/Sessions"
 import * as SlowSubscribers from "@effectmq/schemas/admin/SlowSubscribers"

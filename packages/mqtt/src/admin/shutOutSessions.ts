@@ -1,8 +1,8 @@
 /**
  * What a rule would change for MQTT sessions before it holds.
  */
-import { clientsShownMax, type RuleTrial, subscriptionsShownMax } from "@effectmq/admin/AclTrial"
-import { lookThrough } from "@effectmq/admin/NamePages"
+import { clientsShownMax, type RuleTrial, subscriptionsShownMax } from "@effectmq/admin/access/AclTrial"
+import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ShutOut, ShutOutClient } from "@effectmq/schemas/admin/Acl"
 import { type AclSubject, deliveredFilter, judgePublish, judgeSubscribe, publishedTopic } from "@effectmq/security/core/AclRules"
 import * as Effect from "effect/Effect"

@@ -8,9 +8,9 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import { defaultConnectionOptions } from "@effectmq/network/ConnectionOptions"
 import type { AnyListenOptions, ListenerLimits } from "@effectmq/network/ListenOptions"
 import { defaultWebSocketOptions } from "@effectmq/network/WebSocketOptions"
-import { OpenBeyondLoopback } from "@effectmq/admin/ProtocolListeners"
+import { OpenBeyondLoopback } from "@effectmq/admin/protocols/ProtocolListeners"
 import * as Either from "effect/Either"
-import { connectionRate, proxyOptions, tlsOptions } from "@effectmq/admin/ListenerSettings"
+import { connectionRate, proxyOptions, tlsOptions } from "@effectmq/admin/protocols/ListenerSettings"
 import { isLoopback } from "@effectmq/network/Loopback"
 
 export interface NamedListener {

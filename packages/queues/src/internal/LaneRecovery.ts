@@ -2,10 +2,10 @@
  * What is done with the shard of a lane before its queue opens.
  */
 import { forEachRecord, type RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { replayShard } from "@effectmq/storage/replayShard"
+import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 import type { StoredMessage } from "../LaneStore.js"
 import { Gathering } from "../Gathering.js"

@@ -1,7 +1,7 @@
 /**
  * Serves RocketMQ until the scope ends. A listener serves both protocols, which the first bytes of a connection tell apart.
  */
-import type { ProtocolListener } from "@effectmq/admin/ProtocolListeners"
+import type { ProtocolListener } from "@effectmq/admin/protocols/ProtocolListeners"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
 import { listenForClients } from "@effectmq/cluster/listenForClients"
 import { makeConsumers } from "../consumers/Consumers.js"

@@ -1,7 +1,7 @@
 /**
  * The tallies of a node's rules and connectors. One lasts through changes of its definition.
  */
-import { LagHistories } from "@effectmq/admin/LagHistories"
+import { LagHistories } from "@effectmq/admin/monitoring/LagHistories"
 import type { LabelledValue } from "@effectmq/metrics/Meters"
 import { Tally } from "../core/Tally.js"
 

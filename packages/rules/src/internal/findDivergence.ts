@@ -7,7 +7,7 @@
  */
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { Opening } from "@effectmq/schemas/state/PartitionForks"
-import { CommittedReader } from "@effectmq/storage/CommittedReader"
+import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
  * Reads the secrets that a connector refers to, from where this node's settings allow. No error repeats a value.
  */
-import { readSecret } from "@effectmq/admin/readSecret"
+import { readSecret } from "@effectmq/admin/config/readSecret"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
 import * as Effect from "effect/Effect"

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { PreparedBackup } from "../EngineBackup.js"
+import type { PreparedBackup } from "../recovery/EngineBackup.js"
 import { ShardEngine, type ShardEngineService } from "../ShardEngine.js"
 import type { StorageError } from "../StorageError.js"
 

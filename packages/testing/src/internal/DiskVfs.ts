@@ -7,8 +7,8 @@
  * statement runs. No method throws: an exception must not pass through the engine.
  */
 import { dirname } from "node:path"
-import { DiskError, type DiskFile, writevFully } from "@effectmq/storage/Disk"
-import type { SimulatedDisk } from "@effectmq/storage/SimulatedDisk"
+import { DiskError, type DiskFile, writevFully } from "@effectmq/storage/disk/Disk"
+import type { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { FileLocks } from "./FileLocks.js"
 import { ioError, resultCode, type WasmModule } from "./WasmSqlite.js"
 

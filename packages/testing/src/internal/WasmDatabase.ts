@@ -3,7 +3,7 @@
  *
  * Each text is prepared once. Integers that a number cannot hold exactly are an error.
  */
-import { nameOfCode, SqliteError } from "@effectmq/storage/SqliteError"
+import { nameOfCode, SqliteError } from "@effectmq/storage/sqlite/SqliteError"
 import { columnType, resultCode, type WasmModule } from "./WasmSqlite.js"
 
 const openFlags = 0x2 | 0x4

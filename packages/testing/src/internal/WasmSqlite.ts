@@ -5,7 +5,7 @@
 import { createRequire } from "node:module"
 import { dirname } from "node:path"
 import { pathToFileURL } from "node:url"
-import { readWhole } from "@effectmq/storage/Disk"
+import { readWhole } from "@effectmq/storage/disk/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 
 export const resultCode = {

@@ -8,10 +8,10 @@ import { DeduplicatingShard, type SourcedShard } from "@effectmq/eventsource/Ded
 import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import type { Append } from "@effectmq/schemas/rpc/PartitionRpcs"
-import { replayShard } from "@effectmq/storage/replayShard"
+import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { AppendCallback } from "@effectmq/storage/Shard"
 import { type OffsetOutOfRange, StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
-import { isAtReserve, reserveReached } from "@effectmq/storage/withinReserve"
+import { isAtReserve, reserveReached } from "@effectmq/storage/disk/withinReserve"
 import * as Effect from "effect/Effect"
 
 /** A try can arrive after a later one only for as long as a broken link is still read. */

@@ -5,7 +5,7 @@ import type { AmqpImportReport } from "@effectmq/schemas/admin/Amqp"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Effect from "effect/Effect"
-import { type AdminError, ofMetadata } from "@effectmq/admin/AdminRequest"
+import { type AdminError, ofMetadata } from "@effectmq/admin/http/AdminRequest"
 
 /** The file of a single virtual host does not name it. */
 export type TenantOf = (vhost: string | undefined) => string

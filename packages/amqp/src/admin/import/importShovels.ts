@@ -2,7 +2,7 @@
  * RabbitMQ's dynamic shovels as connectors. One that touches another broker is imported paused: the old broker's may still be running.
  */
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
-import { badRequest, readThenWrite } from "@effectmq/admin/AdminRequest"
+import { badRequest, readThenWrite } from "@effectmq/admin/http/AdminRequest"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"

@@ -1,7 +1,7 @@
 /**
  * Virtual hosts as tenants, with their limits and their default queue type.
  */
-import { readThenWrite } from "@effectmq/admin/AdminRequest"
+import { readThenWrite } from "@effectmq/admin/http/AdminRequest"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { sameTenant } from "@effectmq/metadata/core/preconditions"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -9,7 +9,7 @@ import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinition
 import { QueueType, type TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
-import { changeLimits } from "../../internal/admin/HostsResource.js"
+import { changeLimits } from "../internal/HostsResource.js"
 import { nameIn, type Report, submit, type TenantOf } from "./Report.js"
 
 /** The file of a single virtual host describes it at the top. */

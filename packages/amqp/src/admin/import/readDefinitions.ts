@@ -1,8 +1,8 @@
 /**
  * Validates a definitions file. Its lists may have a hundred thousand items, so they are read in slices, with other work between them.
  */
-import { badRequest, decoded } from "@effectmq/admin/AdminRequest"
-import { nextTurn } from "@effectmq/admin/NamePages"
+import { badRequest, decoded } from "@effectmq/admin/http/AdminRequest"
+import { nextTurn } from "@effectmq/admin/http/NamePages"
 import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"

@@ -1,7 +1,7 @@
 /**
  * What the parts of one mirror share on one node: its source, its rights, and its definition as the metadata have it now.
  */
-import { readSecret } from "@effectmq/admin/readSecret"
+import { readSecret } from "@effectmq/admin/config/readSecret"
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"

@@ -3,7 +3,7 @@
  * was complete within that time cannot have missed one. The time is in the metadata, because the next owner needs it too.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { tombstoneRetentionMsOf } from "@effectmq/storage/TopicShard"
+import { tombstoneRetentionMsOf } from "@effectmq/storage/topics/TopicShard"
 import type { CopiedTopic, MirrorContext } from "./MirrorContext.js"
 
 /** A time is stored again when it has advanced by this share of the retention. */

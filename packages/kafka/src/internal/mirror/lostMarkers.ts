@@ -17,7 +17,7 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
-import { denseBatches } from "@effectmq/storage/denseBatches"
+import { denseBatches } from "@effectmq/storage/batches/denseBatches"
 
 /** No producer is given this epoch, so it tells a mirror's own markers from the source's. */
 const ownEpoch = 0x7fff

@@ -9,7 +9,7 @@ import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Watermarks } from "@effectmq/schemas/rpc/WatermarkRpcs"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { CommittedReader } from "@effectmq/storage/CommittedReader"
+import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { Shard } from "@effectmq/storage/Shard"
 
 export const unknownOffsets = { startOffset: -1, endOffset: -1, stableOffset: -1 }

@@ -11,7 +11,7 @@
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { type FeedLimits, type FeedReader, LogFeed } from "../../log/LogFeed.js"
 import { copyFor } from "../../core/Destinations.js"
 import { emptyRoute } from "../../core/RouteTable.js"

@@ -5,7 +5,7 @@
  */
 import type { Ownership, OwnershipWaiter } from "@effectmq/cluster/Ownership"
 import { Steps } from "@effectmq/schemas/Ticks"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { Message } from "../../Message.js"
 import { type Acknowledger, outOfOrder } from "../../Publish.js"

@@ -3,7 +3,7 @@
  *
  * The hot path: for the topic the client published to last, everything but the message itself is known already.
  */
-import { reserveReached } from "@effectmq/storage/withinReserve"
+import { reserveReached } from "@effectmq/storage/disk/withinReserve"
 import { isUtf8 } from "node:buffer"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { Message } from "@effectmq/messaging/Message"
@@ -12,7 +12,7 @@ import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import { TopicDraft } from "@effectmq/messaging/pipeline/TopicDraft"
 import { type Acknowledger, broadcastQueueFull } from "@effectmq/messaging/Publish"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import type { ParsedPublish } from "../../codec/ParsedPublish.js"
 import { receivedFrame } from "../../codec/PublishEncoder.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"

@@ -3,7 +3,7 @@
  */
 import type { SqlError } from "@effect/sql/SqlError"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { DiskError } from "@effectmq/storage/Disk"
+import { DiskError } from "@effectmq/storage/disk/Disk"
 import * as Effect from "effect/Effect"
 import type { RaftStoreError, RaftStoreService } from "../../RaftStore.js"
 import { scrubStore } from "./scrubStore.js"

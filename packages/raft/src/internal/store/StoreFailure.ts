@@ -2,7 +2,7 @@
  * Whatever goes wrong below a Raft store as one error that says what to do.
  */
 import type { SqlError } from "@effect/sql/SqlError"
-import { DiskError } from "@effectmq/storage/Disk"
+import { DiskError } from "@effectmq/storage/disk/Disk"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { RaftStoreError } from "../../RaftStore.js"

@@ -9,7 +9,7 @@
 import { dirname } from "node:path"
 import type { SqlClient } from "@effect/sql/SqlClient"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { Disk, DiskError, type DiskService, readWhole, writevFully } from "@effectmq/storage/Disk"
+import { Disk, DiskError, type DiskService, readWhole, writevFully } from "@effectmq/storage/disk/Disk"
 import * as Effect from "effect/Effect"
 import { newStoreId } from "./NewStoreId.js"
 import { connect, makeTables } from "./SqliteFile.js"

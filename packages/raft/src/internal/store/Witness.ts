@@ -7,8 +7,8 @@
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import type { DiskService } from "@effectmq/storage/Disk"
-import { readWitnessFile, WitnessFile } from "@effectmq/storage/WitnessFile"
+import type { DiskService } from "@effectmq/storage/disk/Disk"
+import { readWitnessFile, WitnessFile } from "@effectmq/storage/recovery/WitnessFile"
 
 const magic = "EMQw"
 const format = 1

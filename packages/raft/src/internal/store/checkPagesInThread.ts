@@ -3,7 +3,7 @@
  * a thread of its own, before the store opens it.
  */
 import { Worker } from "node:worker_threads"
-import type { SqliteDriver } from "@effectmq/storage/SqliteDriver"
+import type { SqliteDriver } from "@effectmq/storage/sqlite/SqliteDriver"
 import * as Effect from "effect/Effect"
 import { RaftStoreError } from "../../RaftStore.js"
 

@@ -3,7 +3,7 @@
  */
 import { parentPort, workerData } from "node:worker_threads"
 import { SqlClient } from "@effect/sql/SqlClient"
-import * as SqliteDriver from "@effectmq/storage/SqliteDriver"
+import * as SqliteDriver from "@effectmq/storage/sqlite/SqliteDriver"
 import * as Effect from "effect/Effect"
 import type { PageCheckRequest, PageCheckResult } from "./checkPagesInThread.js"
 import { checkPages, checkTables, connect } from "./SqliteFile.js"

@@ -3,7 +3,7 @@
  * Each statement of the store is atomic, so one that has failed has changed nothing.
  */
 import type { SqlError } from "@effect/sql/SqlError"
-import type { Ballast } from "@effectmq/storage/Ballast"
+import type { Ballast } from "@effectmq/storage/disk/Ballast"
 import * as Effect from "effect/Effect"
 import type { Database } from "./SqliteFile.js"
 

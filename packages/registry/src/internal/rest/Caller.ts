@@ -8,7 +8,7 @@
  */
 import { createHmac, randomBytes } from "node:crypto"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import { type AdminCallerService, mayAs } from "@effectmq/admin/AdminCaller"
+import { type AdminCallerService, mayAs } from "@effectmq/admin/callers/AdminCaller"
 import {
   addressOf,
   bearerOf,
@@ -18,8 +18,8 @@ import {
   noRole,
   tooManyGuesses,
   unauthorized
-} from "@effectmq/admin/AdminGuard"
-import { AdminError } from "@effectmq/admin/AdminRequest"
+} from "@effectmq/admin/callers/AdminGuard"
+import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Cache } from "@effectmq/schemas/limits/Cache"

@@ -3,7 +3,7 @@
  */
 import * as HttpMiddleware from "@effect/platform/HttpMiddleware"
 import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
-import type { Gate } from "@effectmq/admin/AdminGuard"
+import type { Gate } from "@effectmq/admin/callers/AdminGuard"
 import * as Effect from "effect/Effect"
 
 /** Runs an `import()`. */

@@ -1,8 +1,8 @@
 /**
  * The routes of Confluent's Schema Registry API. A `*` stands for one part of the path.
  */
-import { audited } from "@effectmq/admin/AdminRequest"
-import { nextTurn } from "@effectmq/admin/NamePages"
+import { audited } from "@effectmq/admin/http/AdminRequest"
+import { nextTurn } from "@effectmq/admin/http/NamePages"
 import type { Controller } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"

@@ -1,7 +1,7 @@
 /**
  * What an operator sees of consumer groups, and does with them. Any node can answer for any group.
  */
-import { namesOf, type PageWanted } from "@effectmq/admin/NamePages"
+import { namesOf, type PageWanted } from "@effectmq/admin/http/NamePages"
 import { endsOnly, placeOf } from "../../consumers/ConsumerPorts.js"
 import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"

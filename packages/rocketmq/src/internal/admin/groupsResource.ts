@@ -15,8 +15,8 @@ import {
   pathPart,
   query,
   tenant
-} from "@effectmq/admin/AdminRequest"
-import { NamesQuery } from "@effectmq/admin/Queries"
+} from "@effectmq/admin/http/AdminRequest"
+import { NamesQuery } from "@effectmq/admin/http/Queries"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"

@@ -2,7 +2,7 @@
  * `/access-keys`. A secret is shown once, when its key is created.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, body, created, done, notFound, ofMetadata, ok, pathPart, tenant } from "@effectmq/admin/AdminRequest"
+import { audited, body, created, done, notFound, ofMetadata, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
 import { userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"

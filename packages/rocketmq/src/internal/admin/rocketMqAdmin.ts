@@ -3,9 +3,9 @@
  */
 import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { by } from "@effectmq/admin/ListOrder"
+import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
-import { TenantQuery as query } from "@effectmq/admin/Queries"
+import { TenantQuery as query } from "@effectmq/admin/http/Queries"
 import { administrator, operator, type Routes, viewer } from "@effectmq/admin/Routes"
 import { Meters } from "@effectmq/metrics/Meters"
 import { ResetGroupBody } from "@effectmq/schemas/admin/Groups"

@@ -2,9 +2,9 @@
  * `/connectors`. A connector that names no topic gets `connector.<name>`, which is deleted with it.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } from "@effectmq/admin/AdminRequest"
-import { callerMay } from "@effectmq/admin/CallerRights"
-import * as TopicShards from "@effectmq/admin/TopicShards"
+import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
+import { callerMay } from "@effectmq/admin/callers/CallerRights"
+import * as TopicShards from "@effectmq/admin/topics/TopicShards"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { identityOf, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"

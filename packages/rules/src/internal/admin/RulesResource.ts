@@ -2,8 +2,8 @@
  * `/rules`.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, badRequest, body, done, ok, tenant } from "@effectmq/admin/AdminRequest"
-import { callerMay } from "@effectmq/admin/CallerRights"
+import { audited, badRequest, body, done, ok, tenant } from "@effectmq/admin/http/AdminRequest"
+import { callerMay } from "@effectmq/admin/callers/CallerRights"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { PutRuleBody, type RuleView, TryRuleBody } from "@effectmq/schemas/admin/Rules"

@@ -1,7 +1,7 @@
 /**
  * What the resources of rules and of connectors do alike.
  */
-import { AdminError, badRequest, notFound, ofMetadata, pathPart, tenant } from "@effectmq/admin/AdminRequest"
+import { AdminError, badRequest, notFound, ofMetadata, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"

@@ -2,9 +2,9 @@
  * Rules and connectors in the admin API. Only administrators say where messages go.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { summedWithHistories } from "@effectmq/admin/LagHistories"
+import { summedWithHistories } from "@effectmq/admin/monitoring/LagHistories"
 import type { Resources } from "@effectmq/admin/Protocol"
-import { TenantQuery as query } from "@effectmq/admin/Queries"
+import { TenantQuery as query } from "@effectmq/admin/http/Queries"
 import { administrator, operator, type Routes, viewer } from "@effectmq/admin/Routes"
 import { LagHistory } from "@effectmq/schemas/admin/LagHistory"
 import * as Rules from "@effectmq/schemas/admin/Rules"

@@ -2,9 +2,9 @@
  * The stored topics that rules and connectors need: created if missing, and where they are first read.
  */
 import { randomBytes } from "node:crypto"
-import { type AdminError, badRequest, ofMetadata } from "@effectmq/admin/AdminRequest"
+import { type AdminError, badRequest, ofMetadata } from "@effectmq/admin/http/AdminRequest"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
-import * as TopicShards from "@effectmq/admin/TopicShards"
+import * as TopicShards from "@effectmq/admin/topics/TopicShards"
 import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
 import { catchUp } from "@effectmq/metadata/catchUp"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -19,7 +19,7 @@ import type { Rule } from "@effectmq/schemas/metadata/Rule"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { engineProblemOf } from "@effectmq/storage/TopicShard"
+import { engineProblemOf } from "@effectmq/storage/topics/TopicShard"
 import * as Effect from "effect/Effect"
 import { awaitsCleanup, cleanupPendingSetting, type SourceLayout } from "../../core/copyMarks.js"
 

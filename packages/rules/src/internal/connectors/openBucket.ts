@@ -3,10 +3,10 @@
  */
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
-import { nodeCredentials } from "@effectmq/storage/NodeIdentity"
+import { nodeCredentials } from "@effectmq/storage/objectStores/NodeIdentity"
 import { ObjectStore, type ObjectStoreError } from "@effectmq/storage/ObjectStore"
-import type { S3Credentials } from "@effectmq/storage/S3Credentials"
-import type { S3ObjectStoreOptions } from "@effectmq/storage/S3ObjectStore"
+import type { S3Credentials } from "@effectmq/storage/objectStores/S3Credentials"
+import type { S3ObjectStoreOptions } from "@effectmq/storage/objectStores/S3ObjectStore"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -28,7 +28,7 @@ export const asOutage = Effect.mapError(({ message }: ObjectStoreError) => new O
 
 export const openBucket = (options: S3ObjectStoreOptions) =>
   Effect.gen(function* () {
-    const { layer } = yield* attempt(() => import("@effectmq/storage/S3ObjectStore"))
+    const { layer } = yield* attempt(() => import("@effectmq/storage/objectStores/S3ObjectStore"))
     const store = Context.get(yield* asOutage(Layer.build(layer({ ...options, attemptsMax: 2 }))), ObjectStore)
     /** A large file is sent in parts, without the condition. */
     const upload = (key: string, bytes: Buffer, condition?: "absent") =>

@@ -15,7 +15,7 @@ import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
-import { FolderFiles } from "@effectmq/storage/FolderFiles"
+import { FolderFiles } from "@effectmq/storage/disk/FolderFiles"
 import * as Effect from "effect/Effect"
 import {
   attempt,

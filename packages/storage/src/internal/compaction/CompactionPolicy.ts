@@ -5,7 +5,7 @@ import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { compacts, type Shard, type ShardOptions } from "../../Shard.js"
-import type { RetainedRun } from "../Retention.js"
+import type { RetainedRun } from "../../shards/internal/Retention.js"
 
 export interface CompactedShard extends Pick<Shard, "read" | "startOffset"> {
   readonly options: ShardOptions

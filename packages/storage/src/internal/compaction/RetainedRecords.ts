@@ -13,7 +13,7 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { unpackedBytesMax } from "../../DecompressBatch.js"
-import { codecOf } from "../Codecs.js"
+import { codecOf } from "../../batches/internal/Codecs.js"
 
 /** The header alone, which still holds the offsets and the producer's sequence. No record needs its base timestamp, which takes `emptiedAtMs`. */
 export const withoutRecords = (batch: Uint8Array, emptiedAtMs = -1): Buffer => {

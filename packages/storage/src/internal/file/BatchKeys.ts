@@ -3,7 +3,7 @@
  * chunk may hold tens of thousands of keys.
  */
 import { untilNextTurn } from "@effectmq/schemas/Ticks"
-import type { KeyFilter } from "../BatchTail.js"
+import type { KeyFilter } from "../../shards/internal/BatchTail.js"
 import { type ChunkBatch, type ChunkDetails, keysPerTurn } from "./SegmentIndex.js"
 
 const verdict = { unknown: 0, passes: 1, fails: 2 } as const

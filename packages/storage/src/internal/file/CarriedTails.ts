@@ -10,8 +10,8 @@
  * - Carried batches are views of the file's blocks, so they keep no request or journal entry in memory.
  */
 import { finishInSteps, Steps } from "@effectmq/schemas/Ticks"
-import { type DiskFile, type DiskService, writeFully } from "../../Disk.js"
-import { giveBack } from "../../LentBatch.js"
+import { type DiskFile, type DiskService, writeFully } from "../../disk/Disk.js"
+import { giveBack } from "../../batches/LentBatch.js"
 import type { Catalog } from "./Catalog.js"
 import type { TailChoice } from "./chooseCarried.js"
 import type { FileShard } from "./FileShard.js"

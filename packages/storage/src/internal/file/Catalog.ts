@@ -12,9 +12,9 @@
 import { join } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { finishAtOnce, finishInSteps } from "@effectmq/schemas/Ticks"
-import { type DiskService, readWhole, writeFully } from "../../Disk.js"
-import { replaceFile } from "../replaceFile.js"
-import { definiteError } from "../../WriteOutcome.js"
+import { type DiskService, readWhole, writeFully } from "../../disk/Disk.js"
+import { replaceFile } from "../../disk/internal/replaceFile.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 import { Segment } from "./Segment.js"
 import { corrupt } from "./StorageFailure.js"
 

@@ -4,7 +4,7 @@
  * Invariant: a shard that is not a candidate has not changed since it was last looked at, and needs no cleaning until the horizon.
  * A full round looks at all shards and moves the horizon. It would also find a change that was not reported.
  */
-import { dueInSteps } from "../cleaningPasses.js"
+import { dueInSteps } from "../../shards/internal/cleaningPasses.js"
 import { type CleaningHost, mayNeedCleaning } from "./cleanShard.js"
 import type { FileShard } from "./FileShard.js"
 

@@ -9,7 +9,7 @@
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { CompactionPass } from "../compaction/CompactionPass.js"
 import { dueCompactionEnd } from "../compaction/CompactionPolicy.js"
-import { ScratchMemory } from "../ScratchMemory.js"
+import { ScratchMemory } from "../../batches/internal/ScratchMemory.js"
 import type { FileShard } from "./FileShard.js"
 import { Segment } from "./Segment.js"
 import type { SegmentTables } from "./SegmentTables.js"

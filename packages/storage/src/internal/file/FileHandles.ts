@@ -4,7 +4,7 @@
  * Invariant: a file is not closed between `hold` and its `release`; beyond those in use at most `filesMax` are open.
  * Reads take turns, because thousands at once would use up the descriptors, delay the syncs of the log, and end in one turn of the event loop.
  */
-import type { DiskFile, DiskService } from "../../Disk.js"
+import type { DiskFile, DiskService } from "../../disk/Disk.js"
 
 interface Handle {
   readonly file: DiskFile

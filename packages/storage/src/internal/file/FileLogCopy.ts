@@ -10,8 +10,8 @@
  */
 import { join } from "node:path"
 import { Steps } from "@effectmq/schemas/Ticks"
-import { DiskError, type DiskFile, type DiskService, readFully, writeFully } from "../../Disk.js"
-import { definiteError } from "../../WriteOutcome.js"
+import { DiskError, type DiskFile, type DiskService, readFully, writeFully } from "../../disk/Disk.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 import { type Catalog, encodeCatalogInSteps } from "./Catalog.js"
 import type { FileLog } from "./FileLog.js"
 import type { NeededFile } from "./LargeBatches.js"

@@ -5,7 +5,7 @@
  * Invariant: the log uses a kind of frame only once the catalog on disk has a format that older releases refuse.
  */
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
-import { destinationOf, type EmbeddedRange, embeddedIn } from "../../EmbeddedBatches.js"
+import { destinationOf, type EmbeddedRange, embeddedIn } from "../../batches/EmbeddedBatches.js"
 import type { ExpectedBatch, PlaceQuery } from "./BatchPlace.js"
 import type { CatalogFormat } from "./Catalog.js"
 import { ExpectedBatches } from "./ExpectedBatches.js"

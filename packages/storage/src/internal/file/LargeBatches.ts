@@ -14,9 +14,9 @@
  * - A referenced file stays open until it is synced, and a failed sync of it is final: no other sync may hide the error.
  */
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import { DiskError, type DiskService, writevFully } from "../../Disk.js"
-import { lendRecords } from "../../FrameMemory.js"
-import { giveBack, keep } from "../../LentBatch.js"
+import { DiskError, type DiskService, writevFully } from "../../disk/Disk.js"
+import { lendRecords } from "../../batches/FrameMemory.js"
+import { giveBack, keep } from "../../batches/LentBatch.js"
 import { type BatchPlace, type PlaceQuery, placeOf } from "./BatchPlace.js"
 import { type BatchReference, baseOffsetOf, encodeReference, endPositionOf, headOf } from "./BatchReference.js"
 import type { Catalog } from "./Catalog.js"

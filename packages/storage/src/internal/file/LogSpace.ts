@@ -4,7 +4,7 @@
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
-import { type DiskUser, inFlightBytesFor, type Reserve } from "../../DiskReserve.js"
+import { type DiskUser, inFlightBytesFor, type Reserve } from "../../disk/DiskReserve.js"
 import type { EngineSpace } from "../../ShardEngine.js"
 import type { FileLog } from "./FileLog.js"
 import { isNoSpace } from "./StorageFailure.js"

@@ -5,9 +5,9 @@
  * Invariant: a frame refers only to earlier bytes of its own file, so it is never durable without them and needs no other file.
  */
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
-import type { EmbeddedRange } from "../../EmbeddedBatches.js"
-import { lendRecords } from "../../FrameMemory.js"
-import { giveBack } from "../../LentBatch.js"
+import type { EmbeddedRange } from "../../batches/EmbeddedBatches.js"
+import { lendRecords } from "../../batches/FrameMemory.js"
+import { giveBack } from "../../batches/LentBatch.js"
 
 interface Written {
   /** It is lent, so it stays equal to the file even if the entry is trimmed and given back first. */

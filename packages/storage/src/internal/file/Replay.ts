@@ -7,7 +7,7 @@
  */
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
-import { DiskError, readFully, writeFully } from "../../Disk.js"
+import { DiskError, readFully, writeFully } from "../../disk/Disk.js"
 import type { ShardOptions } from "../../Shard.js"
 import { type BatchReference, baseOffsetOf, decodeReference, endPositionOf, isReferenced } from "./BatchReference.js"
 import type { Catalog, Cut } from "./Catalog.js"

@@ -7,9 +7,9 @@
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { finishInSteps } from "@effectmq/schemas/Ticks"
-import { type DiskFile, DiskError, readFully } from "../../Disk.js"
+import { type DiskFile, DiskError, readFully } from "../../disk/Disk.js"
 import { StorageError } from "../../StorageError.js"
-import { ScratchMemory } from "../ScratchMemory.js"
+import { ScratchMemory } from "../../batches/internal/ScratchMemory.js"
 import { verifyCatalog } from "./Catalog.js"
 import type { FileLog } from "./FileLog.js"
 import type { FileShard } from "./FileShard.js"

@@ -10,7 +10,7 @@
 import { basename, join } from "node:path"
 import { holdsBrokerState } from "@effectmq/schemas/ReservedTopics"
 import { Steps } from "@effectmq/schemas/Ticks"
-import { DiskError, type DiskService } from "../../Disk.js"
+import { DiskError, type DiskService } from "../../disk/Disk.js"
 import type { FileHandles } from "./FileHandles.js"
 import type { FileShard } from "./FileShard.js"
 import type { Segment } from "./Segment.js"

@@ -11,7 +11,7 @@ import {
   batchSizeBytes,
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
-import { DiskError, type DiskService, readFully } from "../../Disk.js"
+import { DiskError, type DiskService, readFully } from "../../disk/Disk.js"
 import type { FileHandles } from "./FileHandles.js"
 import type { Segment } from "./Segment.js"
 import { type Chunk, ChunkBuilder, decodeChunk } from "./SegmentIndex.js"

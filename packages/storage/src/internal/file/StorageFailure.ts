@@ -1,9 +1,9 @@
 /**
  * How what a disk throws becomes the error of the storage port.
  */
-import { DiskError, type DiskErrorCode } from "../../Disk.js"
+import { DiskError, type DiskErrorCode } from "../../disk/Disk.js"
 import { OffsetOutOfRange, StorageError, type StorageErrorReason } from "../../StorageError.js"
-import { definiteError } from "../../WriteOutcome.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 
 const reasonByCode: Record<DiskErrorCode, StorageErrorReason> = { ENOSPC: "full", ELOCKED: "locked", EIO: "io", ENOENT: "io" }
 

@@ -13,7 +13,7 @@
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { batchSizeBytes } from "@effectmq/schemas/record/RecordBatch"
-import { DiskError, type DiskService, readFully } from "../../Disk.js"
+import { DiskError, type DiskService, readFully } from "../../disk/Disk.js"
 import { Segment } from "./Segment.js"
 import { corrupt } from "./StorageFailure.js"
 

@@ -7,9 +7,9 @@
  * If the disk has no space for a file, small ones are made from the `Ballast`. They are removed when they are released.
  */
 import { basename, join } from "node:path"
-import { DiskError, type DiskFile, type DiskService, writeFully } from "../../Disk.js"
-import type { Reserve } from "../../DiskReserve.js"
-import type { EngineWitness } from "../EngineWitness.js"
+import { DiskError, type DiskFile, type DiskService, writeFully } from "../../disk/Disk.js"
+import type { Reserve } from "../../disk/DiskReserve.js"
+import type { EngineWitness } from "../../recovery/internal/EngineWitness.js"
 import { isNoSpace } from "./StorageFailure.js"
 import { encodeWalHeader, frameHeaderSizeBytes, walHeaderSizeBytes } from "./WalFrame.js"
 import { recordSyncedEnd } from "./WalWitness.js"

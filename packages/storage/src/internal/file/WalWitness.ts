@@ -1,7 +1,7 @@
 /**
  * What the file engine records in its `EngineWitness`: how far the write-ahead log was synced, and in which file.
  */
-import type { EngineWitness } from "../EngineWitness.js"
+import type { EngineWitness } from "../../recovery/internal/EngineWitness.js"
 
 export interface SyncedEnd {
   /** The part of the log, and the salt in its header. */

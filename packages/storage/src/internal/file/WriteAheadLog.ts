@@ -7,11 +7,11 @@
  * - A failed sync, and a failed write other than for want of space, fences the log for good: it is never tried again.
  * - A write that found no space is taken back durably before anybody is told; only then may the log be used again.
  */
-import type { DiskService } from "../../Disk.js"
-import { writevFully } from "../../Disk.js"
+import type { DiskService } from "../../disk/Disk.js"
+import { writevFully } from "../../disk/Disk.js"
 import type { Durability } from "../../Shard.js"
 import type { StorageError } from "../../StorageError.js"
-import { definiteError } from "../../WriteOutcome.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 import { isNoSpace } from "./StorageFailure.js"
 import type { WalFiles } from "./WalFiles.js"
 import {

@@ -4,7 +4,7 @@
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { compacts, retains } from "../../Shard.js"
 import { mayNeedCompaction } from "../compaction/CompactionPolicy.js"
-import { retentionCut } from "../Retention.js"
+import { retentionCut } from "../../shards/internal/Retention.js"
 import type { Compaction } from "./Compaction.js"
 import type { FileShard } from "./FileShard.js"
 import type { Segment } from "./Segment.js"

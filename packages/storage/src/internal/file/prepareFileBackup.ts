@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import * as Stream from "effect/Stream"
-import type { BackupFile, CapturedBackup, PreparedBackup } from "../../EngineBackup.js"
+import type { BackupFile, CapturedBackup, PreparedBackup } from "../../recovery/EngineBackup.js"
 import type { StorageError } from "../../StorageError.js"
 import type { FileLog } from "./FileLog.js"
 import { type CopiedFile, prepareCopy } from "./FileLogCopy.js"

@@ -6,8 +6,8 @@
  */
 import { batchBaseOffset, batchEndOffset, batchRecordCount, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import { compacts } from "../../Shard.js"
-import type { SoundCopy } from "../../ShardDamage.js"
-import { definiteError } from "../../WriteOutcome.js"
+import type { SoundCopy } from "../../recovery/ShardDamage.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 import type { FileLog } from "./FileLog.js"
 import type { FileShard } from "./FileShard.js"
 

@@ -2,9 +2,9 @@
  * A `Rewrite` of the file engine: segment by segment, as compaction replaces them. Then the files of the write-ahead log are replaced too,
  * because a reused file keeps old frames beyond its end.
  */
-import type { Rewrite } from "../../Rewrite.js"
+import type { Rewrite } from "../../encryption/Rewrite.js"
 import { StorageError } from "../../StorageError.js"
-import { definiteError } from "../../WriteOutcome.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 import type { FileLog } from "./FileLog.js"
 import { FileShard, LogEntry } from "./FileShard.js"
 import { frameKind } from "./WalFrame.js"

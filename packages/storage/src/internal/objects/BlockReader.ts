@@ -14,8 +14,8 @@ import {
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
 import { StorageError } from "../../StorageError.js"
-import { definiteError } from "../../WriteOutcome.js"
-import { BatchTail } from "../BatchTail.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
+import { BatchTail } from "../../shards/internal/BatchTail.js"
 import type { DiskCache } from "./DiskCache.js"
 import { isOfLog, objectKey } from "./ObjectNames.js"
 import type { Run } from "./Run.js"

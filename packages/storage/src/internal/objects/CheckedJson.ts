@@ -7,7 +7,7 @@
  * Each ends with a line feed. 1 is the version of the form. Content that an earlier release must refuse gets a higher number.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
-import { definiteError } from "../../WriteOutcome.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 
 const firstLineBytesMax = 80
 

@@ -5,7 +5,7 @@
 import { createHash } from "node:crypto"
 import { join } from "node:path"
 import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
-import { DiskError, type DiskService, readWhole, writeFully } from "../../Disk.js"
+import { DiskError, type DiskService, readWhole, writeFully } from "../../disk/Disk.js"
 
 export interface DiskCacheOptions {
   readonly directory: string

@@ -10,7 +10,7 @@
  */
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
-import { definiteError } from "../../WriteOutcome.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 import { Backlog } from "./Backlog.js"
 import { isLevelDue, type MergeJob, planShard, type Selection, stepsOf } from "./MergePlan.js"
 import { mergeStep } from "./mergeStep.js"

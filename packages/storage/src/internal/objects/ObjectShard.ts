@@ -24,8 +24,8 @@ import {
   type SnapshotSlot
 } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
-import { definiteError } from "../../WriteOutcome.js"
-import { BaseShard, removedError } from "../BaseShard.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
+import { BaseShard, removedError } from "../../shards/internal/BaseShard.js"
 import type { Entry } from "./GroupWriter.js"
 import { isSameOwner, type Manifest } from "./Manifest.js"
 import { isOfLog } from "./ObjectNames.js"

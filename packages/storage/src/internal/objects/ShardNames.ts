@@ -6,7 +6,7 @@
  */
 import { join } from "node:path"
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import { DiskError, type DiskService, readWhole, writeFully } from "../../Disk.js"
+import { DiskError, type DiskService, readWhole, writeFully } from "../../disk/Disk.js"
 
 export class ShardNames {
   private readonly path: string

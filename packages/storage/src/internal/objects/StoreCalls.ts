@@ -10,7 +10,7 @@ import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import { ObjectStoreError, type ObjectStoreErrorReason, type ObjectStoreService } from "../../ObjectStore.js"
 import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
-import { definiteError } from "../../WriteOutcome.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 
 export const closedError = () => definiteError({ reason: "closed", message: "the storage engine was closed" })
 

@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import type { StorageError } from "../../StorageError.js"
-import type { TopicDefinition, TopicDefinitions } from "../../TopicDefinitions.js"
+import type { TopicDefinition, TopicDefinitions } from "../../topics/TopicDefinitions.js"
 import { decodeWhole, encodeChecked } from "./CheckedJson.js"
 import { definitionFolder, definitionKey, manifestFolder } from "./ObjectNames.js"
 import { hasReason, type StoreCalls, toStorageError } from "./StoreCalls.js"

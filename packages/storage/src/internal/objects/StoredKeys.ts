@@ -2,7 +2,7 @@
  * The wrapped keys of all nodes that write to an object store: an object for each.
  */
 import * as Effect from "effect/Effect"
-import type { KeyStore, StoredKey } from "../../KeyStore.js"
+import type { KeyStore, StoredKey } from "../../encryption/KeyStore.js"
 import { decodeWhole, encodeChecked } from "./CheckedJson.js"
 import { keyFolder } from "./ObjectNames.js"
 import { type StoreCalls, toStorageError } from "./StoreCalls.js"

@@ -6,14 +6,14 @@
  * - One shard is rewritten at a time, in the order of the requests. Merges of other shards and of newer runs do not wait for that.
  */
 import { Steps, untilNextTurn } from "@effectmq/schemas/Ticks"
-import type { Rewrite } from "../../Rewrite.js"
+import type { Rewrite } from "../../encryption/Rewrite.js"
 import { retains } from "../../Shard.js"
 import type { StorageError } from "../../StorageError.js"
-import { definiteError } from "../../WriteOutcome.js"
-import { dueInSteps } from "../cleaningPasses.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
+import { dueInSteps } from "../../shards/internal/cleaningPasses.js"
 import { CompactionPass } from "../compaction/CompactionPass.js"
 import { dueCompactionEnd, rollMsOf, runsMayNeedCompaction } from "../compaction/CompactionPolicy.js"
-import { mayNeedRetention, type RetainedRun, retentionCut } from "../Retention.js"
+import { mayNeedRetention, type RetainedRun, retentionCut } from "../../shards/internal/Retention.js"
 import { hasBatch } from "./BlockReader.js"
 import { inParallel } from "./inParallel.js"
 import { groupsOf, segmentBytesOf } from "./MergePlan.js"

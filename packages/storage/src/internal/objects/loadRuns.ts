@@ -2,7 +2,7 @@
  * Reads the runs of many shards for a merge. Runs that are close to each other in an object are fetched by one request.
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import type { BatchTail } from "../BatchTail.js"
+import type { BatchTail } from "../../shards/internal/BatchTail.js"
 import { batchesOf, type BlockReader } from "./BlockReader.js"
 import { inParallel } from "./inParallel.js"
 import { objectKey } from "./ObjectNames.js"

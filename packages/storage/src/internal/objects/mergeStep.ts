@@ -5,7 +5,7 @@
  */
 import { untilNextTurn } from "@effectmq/schemas/Ticks"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import type { BatchTail } from "../BatchTail.js"
+import type { BatchTail } from "../../shards/internal/BatchTail.js"
 import { inParallel } from "./inParallel.js"
 import { loadRuns } from "./loadRuns.js"
 import { encodeLogObject, type GatheredPart } from "./LogObject.js"

@@ -6,7 +6,7 @@
  */
 import { createRequire } from "node:module"
 import { Worker } from "node:worker_threads"
-import { definiteError } from "../../WriteOutcome.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 
 const rocksPackage = "@nxtedition/rocksdb"
 const rocksVersion = "12.2.12"

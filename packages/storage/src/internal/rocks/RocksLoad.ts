@@ -3,8 +3,8 @@
  */
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
 import type { ShardOptions } from "../../Shard.js"
-import { definiteError } from "../../WriteOutcome.js"
-import type { EngineWitness } from "../EngineWitness.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
+import type { EngineWitness } from "../../recovery/internal/EngineWitness.js"
 import { decodeRun, decodeShard, decodeSyncCount, runKeys, shardKeys, shardNumberOf, syncKeys } from "./RocksKeys.js"
 import type { RocksLog } from "./RocksLog.js"
 import { scan } from "./RocksReads.js"

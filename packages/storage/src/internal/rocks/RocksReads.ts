@@ -4,7 +4,7 @@
 import { batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
-import { batchPasses, offsetInBatch } from "../BatchTail.js"
+import { batchPasses, offsetInBatch } from "../../shards/internal/BatchTail.js"
 import type { RangeOptions, Rocks } from "./RocksDatabase.js"
 import { batchKey } from "./RocksKeys.js"
 import type { RocksShard } from "./RocksShard.js"

@@ -2,7 +2,7 @@
  * A `Rewrite` of one shard of the RocksDB engine. Each batch keeps its key. The old values stay in RocksDB's files: see `RocksRebuild`.
  */
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import type { Rewrite } from "../../Rewrite.js"
+import type { Rewrite } from "../../encryption/Rewrite.js"
 import type { RocksLog } from "./RocksLog.js"
 import type { RocksShard } from "./RocksShard.js"
 

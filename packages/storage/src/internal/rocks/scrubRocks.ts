@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { StorageError } from "../../StorageError.js"
-import { definiteError } from "../../WriteOutcome.js"
+import { definiteError } from "../../shards/WriteOutcome.js"
 import { isDamageText, type Rocks } from "./RocksDatabase.js"
 
 const stepBytes = 512 * 1024

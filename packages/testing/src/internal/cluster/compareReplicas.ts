@@ -4,7 +4,7 @@
 import { groupsOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { replayShard } from "@effectmq/storage/replayShard"
+import { replayShard } from "@effectmq/storage/shards/replayShard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"

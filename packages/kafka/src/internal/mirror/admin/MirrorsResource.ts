@@ -15,10 +15,10 @@ import {
   ok,
   pathPart,
   tenant
-} from "@effectmq/admin/AdminRequest"
-import { type LagHistories, summedWithHistories } from "@effectmq/admin/LagHistories"
+} from "@effectmq/admin/http/AdminRequest"
+import { type LagHistories, summedWithHistories } from "@effectmq/admin/monitoring/LagHistories"
 import type { Resources } from "@effectmq/admin/Protocol"
-import { TenantQuery as query } from "@effectmq/admin/Queries"
+import { TenantQuery as query } from "@effectmq/admin/http/Queries"
 import { administrator, type Routes, viewer } from "@effectmq/admin/Routes"
 import { randomId } from "@effectmq/metadata/Controller"
 import * as Definitions from "@effectmq/metadata/Definitions"

@@ -2,7 +2,7 @@
  * The OAUTHBEARER tokens of Amazon MSK. A token is a signed URL in base64url, which is never fetched: the broker checks its signature.
  */
 import { version } from "@effectmq/schemas/Version"
-import type { AwsSigner } from "@effectmq/storage/AwsSigner"
+import type { AwsSigner } from "@effectmq/storage/objectStores/AwsSigner"
 import * as Effect from "effect/Effect"
 import { type MirrorHost, messageOf } from "../MirrorHost.js"
 
@@ -10,8 +10,8 @@ const lifetimeSeconds = 900
 
 const signerOf = async (host: MirrorHost, region: string): Promise<AwsSigner> => {
   const [signing, { nodeCredentials }] = await Promise.all([
-    import("@effectmq/storage/AwsSigner"),
-    import("@effectmq/storage/NodeIdentity")
+    import("@effectmq/storage/objectStores/AwsSigner"),
+    import("@effectmq/storage/objectStores/NodeIdentity")
   ])
   const credentials = await host.run(Effect.mapError(nodeCredentials(host.nodeSettings), (reason) => new Error(reason)))
   const onFailure = (error: unknown) => host.log("warn", "a mirror cannot renew its AWS credentials", { error: messageOf(error) })

@@ -7,7 +7,7 @@ import { parseWithBigInts, stringifyExact } from "@effectmq/schemas/ExactJson"
 import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import type { IcebergOptions } from "@effectmq/schemas/metadata/Connector"
-import type { AwsSigner } from "@effectmq/storage/AwsSigner"
+import type { AwsSigner } from "@effectmq/storage/objectStores/AwsSigner"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { Table, type TableChange } from "../../../core/iceberg/Table.js"
@@ -242,7 +242,7 @@ export const openCatalog = (job: Job, options: IcebergOptions, s3: S3Target | un
     const credentials = yield* credentialsFor(job.host.nodeSettings, s3)
     const onFailure = (error: unknown) => job.note(`the AWS credentials cannot be renewed: ${String(error)}`)
     return yield* attempt(async () => {
-      const { AwsSigner } = await import("@effectmq/storage/AwsSigner")
+      const { AwsSigner } = await import("@effectmq/storage/objectStores/AwsSigner")
       return new RestCatalog(options, new AwsSigner({ credentials, region: s3.region ?? "us-east-1", service, onFailure }))
     })
   })

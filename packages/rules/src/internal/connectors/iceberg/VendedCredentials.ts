@@ -4,7 +4,7 @@
  * Invariant: an endpoint that the catalog names is used only with the catalog's own keys.
  */
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
-import type { S3ObjectStoreOptions } from "@effectmq/storage/S3ObjectStore"
+import type { S3ObjectStoreOptions } from "@effectmq/storage/objectStores/S3ObjectStore"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { Outage } from "../../Connector.js"

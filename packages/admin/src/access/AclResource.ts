@@ -1,0 +1,157 @@
+/**
+ * `/acl`: rules and default.
+ */
+import { sameRole } from "@effectmq/metadata/core/preconditions"
+import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
+import type { AclView } from "@effectmq/schemas/admin/Acl"
+import { PutAclBody, PutAclDefaultBody, TryAclBody, TryRuleBody } from "@effectmq/schemas/admin/Acl"
+import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
+import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { Controller, randomId, stamp } from "@effectmq/metadata/Controller"
+import { positionIn, ruleError } from "@effectmq/metadata/core/decideAccess"
+import { aclOf, aclRulesOf, userOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { roles } from "@effectmq/schemas/metadata/Role"
+import { validityText } from "@effectmq/schemas/WeeklyHours"
+import { ValidityClock } from "@effectmq/security/core/ValidityClock"
+import { rolesOf } from "@effectmq/security/Roles"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import { noSuchRole } from "./RolesResource.js"
+import { ServerSettings } from "../ServerSettings.js"
+import { ServedProtocols } from "../Protocol.js"
+import { connectedTo } from "../clients/ConnectionsResource.js"
+import { judge, type RuleTrial, rulesForAction, shutOutConnections, trialIn } from "./AclTrial.js"
+import {
+  audited,
+  badRequest,
+  body,
+  created,
+  done,
+  ofMetadata,
+  ok,
+  okWithLists,
+  pathPart,
+  readThenWrite,
+  tenant
+} from "../http/AdminRequest.js"
+
+const show = (tenantId: string) =>
+  Effect.gen(function* () {
+    const image = (yield* Metadata).image()
+    const settings = (yield* ServerSettings).live.current
+    const chosen = image.tenantsById.get(tenantId)?.aclDefault
+    const view: AclView = {
+      default: chosen ?? settings["auth.defaultAcl"],
+      defaultFrom: chosen === undefined ? "configuration" : "acl",
+      rules: aclRulesOf(image, tenantId)
+    }
+    return view
+  })
+
+const wordsOf = ({ action, effect, validity, who, ...target }: PutAclBody): string => {
+  const whom = [who.user, who.clientId, who.address, who.role && `role ${who.role}`]
+    .filter((each) => each !== undefined)
+    .join(", ")
+  return `${effect} ${action} ${aclTarget(target)}${whom === "" ? "" : ` for ${whom}`}${validity === undefined ? "" : `, ${validityText(validity)}`}`
+}
+
+const putRule = (tenantId: string, id: string | undefined) =>
+  Effect.gen(function* () {
+    const wished = yield* body(PutAclBody)
+    const { role } = wished.who
+    const metadata = yield* Metadata
+    const acl = () => aclOf(metadata.image(), tenantId)
+    const position = wished.position ?? positionIn(acl(), id, "last")
+    // With 64 random bits, two rules of a tenant practically never get the same id, whichever nodes add them.
+    const rule = { tenant: tenantId, id: id ?? randomId().slice(0, 16), ...wished, position }
+    const placement = wished.position === undefined ? "last" : undefined
+    const attempt = Effect.gen(function* () {
+      const image = metadata.image()
+      if (role !== undefined && Definitions.get(image, roles, tenantId, role) === undefined)
+        return yield* noSuchRole(tenantId, role)
+      // A later role of the same name would inherit a rule that is added while its role is being deleted.
+      const preconditions = role === undefined ? undefined : [sameRole(image, tenantId, role)]
+      yield* (yield* Controller).submit({ _tag: "PutAcl", ...(yield* stamp), ...rule, placement, preconditions })
+    })
+    yield* readThenWrite(attempt)
+    yield* audited(tenantId, "acl-put", rule.id, wordsOf(wished))
+    return { ...rule, position: acl().get(rule.id)?.position ?? position }
+  })
+
+const showAcl = Effect.gen(function* () {
+  return yield* okWithLists(yield* show(yield* tenant))
+})
+
+const addRule = Effect.gen(function* () {
+  return created(yield* putRule(yield* tenant, undefined))
+})
+
+const replaceRule = Effect.gen(function* () {
+  return ok(yield* putRule(yield* tenant, yield* pathPart("id")))
+})
+
+const deleteRule = Effect.gen(function* () {
+  const command = { _tag: "DeleteAcl", ...(yield* stamp), tenant: yield* tenant, id: yield* pathPart("id") } as const
+  yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+  yield* audited(command.tenant, "acl-delete", command.id)
+  return done
+})
+
+const setDefault = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const { effect } = yield* body(PutAclDefaultBody)
+  const command = { _tag: "SetAclDefault", ...(yield* stamp), tenant: tenantId, ...(effect === null ? {} : { effect }) } as const
+  yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+  yield* audited(tenantId, "acl-default", effect ?? "configuration")
+  return yield* okWithLists(yield* show(tenantId))
+})
+
+const tryAction = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const asked = yield* body(TryAclBody)
+  if (asked.key !== undefined && asked.action === "configure")
+    return yield* badRequest("a key needs the action publish or subscribe")
+  const { default: defaultEffect } = yield* show(tenantId)
+  const image = (yield* Metadata).image()
+  const user = asked.user === undefined ? undefined : userOf(image, tenantId, asked.user)
+  const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
+  const clock = new ValidityClock(Date.now())
+  const external = user === undefined ? { provider: "", groups: asked.groups ?? [], roles: asked.roles ?? [] } : undefined
+  const held = rolesOf(image, { tenant: tenantId, user: asked.user, external }, clock)
+  const rules = rulesForAction(asked, aclOf(image, tenantId), held, clock)
+  return ok(judge(asked, { rules, defaultEffect }, user, virtualHost, held))
+})
+
+const tryRule = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const { id, position, ...wished } = yield* body(TryRuleBody)
+  const { default: defaultEffect } = yield* show(tenantId)
+  const image = (yield* Metadata).image()
+  const acl = aclOf(image, tenantId)
+  const rule: AclRule = { tenant: tenantId, id: id ?? "tried", position: position ?? positionIn(acl, id, "last"), ...wished }
+  const refused = ruleError(image, rule)
+  if (refused !== undefined) return yield* Effect.fail(ofMetadata(refused))
+  const isSuperuser = (name: string) => userOf(image, tenantId, name)?.superuser === true
+  const clock = new ValidityClock(Date.now())
+  const trial: RuleTrial = {
+    ...trialIn({ acl, clock, defaultEffect }, rule, isSuperuser),
+    rolesOf: ({ external, user }) => rolesOf(image, { tenant: tenantId, user, external }, clock)
+  }
+  const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
+  const connected = yield* connectedTo(tenantId)
+  const ofSessions = [...(yield* ServedProtocols).values()].flatMap((one) => one.shutOut?.(tenantId, trial) ?? [])
+  const all = yield* Effect.all([...ofSessions, shutOutConnections(connected(), trial, virtualHost)])
+  return ok({ clients: all.flatMap(({ clients }) => clients), more: all.some(({ more }) => more) })
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/acl", showAcl),
+  HttpRouter.post("/acl/rules", addRule),
+  HttpRouter.put("/acl/rules/:id", replaceRule),
+  HttpRouter.del("/acl/rules/:id", deleteRule),
+  HttpRouter.put("/acl/default", setDefault),
+  HttpRouter.post("/acl/try", tryAction),
+  HttpRouter.post("/acl/try/rule", tryRule)
+)

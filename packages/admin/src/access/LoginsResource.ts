@@ -1,0 +1,76 @@
+/**
+ * `/auth/try`: the login that a protocol would make, step by step. It is for administrators, since it tells why a password is refused.
+ */
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { type LoginTrial, TryLoginBody } from "@effectmq/schemas/admin/Logins"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { Authenticator, type Credentials } from "@effectmq/security/Authenticator"
+import { Authorizer } from "@effectmq/security/Authorizer"
+import { Bans } from "@effectmq/security/Bans"
+import { ValidityClock } from "@effectmq/security/core/ValidityClock"
+import { Login, LoginRefused } from "@effectmq/security/Login"
+import { rolesOf, tenantRoleOf } from "@effectmq/security/Roles"
+import { Tenancy } from "@effectmq/security/Tenancy"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import { audited, body, notFound, ok, tenant } from "../http/AdminRequest.js"
+
+/** The deprecated `AdminApi.layer` may be without these parts. */
+const loginHere = Effect.gen(function* () {
+  const needed = yield* Effect.all({
+    authenticator: Effect.serviceOption(Authenticator),
+    authorizer: Effect.serviceOption(Authorizer),
+    bans: Effect.serviceOption(Bans)
+  })
+  const ports = yield* Effect.mapError(Option.all(needed), () => notFound("no client logs in here"))
+  return new Login({ ...ports, tenancy: yield* Tenancy, nowMs: () => Date.now() })
+})
+
+const tryLogin = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const { address, clientId, isToken, listener, password, user } = yield* body(TryLoginBody)
+  const login = yield* loginHere
+  const steps: Array<LoginTrial["steps"][number]> = []
+  const credentials: Credentials = {
+    tenant: listener === "admin" ? defaultTenant : tenantId,
+    clientId,
+    username: user,
+    password: password === undefined ? undefined : Buffer.from(password),
+    certificateCommonName: undefined,
+    address,
+    listener,
+    isToken,
+    explain: (by, text) => void steps.push({ by, text })
+  }
+  yield* audited(tenantId, "auth-try", user ?? "a token", listener)
+  const outcome = yield* Effect.either(login.authenticate(credentials))
+  if (Either.isLeft(outcome)) return ok({ steps, refusal: outcome.left.message, principal: null } satisfies LoginTrial)
+  const principal = outcome.right
+  const { expiresAtMs = null, external, superuser } = principal
+  steps.push({
+    by: external?.provider ?? "users",
+    text: `accepts the client as ${principal.user ?? "anonymous"} in the tenant ${principal.tenant}`
+  })
+  const image = (yield* Metadata).image()
+  const adminRole = tenantRoleOf(image, principal, Date.now()) ?? null
+  const admitted = listener === "admin" ? undefined : login.admit({ principal, clientId, address })
+  const lacksRole = listener === "admin" && adminRole === null
+  const trial: LoginTrial = {
+    steps,
+    refusal: admitted instanceof LoginRefused ? admitted.message : lacksRole ? "the user has no role in the admin API" : null,
+    principal: {
+      tenant: principal.tenant,
+      user: principal.user ?? null,
+      superuser,
+      groups: external?.groups ?? [],
+      roles: rolesOf(image, principal, new ValidityClock(Date.now())),
+      adminRole,
+      expiresAtMs
+    }
+  }
+  return ok(trial)
+})
+
+export const router = HttpRouter.empty.pipe(HttpRouter.post("/auth/try", tryLogin))

@@ -1,0 +1,105 @@
+/**
+ * `/tenants`: namespaces and what may be used within them. What the clients of a tenant left in the broker goes with it.
+ */
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import { sameTenant } from "@effectmq/metadata/core/preconditions"
+import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
+import { PutTenantBody } from "@effectmq/schemas/admin/Tenants"
+import type { Tenant, TenantQuota } from "@effectmq/schemas/metadata/Tenant"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import { AdminCaller } from "../callers/AdminCaller.js"
+import { forbidden } from "../callers/CallerRights.js"
+import { deleteUnusedTenant } from "./internal/deleteUnusedTenant.js"
+import { IsViewCall } from "../protocols/internal/IsViewCall.js"
+import { firstOf } from "../http/NamePages.js"
+import { clear } from "./TenantRemoval.js"
+import {
+  AdminError,
+  audited,
+  body,
+  checkIfMatch,
+  created,
+  done,
+  notFound,
+  ofMetadata,
+  ok,
+  okList,
+  pathPart,
+  readThenWrite
+} from "../http/AdminRequest.js"
+
+const summaryOf = ({ tenant, quota, defaultQueueType, createdAtMs }: Tenant): TenantSummary => ({
+  name: tenant,
+  ...quota,
+  defaultQueueType,
+  createdAtMs
+})
+
+const find = (name: string) => Effect.map(Metadata, (metadata) => metadata.image().tenantsById.get(name))
+
+const show = (name: string) =>
+  Effect.flatMap(find(name), (tenant) =>
+    tenant === undefined ? Effect.fail(notFound(`there is no tenant ${name}`)) : Effect.succeed(summaryOf(tenant))
+  )
+
+const quotaOf = (wished: PutTenantBody, known: TenantQuota): TenantQuota =>
+  Object.fromEntries(Object.entries({ ...known, ...wished }).filter(([, limit]) => limit !== null && limit !== undefined))
+
+const listTenants = Effect.gen(function* () {
+  const { tenant: own } = yield* AdminCaller
+  // The table is in the order of names.
+  const tenants = (yield* Metadata).image().tenantsById.values()
+  const { items } = yield* firstOf(tenants, ({ tenant }) => tenant === (own ?? tenant), Number.POSITIVE_INFINITY)
+  return yield* okList(items, summaryOf)
+})
+
+const showTenant = Effect.gen(function* () {
+  const name = yield* pathPart("name")
+  const { tenant: own = name } = yield* AdminCaller
+  if (own !== name) return yield* forbidden(`the caller's role is limited to the tenant ${own}`)
+  return ok(yield* show(name))
+})
+
+const putTenant = Effect.gen(function* () {
+  const name = yield* pathPart("name")
+  const { defaultQueueType, ...wished } = yield* body(PutTenantBody)
+  const mustBeNew = (yield* HttpServerRequest.HttpServerRequest).headers["if-none-match"] === "*"
+  const [metadata, controller] = [yield* Metadata, yield* Controller]
+  /** Answers whether the tenant is new. */
+  const attempt = Effect.gen(function* () {
+    const image = metadata.image()
+    const known = image.tenantsById.get(name)
+    yield* checkIfMatch(`tenant ${name}`, known && summaryOf(known))
+    if (known !== undefined && mustBeNew)
+      return yield* new AdminError({ status: 412, error: "TenantExists", message: `tenant ${name} already exists` })
+    const fields = { ...(yield* stamp), tenant: name, quota: quotaOf(wished, known?.quota ?? {}), defaultQueueType }
+    yield* known === undefined
+      ? controller.submit({ _tag: "CreateTenant", ...fields })
+      : controller.submit({ _tag: "ConfigureTenant", ...fields, preconditions: [sameTenant(image, name)] })
+    return known === undefined
+  })
+  // If another request has just created the tenant, this one changes it.
+  const isNew = yield* readThenWrite(Effect.catchTag(attempt, "TenantExists", () => Effect.zipRight(metadata.sync, attempt)))
+  yield* audited(name, isNew ? "tenant-create" : "tenant-configure", name)
+  return (isNew ? created : ok)(yield* show(name))
+})
+
+const deleteTenant = Effect.gen(function* () {
+  const name = yield* pathPart("name")
+  // RabbitMQ's HTTP API deletes a virtual host with its contents.
+  yield* Effect.mapError(deleteUnusedTenant(name, yield* IsViewCall), ofMetadata)
+  // Other nodes do the same; who asked hears of it when this one is done.
+  yield* clear(name)
+  yield* audited(name, "tenant-delete", name)
+  return done
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/tenants", listTenants),
+  HttpRouter.get("/tenants/:name", showTenant),
+  HttpRouter.put("/tenants/:name", putTenant),
+  HttpRouter.del("/tenants/:name", deleteTenant)
+)

@@ -1,0 +1,222 @@
+/**
+ * `/users`: who may connect. A password is hashed here and never stored, shown or logged.
+ */
+import { clusterHas } from "@effectmq/schemas/Features"
+import { sameUser } from "@effectmq/metadata/core/preconditions"
+import type { UserImportReport, UserSummary } from "@effectmq/schemas/admin/Users"
+import { ImportUsersBody, PutUserBody } from "@effectmq/schemas/admin/Users"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
+import { amqpLimits } from "@effectmq/schemas/metadata/AmqpLimits"
+import { quotaName } from "@effectmq/schemas/metadata/Configs"
+import type { User } from "@effectmq/schemas/metadata/User"
+import { inSteps } from "@effectmq/schemas/Ticks"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { configsKey, type Image, nameKey, userOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { isDeviceHash } from "@effectmq/security/core/DeviceSecret"
+import { parsePasswordFileInSteps } from "@effectmq/security/core/MosquittoHash"
+import { PasswordHash, type Secrets } from "@effectmq/security/PasswordHash"
+import { passwordsOf } from "@effectmq/security/TenantPasswords"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import {
+  AdminError,
+  audited,
+  badRequest,
+  body,
+  checkIfMatch,
+  created,
+  done,
+  knownTenant,
+  notFound,
+  ofMetadata,
+  ok,
+  okList,
+  pathPart,
+  query,
+  readThenWrite,
+  tenant
+} from "../http/AdminRequest.js"
+import { ServerSettings } from "../ServerSettings.js"
+import { finds, firstOf } from "../http/NamePages.js"
+import { NamesQuery } from "../http/Queries.js"
+
+const quotaOf = (image: Image, { name, tenant }: User): Pick<UserSummary, "kafkaQuota"> => {
+  // Most clusters have no quotas, and a list would build a million keys in vain.
+  if (image.configsByKey.size === 0) return {}
+  const quota = image.configsByKey.get(configsKey({ tenant, kind: "quota", name: quotaName({ user: name }) }))
+  return quota === undefined ? {} : { kafkaQuota: Object.fromEntries(quota.values.map(({ key, value }) => [key, Number(value)])) }
+}
+
+const summaryOf = (image: Image, user: User): UserSummary => ({
+  tenant: user.tenant,
+  name: user.name,
+  superuser: user.superuser,
+  hasPassword: user.passwordHash !== undefined,
+  ...(isDeviceHash(user.passwordHash) ? { isDevice: true } : {}),
+  hasScram: (user.scram ?? user.scram512) !== undefined,
+  ...(user.role === undefined ? {} : { role: user.role }),
+  ...quotaOf(image, user),
+  updatedAtMs: user.updatedAtMs
+})
+
+const show = (tenantId: string, name: string) =>
+  Effect.flatMap(Metadata, (metadata) => {
+    const user = userOf(metadata.image(), tenantId, name)
+    return user === undefined
+      ? Effect.fail(notFound(`there is no user ${name} in tenant ${tenantId}`))
+      : Effect.succeed(summaryOf(metadata.image(), user))
+  })
+
+const isKnown = (name: string) => new AdminError({ status: 412, error: "UserExists", message: `user ${name} already exists` })
+
+/** What of a user comes from its password. */
+export const secretsOf = (
+  password: string,
+  withScram: boolean,
+  tenantId: string = defaultTenant
+): Effect.Effect<Secrets, AdminError, PasswordHash | Metadata> =>
+  Effect.gen(function* () {
+    const hashing = passwordsOf(yield* PasswordHash, (yield* Metadata).image(), tenantId)
+    const bytes = Buffer.from(password, "utf8")
+    const passwordHash = yield* hashing.hash(bytes)
+    if (!withScram) return { passwordHash }
+    if (hashing.scramSecrets !== undefined && clusterHas((yield* Metadata).image(), "scram-512")) {
+      return { passwordHash, ...(yield* hashing.scramSecrets(bytes)) }
+    }
+    const scram = yield* hashing.scramVerifier(bytes)
+    return scram === undefined ? { passwordHash } : { passwordHash, scram }
+  }).pipe(Effect.mapError((error) => new AdminError({ status: 503, error: error._tag, message: error.message })))
+
+/** Logins end when the salt changes, so a password that is set again must keep its secrets. */
+export const hasPassword = (user: User | undefined, password: string): Effect.Effect<boolean, AdminError, PasswordHash> =>
+  Effect.gen(function* () {
+    if (user?.passwordHash === undefined) return false
+    return yield* (yield* PasswordHash).verify(Buffer.from(password, "utf8"), user.passwordHash)
+  }).pipe(Effect.mapError((error) => new AdminError({ status: 503, error: error._tag, message: error.message })))
+
+const listUsers = Effect.gen(function* () {
+  const wished = yield* query(NamesQuery)
+  const tenantId = yield* knownTenant(wished.tenant)
+  const image = (yield* Metadata).image()
+  const { after, contains = "", limit = Number.POSITIVE_INFINITY } = wished
+  const matches = finds(contains)
+  const users = image.usersByName.valuesWithPrefix(nameKey(tenantId, ""), after)
+  const { items } = yield* firstOf(users, ({ name }) => name !== after && matches(name), limit)
+  return yield* okList(items, (user) => summaryOf(image, user))
+})
+
+const showUser = Effect.gen(function* () {
+  return ok(yield* show(yield* tenant, yield* pathPart("name")))
+})
+
+/** What stays of a user's secrets where it gets no other password. */
+const keptSecrets = ({ passwordHash, scram, scram512 }: User, withScram: boolean): Secrets => ({
+  ...(passwordHash === undefined ? {} : { passwordHash }),
+  ...(scram === undefined || !withScram ? {} : { scram }),
+  ...(scram512 === undefined || !withScram ? {} : { scram512 })
+})
+
+const putUser = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const name = yield* pathPart("name")
+  const { password, role, scram, superuser } = yield* body(PutUserBody)
+  const metadata = yield* Metadata
+  const { headers } = yield* HttpServerRequest.HttpServerRequest
+  const mustBeNew = headers["if-none-match"] === "*"
+  const attempt = Effect.gen(function* () {
+    const image = metadata.image()
+    const before = userOf(image, tenantId, name)
+    yield* checkIfMatch(`user ${name}`, before && summaryOf(image, before))
+    if (mustBeNew && before !== undefined) return yield* Effect.fail(isKnown(name))
+    if (before === undefined && password === undefined) return yield* Effect.fail(badRequest(`a new user needs a password`))
+    if (password === undefined && scram === true && before?.scram === undefined) {
+      return yield* Effect.fail(badRequest("SCRAM keys are derived from the password: provide it too"))
+    }
+    // A user without SCRAM keys does not get any with a new password either.
+    const withScram = scram ?? (before?.passwordHash === undefined || before.scram !== undefined)
+    const lacksKeys = withScram && (before?.scram === undefined || before.scram512 === undefined)
+    const isNewPassword = password !== undefined && (lacksKeys || !(yield* hasPassword(before, password)))
+    const made = isNewPassword ? yield* secretsOf(password, withScram, tenantId) : undefined
+    const secrets = made ?? (before === undefined ? {} : keptSecrets(before, withScram))
+    const hasRole = role === undefined ? before?.role : (role ?? undefined)
+    // A leader that ignores preconditions still checks the hash.
+    const replacing = before === undefined ? null : before.passwordHash
+    const reply = yield* (yield* Controller).submit({
+      _tag: "PutUser",
+      ...(yield* stamp),
+      tenant: tenantId,
+      name,
+      superuser: superuser ?? before?.superuser ?? false,
+      ...(hasRole === undefined ? {} : { role: hasRole }),
+      ...secrets,
+      ...(replacing === undefined ? {} : { replacing }),
+      preconditions: [sameUser(tenantId, name, before)]
+    })
+    return { isNew: reply.created, isNewPassword }
+  })
+  const { isNew, isNewPassword } = yield* readThenWrite(attempt)
+  yield* audited(tenantId, isNewPassword ? "user-put-password" : "user-put", name)
+  return (isNew ? created : ok)(yield* show(tenantId, name))
+})
+
+/** A later user of the name must not inherit RabbitMQ's tags, which give rights, or its limits. */
+export const forgetAmqpUser = (name: string) =>
+  Effect.gen(function* () {
+    const image = (yield* Metadata).image()
+    const kinds = [amqpLabels, amqpLimits].filter(({ kind }) =>
+      image.definitions.setOf(kind, defaultTenant).byName.has(`user/${name}`)
+    )
+    const steps = kinds.map((kind) => Definitions.remove(kind, `user/${name}`))
+    if (steps.length > 0) yield* Effect.mapError(Definitions.change(defaultTenant, steps), ofMetadata)
+  })
+
+const deleteUser = Effect.gen(function* () {
+  const command = { _tag: "DeleteUser", ...(yield* stamp), tenant: yield* tenant, name: yield* pathPart("name") } as const
+  yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
+  if (command.tenant === defaultTenant) yield* forgetAmqpUser(command.name)
+  yield* audited(command.tenant, "user-delete", command.name)
+  return done
+})
+
+/** Each is a change of its own; those that wait together are written together. */
+const importedAtOnceMax = 64
+
+/** Takes users over with the hashes of their passwords. Who is there already stays: importing twice changes nothing. */
+const importUsers = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const setting = "admin.importBytesMax"
+  const bytesMax = Math.floor((yield* ServerSettings).live.current[setting] / 2)
+  const { mosquitto } = yield* body(ImportUsersBody, { bytesMax, setting })
+  const { skipped: unreadable, users } = yield* inSteps(() => parsePasswordFileInSteps(mosquitto))
+  const skipped = [...unreadable]
+  const { submit } = yield* Controller
+  let added = 0
+  let known = 0
+  const put = ({ name, passwordHash }: (typeof users)[number]) =>
+    Effect.gen(function* () {
+      const wished = { tenant: tenantId, name, superuser: false, passwordHash, replacing: null }
+      const result = yield* Effect.either(submit({ _tag: "PutUser", ...(yield* stamp), ...wished }))
+      if (Either.isRight(result)) added++
+      else if (result.left._tag === "UserChanged") known++
+      else if (result.left._tag === "InvalidField") skipped.push(`${name}: ${result.left.message}`)
+      // Whatever else it is holds for all who follow.
+      else return yield* Effect.fail(ofMetadata(result.left))
+    })
+  yield* Effect.forEach(users, put, { concurrency: importedAtOnceMax, discard: true })
+  yield* audited(tenantId, "user-import", String(added))
+  const report: UserImportReport = { added, known, skipped }
+  return ok(report)
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/users", listUsers),
+  HttpRouter.get("/users/:name", showUser),
+  HttpRouter.put("/users/:name", putUser),
+  HttpRouter.del("/users/:name", deleteUser),
+  HttpRouter.post("/users/import", importUsers)
+)

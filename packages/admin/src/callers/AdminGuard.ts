@@ -1,0 +1,169 @@
+/**
+ * Who may use `/api`: whoever brings `admin.token` as a bearer token, the token of somebody who signed in, or one of an identity provider; where there is no
+ * `admin.token`, programs on this machine too. A foreign web page is none: a request with a foreign `Host` (a name that was made to lead here)
+ * or another `Origin` than this server is refused.
+ */
+import { createHash, timingSafeEqual } from "node:crypto"
+import { TLSSocket } from "node:tls"
+import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import type { Live } from "@effectmq/schemas/config/Live"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { isLoopback } from "@effectmq/network/Loopback"
+import { isJwt } from "@effectmq/security/core/OAuthBearer"
+import { type AdminCallerService, administrator, nobody } from "./AdminCaller.js"
+import { AdminError } from "../http/AdminRequest.js"
+import { isSignInToken, type SignedIn, type SignIns } from "./SignIns.js"
+import type { WrongGuesses } from "./WrongGuesses.js"
+
+export interface SignInOptions {
+  /** Whether people may sign in from other machines without TLS. */
+  readonly plainHttp: boolean
+  readonly sessionMinutes: number
+  /** The limit on the sign-ins of this node. Default 1,000. */
+  readonly countMax?: number
+}
+
+/** What the guard knows, and who signs people in needs too. */
+export interface Gate {
+  readonly token: string | undefined
+  readonly signIn: Live<SignInOptions>
+  readonly signIns: SignIns
+  readonly guesses: WrongGuesses
+  /** Set while the API is served, where an identity provider checks tokens. */
+  tokens?: ProviderTokens | undefined
+  /** Set while the API is served, where there is an audit topic. */
+  onWrongToken?: ((address: string) => void) | undefined
+  /** Set while the API is served, where there are bans. */
+  isBanned?: ((caller: AdminCallerService, address: string) => boolean) | undefined
+}
+
+export interface ProviderTokens {
+  callerOf(token: string, address: string): Effect.Effect<AdminCallerService, AdminError>
+  /** Of a caller that `callerOf` gave. */
+  loginOf(caller: AdminCallerService): SignedIn | undefined
+}
+
+export const signInPath = "/api/v1/sign-in"
+export const signOnPath = `${signInPath}/oidc`
+
+const digest = (text: string): Buffer => createHash("sha256").update(text).digest()
+
+export const sameText = (given: string, expected: string): boolean => timingSafeEqual(digest(given), digest(expected))
+
+const hostName = (header: string): string =>
+  header.startsWith("[") ? header.slice(1, header.indexOf("]")) : (header.split(":")[0] ?? "")
+
+const forbidden = (message: string) => new AdminError({ status: 403, error: "Forbidden", message })
+export const unauthorized = (message: string) => new AdminError({ status: 401, error: "Unauthorized", message })
+
+export const noRole = new AdminError({
+  status: 403,
+  error: "NoRole",
+  message:
+    "this user has no role in the admin API: an administrator can grant one with effectmq user role, or effectmq role grant"
+})
+
+export const banned = new AdminError({ status: 403, error: "Banned", message: "this user or its address is banned" })
+
+type Request = HttpServerRequest.HttpServerRequest
+
+export const addressOf = (request: Request): string => Option.getOrElse(request.remoteAddress, () => "")
+
+/** Closes the request's connection, even if the client does not read. */
+export const disconnect = (request: Request): void => void NodeHttpServerRequest.toIncomingMessage(request).socket.destroy()
+
+const isOverTls = (request: Request): boolean => NodeHttpServerRequest.toIncomingMessage(request).socket instanceof TLSSocket
+
+export const bearerOf = (request: Request): string | undefined =>
+  /^Bearer +(.+)$/i.exec(request.headers["authorization"] ?? "")?.[1]
+
+/** Whether passwords may be sent this way. */
+export const isPrivate = (request: Request, { signIn }: Gate): boolean =>
+  isOverTls(request) || isLoopback(addressOf(request)) || signIn.current.plainHttp
+
+/** A page names where it comes from; behind a proxy that may be `https` where we hear `http`. */
+const isForeignPage = ({ headers }: Request): boolean => {
+  const { host = "", origin } = headers
+  return origin !== undefined && origin.replace(/^https?:\/\//, "") !== host
+}
+
+export const tooManyGuesses = (waitMs: number) =>
+  new AdminError({
+    status: 429,
+    error: "TooManyGuesses",
+    message: `too many failed logins from this address: try again in ${Math.ceil(waitMs / 1000)} seconds`
+  })
+
+const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<AdminCallerService, AdminError> => {
+  const { guesses, token } = gate
+  const tokens = isPrivate(request, gate) ? gate.tokens : undefined
+  // After a restart every open page brings its old token. That is no guess at an admin token of another form.
+  if (isSignInToken(given) && !isSignInToken(token ?? ""))
+    return Effect.fail(unauthorized("the session has expired: sign in again"))
+  const address = addressOf(request)
+  // A signature cannot be guessed, and expired tokens must not shut out others behind the same address.
+  if (tokens !== undefined && isJwt(given) && !isJwt(token ?? "")) return tokens.callerOf(given, address)
+  const check = Effect.suspend(() => {
+    if (token !== undefined && sameText(given, token)) return Effect.succeed(administrator)
+    if (tokens !== undefined) return tokens.callerOf(given, address)
+    gate.onWrongToken?.(address)
+    return Effect.fail(
+      gate.tokens === undefined
+        ? unauthorized("a bearer token is needed: see admin.token, or sign in again")
+        : unauthorized("that is not the admin token, and other tokens need TLS from other machines (admin.tls.certFile)")
+    )
+  })
+  // While the provider is down the guess counts too: it was compared with the admin token.
+  return guesses.attempt(check, { address, guess: given, isWrong: (error) => error !== noRole, refusal: tooManyGuesses })
+}
+
+/** Nobody has said who they are: only where there is no token, and only programs and our own page on this machine. */
+const byMachine = (request: Request, gate: Gate): Effect.Effect<AdminCallerService, AdminError> => {
+  if (gate.token !== undefined) return Effect.fail(unauthorized("a bearer token is needed: see admin.token"))
+  const { host = "", origin } = request.headers
+  if (!isLoopback(addressOf(request))) {
+    return Effect.fail(
+      isPrivate(request, gate)
+        ? unauthorized("sign in first: access from other machines requires a user with a role, or admin.token")
+        : forbidden("without admin.token the admin API answers only on the broker's own machine")
+    )
+  }
+  // The dashboard's own requests name the address that they go to.
+  const ownOrigin = `${isOverTls(request) ? "https" : "http"}://${host}`
+  return !isLoopback(hostName(host)) || (origin !== undefined && origin !== ownOrigin)
+    ? Effect.fail(forbidden("without admin.token the admin API refuses cross-origin requests"))
+    : Effect.succeed(administrator)
+}
+
+const identify = (gate: Gate): Effect.Effect<AdminCallerService, AdminError, Request> =>
+  Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) => {
+    if ((request.method === "POST" && request.url === signInPath) || request.url === signOnPath) {
+      if (isForeignPage(request)) return Effect.fail(forbidden("sign-in is allowed only from the broker's own dashboard"))
+      return isPrivate(request, gate)
+        ? Effect.succeed(nobody)
+        : Effect.fail(
+            forbidden("signing in from another machine needs TLS (admin.tls.certFile), or the setting admin.signIn.plainHttp")
+          )
+    }
+    const given = bearerOf(request)
+    if (given === undefined) return byMachine(request, gate)
+    return Effect.flatMap(gate.signIns.refresh(given), () => {
+      const signedIn = gate.signIns.find(given, Date.now())
+      if (signedIn !== undefined) return Effect.succeed(signedIn)
+      // A local user whose sign-in has ended must not gain the rights of the machine.
+      const isChecked = isSignInToken(given) || gate.token !== undefined || gate.tokens !== undefined
+      return isChecked ? byToken(request, given, gate) : byMachine(request, gate)
+    })
+  })
+
+/** Finds the caller of a request, for every HTTP API of the broker, and refuses one who is banned. */
+export const guard = (gate: Gate): Effect.Effect<AdminCallerService, AdminError, Request> =>
+  Effect.flatMap(HttpServerRequest.HttpServerRequest, (request) =>
+    Effect.filterOrFail(
+      identify(gate),
+      (caller) => gate.isBanned?.(caller, addressOf(request)) !== true,
+      () => banned
+    )
+  )

@@ -1,0 +1,48 @@
+/**
+ * `/backlog`: where most messages wait, in all protocols.
+ */
+import type { BacklogEntry } from "@effectmq/schemas/admin/Backlog"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import { knownTenant, ok, query } from "../http/AdminRequest.js"
+import { ServedProtocols } from "../Protocol.js"
+import { BacklogQuery } from "../http/Queries.js"
+
+/** Of all that it is given it keeps those with most messages. */
+class Largest {
+  private kept: Array<BacklogEntry> = []
+  /** What there is less of is passed over. */
+  private least = 0
+
+  constructor(private readonly countMax: number) {}
+
+  add(kind: BacklogEntry["kind"], name: string, messages: number): void {
+    if (messages <= this.least) return
+    this.kept.push({ kind, name, messages })
+    if (this.kept.length >= 2 * this.countMax) this.inOrder()
+  }
+
+  inOrder(): ReadonlyArray<BacklogEntry> {
+    this.kept.sort((left, right) => right.messages - left.messages)
+    if (this.kept.length >= this.countMax) {
+      this.kept.length = this.countMax
+      this.least = this.kept.at(-1)?.messages ?? 0
+    }
+    return this.kept
+  }
+}
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get(
+    "/backlog",
+    Effect.gen(function* () {
+      const { limit, tenant } = yield* query(BacklogQuery)
+      yield* knownTenant(tenant)
+      const largest = new Largest(limit)
+      for (const protocol of (yield* ServedProtocols).values()) {
+        yield* protocol.backlog?.(tenant, (kind, name, messages) => largest.add(kind, name, messages)) ?? Effect.void
+      }
+      return ok(largest.inOrder())
+    })
+  )
+)

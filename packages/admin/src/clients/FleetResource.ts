@@ -1,0 +1,96 @@
+/**
+ * What lets a fleet log in fast. `/devices`: users with generated secrets, which are shown once. `/password-policy`: a tenant's hash cost.
+ */
+import { clusterHas, versionOf } from "@effectmq/schemas/Features"
+import { retryOnConflict } from "@effectmq/metadata/retryOnConflict"
+import { sameUser } from "@effectmq/metadata/core/preconditions"
+import { randomBytes } from "node:crypto"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { userOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { AddDevicesBody, type DeviceReport } from "@effectmq/schemas/admin/Users"
+import { PasswordPolicy, passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
+import { deviceRandomBytes, deviceSecretOf, isDeviceHash } from "@effectmq/security/core/DeviceSecret"
+import { passwordPolicyOf } from "@effectmq/security/TenantPasswords"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as Effect from "effect/Effect"
+import { AdminError, audited, body, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
+
+/** Each is a change of its own; those that wait together are written together. */
+const addedAtOnceMax = 64
+const auditedNamesMax = 10
+
+/** Answers with all that was stored also where some fail, because a secret cannot be read later. */
+const addDevices = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const { names, rotate } = yield* body(AddDevicesBody)
+  const metadata = yield* Metadata
+  const { submit } = yield* Controller
+  if (!clusterHas(metadata.image(), "device-secrets")) {
+    return yield* new AdminError({
+      status: 409,
+      error: "UpgradeNeeded",
+      message: `all nodes must run ${versionOf("device-secrets")} or later`
+    })
+  }
+  let outage: string | undefined
+  const add = (name: string) =>
+    Effect.gen(function* () {
+      const known = userOf(metadata.image(), tenantId, name)
+      if (outage !== undefined) return { name, reason: outage }
+      if (known !== undefined && !rotate) return { name, reason: "it already exists" }
+      if (known !== undefined && !isDeviceHash(known.passwordHash)) return { name, reason: "it is a user with a password" }
+      const { passwordHash, secret } = deviceSecretOf(randomBytes(deviceRandomBytes))
+      const kept = { superuser: known?.superuser ?? false, ...(known?.role && { role: known.role }) }
+      const user = { tenant: tenantId, name, passwordHash, ...kept, replacing: known?.passwordHash ?? null }
+      yield* submit({ _tag: "PutUser", ...(yield* stamp), ...user, preconditions: [sameUser(tenantId, name, known)] })
+      return { name, secret }
+    }).pipe(
+      retryOnConflict,
+      Effect.catchAll(({ _tag, message }) => {
+        if (_tag === "MetadataUnavailable") outage = message
+        return Effect.succeed({ name, reason: message })
+      })
+    )
+  const outcomes = yield* Effect.forEach(new Set(names), add, { concurrency: addedAtOnceMax })
+  const report: DeviceReport = {
+    devices: outcomes.flatMap(({ name, ...one }) =>
+      "secret" in one && one.secret !== undefined ? [{ name, secret: one.secret }] : []
+    ),
+    skipped: outcomes.flatMap(({ name, ...one }) =>
+      "reason" in one && one.reason !== undefined ? [{ name, reason: one.reason }] : []
+    )
+  }
+  const { length } = report.devices
+  const first = report.devices.slice(0, auditedNamesMax).map(({ name }) => name)
+  if (length > 0)
+    yield* audited(tenantId, "device-secrets", String(length), `${first.join(", ")}${length > first.length ? ", ..." : ""}`)
+  return HttpServerResponse.setHeader(ok(report), "cache-control", "no-store")
+})
+
+const showPolicy = Effect.gen(function* () {
+  return okWithTag(passwordPolicyOf((yield* Metadata).image(), yield* tenant) ?? {})
+})
+
+const putPolicy = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const policy = yield* body(PasswordPolicy)
+  const attempt = Effect.gen(function* () {
+    const { revision = 0, value = {} } =
+      Definitions.get((yield* Metadata).image(), passwordPolicies, tenantId, passwordPolicyName) ?? {}
+    yield* checkIfMatch("the password policy", value)
+    yield* Definitions.change(tenantId, [Definitions.put(passwordPolicies, passwordPolicyName, policy, revision)])
+  })
+  yield* readThenWrite(attempt)
+  const detail = `hash cost ${policy.hashCost ?? "standard"}, imported hashes ${policy.keepImportedHashes === true ? "kept" : "replaced"}`
+  yield* audited(tenantId, "password-policy", tenantId, detail)
+  return ok(policy)
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.post("/devices", addDevices),
+  HttpRouter.get("/password-policy", showPolicy),
+  HttpRouter.put("/password-policy", putPolicy)
+)

@@ -1,0 +1,48 @@
+/**
+ * `/encryption`: the progress of encryption at rest on each node, and the rotation of keys.
+ */
+import { sameConfig } from "@effectmq/metadata/core/preconditions"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { EncryptionStatus, type NodeEncryption, RotationBegun } from "@effectmq/schemas/admin/Encryption"
+import { KeyRotation } from "@effectmq/storage/KeyRotation"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import { AdminError, audited, ok, readThenWrite } from "../http/AdminRequest.js"
+import { administrator, type Routes, viewer } from "../Routes.js"
+import { ServerSettings } from "../ServerSettings.js"
+
+const key = "encryption.keyGeneration"
+
+const ownStatus = Effect.map(Effect.serviceOption(KeyRotation), (rotation) => Option.getOrUndefined(rotation)?.status())
+
+const status = Effect.gen(function* () {
+  const node: NodeEncryption = { nodeId: (yield* ServerSettings).live.current["node.id"], keys: yield* ownStatus }
+  return ok([node])
+})
+
+/** The generation is a setting of the cluster, so a node that is down rotates when it returns. */
+const rotate = Effect.gen(function* () {
+  const own = yield* ownStatus
+  if (own === undefined) {
+    const message = "this node does not encrypt: start it with encryption.keyFile or encryption.vault.url"
+    return yield* Effect.fail(new AdminError({ status: 409, error: "NotEncrypted", message }))
+  }
+  const attempt = Effect.gen(function* () {
+    const image = (yield* Metadata).image()
+    const value = Math.max(own.wantedGeneration, Number(image.configByKey.get(key)) || 0) + 1
+    yield* (yield* Controller).submit({ _tag: "SetConfig", ...(yield* stamp), key, value, preconditions: [sameConfig(image)] })
+    return value
+  })
+  const generation = yield* readThenWrite(attempt)
+  yield* audited("", "encryption-rotate", `generation ${generation}`)
+  return ok({ generation })
+})
+
+export const routes: Routes = {
+  "GET /encryption": viewer("Encryption progress of each node", { answer: EncryptionStatus }),
+  "POST /encryption/rotate": administrator("Makes all nodes rewrite their data with new keys", { answer: RotationBegun })
+}
+
+export const router = HttpRouter.empty.pipe(HttpRouter.get("/encryption", status), HttpRouter.post("/encryption/rotate", rotate))

@@ -1,0 +1,90 @@
+/**
+ * `/config`: what the node runs with; and what the cluster's metadata says over what its nodes were started with.
+ */
+import { levelOf } from "@effectmq/metadata/core/compatibility"
+import { sameConfig } from "@effectmq/metadata/core/preconditions"
+import { PutConfigBody } from "@effectmq/schemas/admin/Config"
+import { restartNote } from "@effectmq/schemas/config/AtStart"
+import { judgeChange, type StoredValue } from "@effectmq/schemas/config/DynamicSettings"
+import { environmentNameOf } from "@effectmq/schemas/config/Settings"
+import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import { runningEntries } from "./ConfigEntries.js"
+import { clashes, configuredNow, ServerSettings } from "../ServerSettings.js"
+import { AdminError, audited, badRequest, body, notFound, ok, pathPart, readThenWrite } from "../http/AdminRequest.js"
+
+const entries = Effect.zipWith(ServerSettings, Metadata, (settings, metadata) =>
+  runningEntries(withDefaultsAt(configuredNow(settings), levelOf(metadata.image())), settings.overlaid.current)
+)
+
+const entryOf = (name: string) => Effect.map(entries, (all) => all.find((each) => each.key === name))
+
+const showKey = Effect.gen(function* () {
+  const name = yield* pathPart("key")
+  const entry = yield* entryOf(name)
+  return entry === undefined ? yield* Effect.fail(notFound(`unknown configuration key ${name}`)) : ok(entry)
+})
+
+/** The value to keep; refused where it does not fit what this node was started with. */
+const judged = (name: string, value: unknown) =>
+  Effect.gen(function* () {
+    const configured = configuredNow(yield* ServerSettings)
+    const stored: Iterable<readonly [string, StoredValue]> = (yield* Metadata).image().configByKey.inOrder()
+    const verdict = judgeChange(configured, stored, clashes, name, value)
+    if (Either.isRight(verdict)) return verdict.right
+    if (verdict.left._tag === "ConfigError") return yield* Effect.fail(badRequest(verdict.left.message))
+    return yield* Effect.fail(
+      new AdminError({
+        status: 409,
+        error: "ReadAtStart",
+        message:
+          `${name} is read when a node starts: ${verdict.left.reason}. It needs a restart: ` +
+          `set it in the file, as ${environmentNameOf(name)} or with --set, and start the node again` +
+          (restartNote(name) === undefined ? "" : `. ${restartNote(name)}`)
+      })
+    )
+  })
+
+/** Two settings can each be valid alone and conflict with each other, so a change applies only to the configuration that it was judged with. */
+const otherKeysUnchanged = Effect.map(Metadata, (metadata) => [sameConfig(metadata.image())])
+
+const setKey = Effect.gen(function* () {
+  const name = yield* pathPart("key")
+  const wished = yield* body(PutConfigBody)
+  const attempt = Effect.gen(function* () {
+    const preconditions = yield* otherKeysUnchanged
+    const value = yield* judged(name, wished.value ?? null)
+    if (value === undefined) return yield* Effect.die(new Error("a judged value is a value"))
+    yield* (yield* Controller).submit({ _tag: "SetConfig", ...(yield* stamp), key: name, value, preconditions })
+    return value
+  })
+  const value = yield* readThenWrite(attempt)
+  // Secrets cannot be set here, so the value may be told.
+  yield* audited(defaultTenant, "config-set", name, JSON.stringify(value))
+  return ok(yield* entryOf(name))
+})
+
+/** Answers with what holds instead; with nothing where the key is of another version. */
+const unsetKey = Effect.gen(function* () {
+  const name = yield* pathPart("key")
+  const attempt = Effect.gen(function* () {
+    const preconditions = yield* otherKeysUnchanged
+    yield* judged(name, undefined)
+    yield* (yield* Controller).submit({ _tag: "UnsetConfig", ...(yield* stamp), key: name, preconditions })
+  })
+  yield* readThenWrite(attempt)
+  yield* audited(defaultTenant, "config-unset", name)
+  return ok((yield* entryOf(name)) ?? null)
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/config", Effect.map(entries, ok)),
+  HttpRouter.get("/config/:key", showKey),
+  HttpRouter.put("/config/:key", setKey),
+  HttpRouter.del("/config/:key", unsetKey)
+)

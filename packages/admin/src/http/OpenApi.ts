@@ -1,0 +1,114 @@
+/**
+ * `/openapi.json`: the admin API for programs that read OpenAPI 3.1, made from the table of routes and so from the schemas that check requests.
+ */
+import { AdminErrorBody } from "@effectmq/schemas/admin/AdminError"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import * as JSONSchema from "effect/JSONSchema"
+import type * as Schema from "effect/Schema"
+import * as SchemaAST from "effect/SchemaAST"
+import { version } from "@effectmq/schemas/Version"
+import { ok } from "./AdminRequest.js"
+import type { Routes, RouteWords } from "../Routes.js"
+
+/** Named schemas that others refer to. */
+const definitions: Record<string, JSONSchema.JsonSchema7> = {}
+
+/** As it travels. What comes may have no field too many; what goes may gain some in a later release. */
+const jsonSchema = (ast: SchemaAST.AST, fields: "strict" | "allow" = "strict"): object =>
+  JSONSchema.fromAST(ast, {
+    definitions,
+    definitionPath: "#/components/schemas/",
+    target: "openApi3.1",
+    additionalPropertiesStrategy: fields
+  })
+
+const content = (schema: Schema.Schema.Any, fields: "strict" | "allow") => ({
+  "application/json": { schema: jsonSchema(schema.ast, fields) }
+})
+
+/** Effect gives some schemas an identifier that may stand only once in a document. */
+const withoutIdentifiers = (value: unknown): unknown => {
+  if (Array.isArray(value)) return value.map(withoutIdentifiers)
+  if (typeof value !== "object" || value === null) return value
+  return Object.fromEntries(
+    Object.entries(value).flatMap(([name, each]) => (name === "$id" ? [] : [[name, withoutIdentifiers(each)]]))
+  )
+}
+
+/** What may be absent is said by `required`. */
+const given = (ast: SchemaAST.AST): SchemaAST.AST =>
+  SchemaAST.isUnion(ast) ? SchemaAST.Union.make(ast.types.filter((each) => !SchemaAST.isUndefinedKeyword(each))) : ast
+
+/** Numbers of a query travel as text; what is said of them is what they may be. */
+const parametersOf = ({ query }: RouteWords): ReadonlyArray<object> => {
+  if (query === undefined) return []
+  const optional = new Set(
+    SchemaAST.getPropertySignatures(SchemaAST.encodedAST(query.ast)).flatMap(({ isOptional, name }) => (isOptional ? [name] : []))
+  )
+  return SchemaAST.getPropertySignatures(SchemaAST.typeAST(query.ast)).map(({ name, type }) => ({
+    name,
+    in: "query",
+    required: !optional.has(name),
+    schema: jsonSchema(given(type))
+  }))
+}
+
+const pathParametersOf = (path: string) =>
+  Array.from(path.matchAll(/:(\w+)/g), ([, name]) => ({ name, in: "path", required: true, schema: { type: "string" } }))
+
+const successOf = ({ answer, contentType }: RouteWords): object => {
+  if (contentType !== undefined) {
+    return { "200": { description: "The file", content: { [contentType]: { schema: { type: "string", format: "binary" } } } } }
+  }
+  return answer === undefined
+    ? { "204": { description: "Done" } }
+    : { "2XX": { description: "Done", content: content(answer, "allow") } }
+}
+
+/** For programs that make functions of routes: `GET /users/:name` is `getUsersName`. */
+const operationId = (method: string, path: string): string =>
+  method.toLowerCase() + path.replace(/\W+(\w)/g, (_, first: string) => first.toUpperCase())
+
+const operationOf = (method: string, path: string, words: RouteWords): object => ({
+  operationId: operationId(method, path),
+  summary: words.about,
+  description: words.role === "anybody" ? "For anybody." : `For the role ${words.role} and above.`,
+  parameters: [...pathParametersOf(path), ...parametersOf(words)],
+  ...(words.body === undefined ? {} : { requestBody: { required: true, content: content(words.body, "strict") } }),
+  responses: {
+    ...successOf(words),
+    default: { description: "Refused", content: { "application/json": { schema: { $ref: "#/components/schemas/Error" } } } }
+  },
+  ...(words.role === "anybody" ? { security: [] } : {})
+})
+
+export const openApi = (routes: Routes): unknown => {
+  const paths: Record<string, Record<string, object>> = {}
+  for (const [route, words] of Object.entries(routes)) {
+    const [method = "", path = ""] = route.split(" ")
+    const address = path.replace(/:(\w+)/g, "{$1}")
+    paths[address] = { ...paths[address], [method.toLowerCase()]: operationOf(method, path, words) }
+  }
+  const error = jsonSchema(AdminErrorBody.ast, "allow")
+  return withoutIdentifiers({
+    openapi: "3.1.0",
+    info: { title: "EffectMQ admin API", version, license: { name: "Apache-2.0", identifier: "Apache-2.0" } },
+    servers: [{ url: "/api/v1" }],
+    security: [{ bearer: [] }, {}],
+    components: {
+      securitySchemes: { bearer: { type: "http", scheme: "bearer" } },
+      schemas: { ...definitions, Error: error }
+    },
+    paths
+  })
+}
+
+export const router = (routes: Routes) => {
+  let made: unknown
+  const describe = Effect.sync(() => {
+    made ??= openApi(routes)
+    return ok(made)
+  })
+  return HttpRouter.get(HttpRouter.empty, "/openapi.json", describe)
+}

@@ -1,0 +1,28 @@
+/**
+ * `/health/live` says that the process runs, `/health/ready` that it serves clients.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as Effect from "effect/Effect"
+import { anyFaultOf, NodeState, waitsForOf } from "../NodeState.js"
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/health/live", Effect.succeed(HttpServerResponse.unsafeJson({ status: "live" }))),
+  HttpRouter.get(
+    "/health/ready",
+    Effect.gen(function* () {
+      const state = yield* NodeState
+      const problem = yield* anyFaultOf(state)
+      const { phase } = state
+      const waitsFor = waitsForOf(state)
+      const degraded = phase === "serving" ? state.degraded?.() : undefined
+      const answer = {
+        status: phase,
+        ...(problem === undefined ? {} : { fault: problem }),
+        ...(waitsFor === undefined ? {} : { waitsFor }),
+        ...(degraded === undefined ? {} : { degraded })
+      }
+      return HttpServerResponse.unsafeJson(answer, { status: phase === "serving" && problem === undefined ? 200 : 503 })
+    })
+  )
+)

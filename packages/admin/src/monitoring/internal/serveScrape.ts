@@ -1,0 +1,40 @@
+/**
+ * Serves a `ScrapeEndpoint`. Like `/metrics`, it needs no login, and adds up the processes of this node.
+ */
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import * as HttpMiddleware from "@effect/platform/HttpMiddleware"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as Effect from "effect/Effect"
+import { AdminCaller } from "../../callers/AdminCaller.js"
+import { notFound } from "../../http/AdminRequest.js"
+import { AdminServer, type ApiApp, withErrors } from "../../AdminServer.js"
+import type { ScrapeEndpoint } from "../../protocols/AdminView.js"
+import { NodeState } from "../../NodeState.js"
+import { sumMetrics } from "../../forwarding/sumFigures.js"
+import { bodyOf, requestOf } from "../../forwarding/internal/forwardedHttp.js"
+import { textOf } from "../../forwarding/internal/longAnswers.js"
+
+/** `api`: the admin API of this process, without its guard. */
+export const serveScrape = (endpoint: ScrapeEndpoint, api: ApiApp) =>
+  Effect.gen(function* () {
+    const { listen } = yield* AdminServer
+    if (listen === undefined) return
+    const state = yield* NodeState
+    const app = Effect.gen(function* () {
+      const { method, url } = yield* HttpServerRequest.HttpServerRequest
+      if (method !== "GET" && method !== "HEAD") return yield* notFound(`there is no ${method} ${url}`)
+      const path = `/api/v1${yield* endpoint.pathOf(url)}`
+      const own = yield* api.pipe(
+        // A scrape must not wait for the leader of the metadata.
+        Effect.provideService(AdminCaller, { role: "viewer", user: undefined, isWatching: true }),
+        Effect.provideService(HttpServerRequest.HttpServerRequest, requestOf("GET", path, ""))
+      )
+      const others = yield* state.ofProcesses?.(path) ?? Effect.succeed([])
+      if (others.length === 0) return own
+      const text = sumMetrics([textOf({ body: yield* Effect.promise(() => bodyOf(own)) }), ...others])
+      return HttpServerResponse.text(text, { contentType: own.body.contentType ?? "text/plain" })
+    })
+    const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(withErrors(app)))
+    yield* listen(endpoint.listener, endpoint.title, handler)
+  })

@@ -1,0 +1,141 @@
+/**
+ * `/routing/try`: the route explorer. `/subscribers`: the MQTT subscribers of a topic, by the route tables.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import type { Destination } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { PublishRules } from "@effectmq/messaging/core/PublishRules"
+import { topicNameError } from "@effectmq/messaging/core/TopicFilter"
+import * as Interceptor from "@effectmq/messaging/Interceptor"
+import { standInClientId } from "@effectmq/messaging/StandIn"
+import { Messaging } from "@effectmq/messaging/Messaging"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { type AmqpRouting, RouteTrial, Subscribers, TryRouteBody } from "@effectmq/schemas/admin/Routing"
+import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { Authorizer } from "@effectmq/security/Authorizer"
+import { Bans } from "@effectmq/security/Bans"
+import * as Clock from "effect/Clock"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import * as Option from "effect/Option"
+import { AdminError, badRequest, body, knownTenant, ok, query, tenant } from "../http/AdminRequest.js"
+import { typedContent } from "../topics/internal/typedContent.js"
+import { subscribersListedMax, sumSubscribers } from "../forwarding/ListOrder.js"
+import { ServedProtocols } from "../Protocol.js"
+import { SubscribersQuery, TenantQuery } from "../http/Queries.js"
+import { type Routes, viewer } from "../Routes.js"
+import { ServerSettings } from "../ServerSettings.js"
+import { connectionOf } from "./TrialRights.js"
+import { ClusterLook } from "../watches/Watches.js"
+
+export { ClusterLook }
+
+export const routes: Routes = {
+  "POST /routing/try": viewer("Where a message would go, and what would stop it; changes nothing", {
+    query: TenantQuery,
+    body: TryRouteBody,
+    answer: RouteTrial
+  }),
+  "GET /subscribers": viewer("The MQTT subscribers that a topic matches", { query: SubscribersQuery, answer: Subscribers })
+}
+
+const listSubscribers = Effect.gen(function* () {
+  const { topic, ...wished } = yield* query(SubscribersQuery)
+  const tenantId = yield* knownTenant(wished.tenant)
+  const problem = topicNameError(topic, { lengthMax: 65_535, levelsMax: 65_535 })
+  if (problem !== undefined) return yield* badRequest(`invalid topic name: ${problem}`)
+  const spaces = (yield* Messaging).spaces().filter((space) => space.tenant === tenantId)
+  const parts: Array<Subscribers> = []
+  for (const space of spaces) {
+    const { crowd, direct: matches, groups } = space.routes.routeWithCrowd(topic)
+    const direct = matches.filter(({ subscriber }) => subscriber.clientId !== standInClientId)
+    const listed = direct.slice(0, subscribersListedMax)
+    let clientCount = direct.length
+    yield* visitInSteps(crowd?.matches() ?? [], (match) => {
+      if (clientCount++ < subscribersListedMax) listed.push(match)
+    })
+    parts.push({
+      clientCount,
+      clients: listed.map(({ noLocal, qos, subscriber: { clientId, online } }) => ({
+        clientId,
+        qos,
+        connected: online,
+        noLocal
+      })),
+      groups: groups
+        .slice(0, 1000)
+        .map(({ filter, name, onlineCount, size }) => ({ name, filter, members: size, connected: onlineCount }))
+    })
+  }
+  return ok(sumSubscribers(parts))
+})
+
+const destinationOf = ({ destination, key, protocol, retain }: TryRouteBody): Destination =>
+  protocol === "amqp"
+    ? { to: "exchange", exchange: destination, routingKey: key ?? "" }
+    : protocol === "mqtt"
+      ? { to: "mqtt", topic: destination, retain }
+      : { to: "topic", topic: destination, key }
+
+const tryRoute = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const asked = yield* body(TryRouteBody)
+  const { address, clientId, groups, key, protocol, retain, user } = asked
+  if (protocol === "mqtt" && key !== undefined) return yield* badRequest("an MQTT message has no key")
+  if (protocol !== "mqtt" && retain === true) return yield* badRequest("only an MQTT message can be retained")
+  const authorizer = yield* Effect.mapError(
+    Effect.serviceOptional(Authorizer),
+    () => new AdminError({ status: 501, error: "NotImplemented", message: "the admin API was composed without an Authorizer" })
+  )
+  const look = yield* ClusterLook
+  const ask = <A>(path: string, parameters: Record<string, string>) =>
+    Effect.map(look(`${path}?${new URLSearchParams({ tenant: tenantId, ...parameters })}`, "viewer"), ({ status, text }) => {
+      const answer = JSON.parse(text)
+      return { status, result: status === 200 ? Either.right(answer as A) : Either.left(String(answer.message)) }
+    })
+  const settings = (yield* ServerSettings).live.current
+  const options = {
+    rewrite: settings["mqtt.rewrite"],
+    topicLengthMax: settings["mqtt.topicLengthMax"],
+    topicLevelsMax: settings["mqtt.topicLevelsMax"],
+    delayedEnabled: settings["mqtt.delayed.enabled"],
+    delayedSecondsMax: settings["mqtt.delayed.secondsMax"]
+  }
+  const servedByName = yield* ServedProtocols
+  const served = [...servedByName.values()]
+  const storedTopic = servedByName.get("rocketmq")?.storedTopic
+  const bans = Option.getOrUndefined(yield* Effect.serviceOption(Bans))
+  const nowMs = yield* Clock.currentTimeMillis
+  const { RouteExplorer } = yield* Effect.promise(() => import("./internal/RouteExplorer.js"))
+  const explorer = new RouteExplorer({
+    tenant: tenantId,
+    image: (yield* Metadata).image(),
+    authorizer,
+    interceptors: yield* Interceptor.all,
+    publishRules: new PublishRules(options),
+    recordRules: PublishRules.ofRecords(options),
+    subscribers: (topic) => Effect.map(ask<Subscribers>("/subscribers", { topic }), ({ result }) => result),
+    amqp: (trial) =>
+      Effect.map(ask<AmqpRouting>("/amqp/routing", { trial: JSON.stringify(trial) }), ({ result, status }) =>
+        status === 404 ? undefined : result
+      ),
+    banOf: (publisher) => bans?.find?.({ tenant: tenantId, user: publisher.user, ...connectionOf(publisher) }, nowMs),
+    rocketMq: storedTopic && {
+      storedTopic,
+      groups: (topic, limit) =>
+        Effect.map(
+          ask<ReadonlyArray<RocketMqGroupView>>("/rocketmq-groups", { topic, limit: String(limit) }),
+          ({ result }) => result
+        )
+    },
+    readers: (arrival) =>
+      Effect.map(Effect.all(served.flatMap((one) => one.readers?.(tenantId, arrival) ?? [])), (all) => all.flat())
+  })
+  const message = { ...(yield* typedContent(asked)), publisher: { user, groups, clientId, address } }
+  return ok(yield* explorer.explore(protocol, destinationOf(asked), message))
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.post("/routing/try", tryRoute),
+  HttpRouter.get("/subscribers", listSubscribers)
+)

@@ -1,0 +1,92 @@
+/**
+ * `/delayed`: messages that are published later.
+ */
+import { deniesTopic } from "@effectmq/security/Authorizer"
+import { spacesOf } from "../http/AdminRequest.js"
+import type { DelayedSummary, DelayedView } from "@effectmq/schemas/admin/Messages"
+import { type DelayedEntry, exchangeTopic } from "@effectmq/messaging/delayed/Delayed"
+import { Messaging } from "@effectmq/messaging/Messaging"
+import { visitInSteps } from "@effectmq/schemas/Ticks"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import { audited, done, notFound, ok, pathPart, query, tenant } from "../http/AdminRequest.js"
+import { checkMayRead, checkNotDenied } from "../callers/CallerRights.js"
+import { DelayedQuery } from "../http/Queries.js"
+import { messageContent, messageSummary } from "./RetainedResource.js"
+
+/** Each shard group of a cluster counts its ids by itself, so there they end with the group's. */
+const storesOf = (tenantId: string) =>
+  Effect.map(
+    Effect.flatMap(Messaging, (messaging) => spacesOf(messaging, tenantId)),
+    (spaces) => spaces.map(({ delayed, peers }) => ({ delayed, suffix: peers === undefined ? "" : `@${peers.nodeId}` }))
+  )
+
+/** The first `count` messages to fall due. At most twice as many are held and sorted at a time. */
+const soonestIn = (tenantId: string, count: number) =>
+  Effect.gen(function* () {
+    const found: Array<{ readonly entry: DelayedEntry; readonly suffix: string }> = []
+    let dueMsMax = Number.POSITIVE_INFINITY
+    const cut = () => found.sort((left, right) => left.entry.dueMs - right.entry.dueMs).splice(count)
+    for (const { delayed, suffix } of yield* storesOf(tenantId)) {
+      yield* visitInSteps(delayed.entries(), (entry) => {
+        if (entry.dueMs >= dueMsMax || found.push({ entry, suffix }) < 2 * count) return
+        dueMsMax = cut()[0]?.entry.dueMs ?? dueMsMax
+      })
+    }
+    cut()
+    return found
+  })
+
+const summaryOf = ({ dueMs, id, message, scheduling }: DelayedEntry, suffix: string): DelayedSummary => {
+  const summary = messageSummary(message)
+  return { id: id + suffix, dueMs, ...summary, publishedAtMs: scheduling?.receivedAtMs ?? summary.publishedAtMs }
+}
+
+const listDelayed = Effect.gen(function* () {
+  const wished = yield* query(DelayedQuery)
+  const entries = yield* soonestIn(wished.tenant, wished.limit + 1)
+  return ok({
+    messages: entries.slice(0, wished.limit).map(({ entry, suffix }) => summaryOf(entry, suffix)),
+    more: entries.length > wished.limit
+  })
+})
+
+const named = Effect.gen(function* () {
+  const id = yield* pathPart("id")
+  const [found] = (yield* storesOf(yield* tenant))
+    .flatMap(({ delayed, suffix }) => {
+      const entry = delayed.get(id) ?? (id.endsWith(suffix) ? delayed.get(id.slice(0, id.length - suffix.length)) : undefined)
+      return entry === undefined ? [] : [{ delayed, entry, suffix }]
+    })
+    .sort((left, right) => left.entry.dueMs - right.entry.dueMs)
+  return found ?? (yield* Effect.fail(unknown(id)))
+})
+
+const unknown = (id: string) => notFound(`delayed message ${id} not found`)
+
+const showDelayed = Effect.gen(function* () {
+  const { entry, suffix } = yield* named
+  const { topic } = entry.message
+  // Which queues the message of a delayed exchange is for is not known before it is due.
+  const what = topic === exchangeTopic ? "the messages of delayed exchanges" : `the topic ${topic}`
+  yield* checkMayRead(yield* tenant, what, (permissions) => topic !== exchangeTopic && permissions.subscribe(topic))
+  const view: DelayedView = { ...summaryOf(entry, suffix), ...messageContent(entry.message) }
+  return ok(view)
+})
+
+const cancelDelayed = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const { delayed, entry } = yield* named
+  const id = yield* pathPart("id")
+  const { topic } = entry.message
+  yield* checkNotDenied(tenantId, `cancel a message for ${topic}`, (permissions) => deniesTopic(permissions, "publish", topic))
+  if (!delayed.cancel(entry.id)) return yield* Effect.fail(unknown(id))
+  yield* audited(tenantId, "delayed-cancel", id)
+  return done
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/delayed", listDelayed),
+  HttpRouter.get("/delayed/:id", showDelayed),
+  HttpRouter.del("/delayed/:id", cancelDelayed)
+)

@@ -1,0 +1,79 @@
+/**
+ * `/records/:name`: browses a stored topic and produces to it, with the caller's rights.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import { BrokerPublisher, type PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { ProduceBody, RecordPage } from "@effectmq/schemas/admin/Records"
+import * as Effect from "effect/Effect"
+import * as Either from "effect/Either"
+import { AdminCaller } from "../callers/AdminCaller.js"
+import { AdminError, audited, badRequest, body, done, ok, pathPart, query, tenant } from "../http/AdminRequest.js"
+import { callerClientId, callerPermissions, checkMayReadTopic } from "../callers/CallerRights.js"
+import { browseTopic } from "./internal/browseTopic.js"
+import { typedContent } from "./internal/typedContent.js"
+import { ServedProtocols } from "../Protocol.js"
+import { BrowseQuery, TenantQuery } from "../http/Queries.js"
+import { operator, type Routes, viewer } from "../Routes.js"
+import { show } from "./TopicsResource.js"
+
+export const routes: Routes = {
+  "GET /records/:name": viewer("A page of a topic, of all partitions; needs the right to read it", {
+    query: BrowseQuery,
+    answer: RecordPage
+  }),
+  "POST /records/:name": operator("Produces a record; needs the right to write the topic", {
+    query: TenantQuery,
+    body: ProduceBody
+  })
+}
+
+const codecs = Effect.map(ServedProtocols, (served) => [...served.values()].find((one) => one.codecs !== undefined)?.codecs)
+
+const browse = Effect.gen(function* () {
+  const wanted = yield* query(BrowseQuery)
+  const topic = yield* show(wanted.tenant, yield* pathPart("name"))
+  yield* checkMayReadTopic(topic)
+  if ((wanted.partition ?? 0) >= topic.partitions) {
+    return yield* badRequest(`topic ${topic.name} has partitions 0 to ${topic.partitions - 1}, not ${wanted.partition}`)
+  }
+  return ok(yield* browseTopic(topic, wanted, yield* codecs))
+})
+
+const errorByCode = {
+  unavailable: { status: 503, error: "Unavailable" },
+  missing: { status: 404, error: "NotFound" },
+  denied: { status: 403, error: "Forbidden" },
+  invalid: { status: 400, error: "BadRequest" }
+} as const
+
+/** Clients and proxies take 503 to mean that the request had no effect. */
+const outcomeUnknown = { status: 504, error: "OutcomeUnknown" } as const
+
+const produce = Effect.gen(function* () {
+  const { key, subject, ...typed } = yield* body(ProduceBody)
+  const topic = yield* show(yield* tenant, yield* pathPart("name"))
+  const permissions = yield* callerPermissions(topic.tenant)
+  const publisher = yield* Effect.mapError(
+    Effect.serviceOptional(BrokerPublisher),
+    () =>
+      new AdminError({ status: 501, error: "NotImplemented", message: "this broker was composed without NodePublisher.layer" })
+  )
+  const content = { ...(yield* typedContent(typed)), isDurable: true }
+  if (subject !== undefined) {
+    if (content.payload === undefined) return yield* badRequest("a subject needs a payload")
+    const encoded = (yield* codecs)?.encode(topic, subject, content.payload) ?? Either.left("this broker has no schema registry")
+    content.payload = (yield* Either.mapLeft(encoded, badRequest)) as Buffer<ArrayBuffer>
+  }
+  const sender = { tenant: topic.tenant, clientId: callerClientId, user: (yield* AdminCaller).user, permissions }
+  const failure = yield* Effect.async<PublishFailure | undefined>((resume) =>
+    publisher.publish(sender, { to: "topic", topic: topic.name, key }, content, (result) => resume(Effect.succeed(result)))
+  )
+  if (failure !== undefined) {
+    const kind = failure.isOutcomeUnknown === true ? outcomeUnknown : errorByCode[failure.code]
+    return yield* new AdminError({ ...kind, message: failure.reason })
+  }
+  yield* audited(topic.tenant, "topic-produce", topic.name)
+  return done
+})
+
+export const router = HttpRouter.empty.pipe(HttpRouter.get("/records/:name", browse), HttpRouter.post("/records/:name", produce))

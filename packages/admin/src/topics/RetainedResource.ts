@@ -1,0 +1,111 @@
+/**
+ * `/retained`: the retained messages of a tenant. A topic is one part of the path, encoded.
+ */
+import { deniesTopic } from "@effectmq/security/Authorizer"
+import { spacesOf } from "../http/AdminRequest.js"
+import type { RetainedSummary, RetainedView } from "@effectmq/schemas/admin/Messages"
+import type { Message } from "@effectmq/messaging/Message"
+import { Messaging } from "@effectmq/messaging/Messaging"
+import { findRetained, removeFromOwners } from "@effectmq/messaging/retained/findRetained"
+import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { filterError, hasWildcard, isNodeFigure } from "@effectmq/messaging/core/TopicFilter"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Effect from "effect/Effect"
+import { ServerSettings } from "../ServerSettings.js"
+import { AdminError, audited, badRequest, done, notFound, ok, pathPart, query, spaceOf, tenant } from "../http/AdminRequest.js"
+import { checkMayRead, checkNotDenied } from "../callers/CallerRights.js"
+import { RetainedQuery } from "../http/Queries.js"
+
+export const messageSummary = (message: Message): RetainedSummary => ({
+  topic: message.topic,
+  qos: message.qos,
+  payloadBytes: message.payloadEnd - message.payloadStart,
+  publisher: message.publisher,
+  publishedAtMs: message.publishedAtMs,
+  expiresAtMs: message.expiresAtMs === 0 ? null : message.expiresAtMs
+})
+
+/** What the list leaves out. */
+export const messageContent = ({ payload, properties = {} }: Message) => {
+  const { contentType, responseTopic, userProperties } = properties
+  return {
+    payloadBase64: payload.toString("base64"),
+    ...(contentType === undefined ? {} : { contentType }),
+    ...(responseTopic === undefined ? {} : { responseTopic }),
+    ...(userProperties === undefined ? {} : { headers: userProperties.map(([name, value]) => ({ name, value })) })
+  }
+}
+
+const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })
+
+const inTime = Timeouts.timeoutFail({
+  duration: "10 seconds",
+  onTimeout: () => unavailable("a shard group that owns retained messages does not answer")
+})
+
+const find = (space: TenantSpace, filter: string, countMax: number) =>
+  Effect.async<ReadonlyArray<Message>>((resume, signal) =>
+    findRetained(
+      space,
+      filter,
+      countMax,
+      (messages) => resume(Effect.succeed(messages)),
+      () => !signal.aborted
+    )
+  ).pipe(inTime)
+
+const findOne = (space: TenantSpace, topic: string) =>
+  Effect.flatMap(hasWildcard(topic) ? Effect.succeed([]) : find(space, topic, 1), ([message]) =>
+    message === undefined ? Effect.fail(notFound(`no message is retained for ${topic}`)) : Effect.succeed(message)
+  )
+
+const listRetained = Effect.gen(function* () {
+  const wished = yield* query(RetainedQuery)
+  const settings = (yield* ServerSettings).live.current
+  const limits = { levelsMax: settings["mqtt.topicLevelsMax"], lengthMax: settings["mqtt.topicLengthMax"] }
+  const problem = filterError(wished.filter, limits)
+  if (problem !== undefined) return yield* Effect.fail(badRequest(`${wished.filter} is not a valid topic filter: ${problem}`))
+  const space = yield* spaceOf(yield* Messaging, wished.tenant)
+  const found = yield* find(space, wished.filter, wished.limit + 1)
+  return ok({
+    messages: found.slice(0, wished.limit).map(messageSummary),
+    more: found.length > wished.limit
+  })
+})
+
+const showRetained = Effect.gen(function* () {
+  const space = yield* spaceOf(yield* Messaging, yield* tenant)
+  const topic = yield* pathPart("topic")
+  yield* checkMayRead(space.tenant, `the topic ${topic}`, (permissions) => permissions.subscribe(topic))
+  const message = yield* findOne(space, topic)
+  const view: RetainedView = { ...messageSummary(message), ...messageContent(message) }
+  return ok(view)
+})
+
+const deleteRetained = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  const spaces = yield* spacesOf(yield* Messaging, tenantId)
+  const topic = yield* pathPart("topic")
+  yield* checkNotDenied(tenantId, `delete the message of ${topic}`, (permissions) => deniesTopic(permissions, "publish", topic))
+  const [first] = spaces
+  if (first?.peers?.retained !== undefined && !isNodeFigure(topic)) {
+    yield* findOne(first, topic)
+    const error = yield* inTime(
+      Effect.async<StorageError | undefined>(
+        (resume) => void removeFromOwners(first, topic, (one) => resume(Effect.succeed(one)))
+      )
+    )
+    if (error !== undefined) return yield* Effect.fail(unavailable(error.message))
+  } else if (spaces.filter(({ retained }) => retained.delete(topic)).length === 0)
+    return yield* Effect.fail(notFound(`no message is retained for ${topic}`))
+  yield* audited(tenantId, "retained-delete", topic)
+  return done
+})
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/retained", listRetained),
+  HttpRouter.get("/retained/:topic", showRetained),
+  HttpRouter.del("/retained/:topic", deleteRetained)
+)

@@ -1,0 +1,61 @@
+/**
+ * `/sealed`: the topics, filters and exchanges that take only sealed payloads.
+ */
+import { filterError } from "@effectmq/messaging/core/TopicFilter"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { SealedDestination, sealedDestinations, sealedName } from "@effectmq/schemas/metadata/Sealing"
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { audited, badRequest, decoded, done, notFound, ofMetadata, ok, pathPart, tenant } from "../http/AdminRequest.js"
+import { TenantQuery } from "../http/Queries.js"
+import { administrator, type Routes, viewer } from "../Routes.js"
+
+const destination = Effect.flatMap(Effect.all({ target: pathPart("target"), name: pathPart("name") }), (parts) =>
+  decoded(SealedDestination, parts, false)
+)
+
+const list = Effect.gen(function* () {
+  const tenantId = yield* tenant
+  return ok(Definitions.list((yield* Metadata).image(), sealedDestinations, tenantId).map(({ value }) => value))
+})
+
+const put = Effect.gen(function* () {
+  const [tenantId, wished] = [yield* tenant, yield* destination]
+  const problem = wished.target === "filter" ? filterError(wished.name, { lengthMax: 1000, levelsMax: 1000 }) : undefined
+  if (problem !== undefined) return yield* Effect.fail(badRequest(problem))
+  yield* Effect.mapError(
+    Definitions.change(tenantId, [Definitions.put(sealedDestinations, sealedName(wished), wished)]),
+    ofMetadata
+  )
+  yield* audited(tenantId, "sealed-put", sealedName(wished))
+  return ok(wished)
+})
+
+const remove = Effect.gen(function* () {
+  const [tenantId, name] = [yield* tenant, sealedName(yield* destination)]
+  if (Definitions.get((yield* Metadata).image(), sealedDestinations, tenantId, name) === undefined) {
+    return yield* Effect.fail(notFound(`${name} does not require sealed payloads`))
+  }
+  yield* Effect.mapError(Definitions.change(tenantId, [Definitions.remove(sealedDestinations, name)]), ofMetadata)
+  yield* audited(tenantId, "sealed-delete", name)
+  return done
+})
+
+const query = TenantQuery
+
+export const routes: Routes = {
+  "GET /sealed": viewer("Destinations that require sealed payloads", { query, answer: Schema.Array(SealedDestination) }),
+  "PUT /sealed/:target/:name": administrator("Makes a topic, filter or exchange refuse unsealed payloads", {
+    query,
+    answer: SealedDestination
+  }),
+  "DELETE /sealed/:target/:name": administrator("Accepts any payload again", { query })
+}
+
+export const router = HttpRouter.empty.pipe(
+  HttpRouter.get("/sealed", list),
+  HttpRouter.put("/sealed/:target/:name", put),
+  HttpRouter.del("/sealed/:target/:name", remove)
+)

@@ -1,0 +1,161 @@
+/**
+ * `/events`: what other paths answer, as server-sent events, again whenever it has changed.
+ */
+import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { sameData } from "@effectmq/schemas/config/Live"
+import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { makePause } from "@effectmq/schemas/Ticks"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Queue from "effect/Queue"
+import * as Stream from "effect/Stream"
+import { AdminCaller, mayAs } from "../callers/AdminCaller.js"
+import { bearerOf, disconnect, sameText } from "../callers/AdminGuard.js"
+import { AdminError, query } from "../http/AdminRequest.js"
+import { AdminServer } from "../AdminServer.js"
+import { bytesOfAnswer, unbrokenSlicesOf } from "./internal/answerBytes.js"
+import { portionBytes } from "./internal/Portion.js"
+import { EventsQuery } from "../http/Queries.js"
+import { isSignInToken } from "../callers/SignIns.js"
+import { type Answer, Watches } from "./Watches.js"
+
+/** Something is sent so often, that proxies keep the connection and both sides notice its end. */
+const heartbeat = "15 seconds"
+
+/** These are looked at for each caller apart. A shared look has no user, and so no right to payloads. */
+const payloadPaths = /^\/(records|retained|delayed)\/|^\/(rules|connectors|schema-checks)\b|^\/[^?]+\/(records|messages)(\?|$)/
+
+/** The line breaks of a long list are left out, because they would end the event's data. */
+function* partsOf(answers: ReadonlyArray<readonly [string, Answer]>): Generator<Buffer> {
+  if (answers.length === 0) yield Buffer.from(":\n\n")
+  for (const [path, answer] of answers) {
+    const bytes = bytesOfAnswer(answer)
+    yield Buffer.from(`data: {"watch":${JSON.stringify(path)},"status":${answer.status},"body":`)
+    yield* unbrokenSlicesOf(bytes.length === 0 ? Buffer.from("null") : bytes)
+    yield Buffer.from("}\n\n")
+  }
+}
+
+/** The events in pieces of limited size. */
+function* piecesOf(answers: ReadonlyArray<readonly [string, Answer]>): Generator<Buffer> {
+  const parts: Array<Buffer> = []
+  let sizeBytes = 0
+  for (const part of partsOf(answers)) {
+    if (sizeBytes >= portionBytes) {
+      yield Buffer.concat(parts.splice(0))
+      sizeBytes = 0
+    }
+    parts.push(part)
+    sizeBytes += part.length
+  }
+  yield Buffer.concat(parts)
+}
+
+const streamOf = (pieces: Iterator<Buffer>): Stream.Stream<Buffer> => {
+  const next = Effect.suspend(() => {
+    const piece = pieces.next()
+    return piece.done === true ? Effect.fail(Option.none()) : Effect.succeed(piece.value)
+  })
+  return Stream.repeatEffectOption(Effect.zipRight(makePause(), next))
+}
+
+const refreshMs = 2000
+
+/** The resources of protocols do not name the server among their needs. */
+const gateOfServer = Effect.map(Effect.serviceOption(AdminServer), (server) => Option.getOrUndefined(server)?.gate)
+
+const stillSignedIn = Effect.gen(function* () {
+  const bearer = bearerOf(yield* HttpServerRequest.HttpServerRequest)
+  const gate = yield* gateOfServer
+  const caller = yield* AdminCaller
+  const byToken = gate?.tokens?.loginOf(caller)
+  if (byToken !== undefined) return () => byToken.caller()?.role === caller.role
+  const isSignedIn = () => {
+    const now = bearer === undefined ? undefined : gate?.signIns.find(bearer, Date.now())
+    // The right to payloads depends on the groups, and a watch keeps those that it began with.
+    return now?.role === caller.role && sameData(now?.external, caller.external)
+  }
+  // The token's form decides, because the sign-in may have ended since the guard admitted the request.
+  if (gate === undefined || bearer === undefined || !isSignInToken(bearer) || sameText(bearer, gate.token ?? ""))
+    return () => true
+  // A stream may be all that a page still asks for.
+  yield* gate.signIns.refresh(bearer).pipe(Effect.delay(refreshMs), Effect.forever, Effect.interruptible, Effect.forkScoped)
+  return isSignedIn
+})
+
+/** For responses that last: tells whether the caller would still be admitted, with the same role. */
+export const stillIn = Effect.gen(function* () {
+  const isSignedIn = yield* stillSignedIn
+  const [gate, caller] = [yield* gateOfServer, yield* AdminCaller]
+  return () => isSignedIn() && gate?.isBanned?.(caller, caller.address ?? "") !== true
+})
+
+const accessEnded = new AdminError({ status: 403, error: "Forbidden", message: "the caller has lost access during the download" })
+
+/**
+ * For downloads: gives an Effect to run before each piece, which fails once the caller would no longer be admitted. It drops the connection
+ * then, because the HTTP server would end the response as if it were complete.
+ */
+export const checkStillIn = Effect.zipWith(stillIn, HttpServerRequest.HttpServerRequest, (holds, request) =>
+  Effect.suspend(() => {
+    if (holds()) return Effect.void
+    disconnect(request)
+    return Effect.fail(accessEnded)
+  })
+)
+
+const tooMany = () =>
+  new AdminError({
+    status: 503,
+    error: "TooManyWatches",
+    message: "too many event streams are open: close some dashboard pages, or raise admin.watchedPathsMax"
+  })
+
+const events = Effect.gen(function* () {
+  const { watch } = yield* query(EventsQuery)
+  const paths = new Set(typeof watch === "string" ? [watch] : watch)
+  const caller = yield* AdminCaller
+  const role = (["administrator", "operator", "viewer"] as const).find((each) => mayAs(caller, each)) ?? "viewer"
+  const watches = yield* Watches
+  const holds = yield* stillIn
+  const wake = yield* Queue.sliding<void>(1)
+  /** The latest of each path: whoever reads slowly gets fewer, not more at once. */
+  const waiting = new Map<string, Answer>()
+  let isOver = false
+  const stops: Array<() => void> = []
+  const stop = Effect.sync(() => {
+    for (const each of stops.splice(0)) each()
+  })
+  // With the request, not with the stream: that never starts for HEAD, or for a caller who has gone.
+  yield* Effect.addFinalizer(() => stop)
+  stops.push(
+    watches.onEnd(() => {
+      isOver = true
+      wake.unsafeOffer(undefined)
+    })
+  )
+  for (const path of paths) {
+    const listener = (answer: Answer) => {
+      waiting.set(path, answer)
+      wake.unsafeOffer(undefined)
+    }
+    const ends = watches.watch(path, role, listener, payloadPaths.test(path) || caller.tenant !== undefined ? caller : undefined)
+    if (ends === undefined) return yield* Effect.fail(tooMany())
+    stops.push(ends)
+  }
+  const next = Effect.gen(function* () {
+    yield* Timeouts.timeoutOption(Queue.take(wake), heartbeat)
+    if (isOver || !holds()) return yield* Effect.fail(Option.none())
+    const answers = [...waiting]
+    waiting.clear()
+    return piecesOf(answers)
+  })
+  return HttpServerResponse.stream(Stream.flatMap(Stream.repeatEffectOption(next), streamOf), {
+    contentType: "text/event-stream",
+    headers: { "cache-control": "no-store", "x-accel-buffering": "no" }
+  })
+})
+
+export const router = HttpRouter.empty.pipe(HttpRouter.get("/events", events))

@@ -1,0 +1,62 @@
+/**
+ * Rights by names and keys, and on the topics that `amq.topic` and streams share with other protocols.
+ */
+import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
+import { deniesTopic, judgesNames, mayUseName, type Permissions, type Subject } from "@effectmq/security/Authorizer"
+import type { NameRights } from "../server/ConnectionContext.js"
+import type { Binder } from "../exchanges/Binding.js"
+import { sharedExchange } from "../exchanges/Route.js"
+import { streamTopicOf } from "../topics/StreamTopics.js"
+import { filterOfKey, topicOfKey } from "../topics/TopicMessage.js"
+
+/** Stands for the publisher of a dead letter, who is not stored with it. */
+export const unknownPublisher = (tenant: string): Subject => ({
+  principal: { tenant, user: "amq.dead-letters", superuser: false },
+  clientId: "",
+  address: "",
+  isAnybody: true
+})
+
+/** `actor`: the user, for messages that are routed later. */
+export const nameRights = (
+  permissions: Permissions,
+  rewritten: (topic: string) => string,
+  actor?: () => Binder | undefined
+): NameRights => {
+  // Where names are judged as topics, the key decides at the two exchanges whose keys name a queue or a topic.
+  const byName = judgesNames(permissions)
+  /** Queues get a message under its key, other protocols under the topic that this is rewritten to. */
+  const mayWrite = (asked: Pick<Permissions, "publish">, exchange: string, routingKey: string): boolean => {
+    if (exchange !== sharedExchange) return true
+    const topic = topicOfKey(routingKey)
+    const target = rewritten(topic)
+    return asked.publish(topic, false) && (target === topic || asked.publish(target, false))
+  }
+  return {
+    actor,
+    configure: (name) => mayUseName(permissions, "configure", name),
+    write: (name) => (!byName && (name === "" || name === sharedExchange)) || mayUseName(permissions, "publish", name),
+    read: (name) => (!byName && name === sharedExchange) || mayUseName(permissions, "subscribe", name),
+    ...(!byName && { writeQueue: (name: string) => permissions.publish(name, false) }),
+    writeTopic: (exchange, routingKey) => mayWrite(permissions, exchange, routingKey),
+    readTopic: (exchange, pattern) => exchange !== sharedExchange || permissions.subscribe(filterOfKey(pattern)),
+    limitsKeys: () => permissions.limitsKeys?.() ?? permissions.key !== undefined,
+    writeKey: (exchange, key) => permissions.key?.("publish", exchange, key) ?? true,
+    readKey: (exchange, key) => permissions.key?.("subscribe", exchange, key) ?? true,
+    writeStream: (topic) => permissions.publish(topic, false),
+    readStream: (topic) => permissions.subscribe(topic),
+    // Declaring a stream first must not open, or set the retention of, a topic that the broker copies other topics' messages into.
+    writeOwnStream: (topic) =>
+      holdsCopies(topic) ? permissions.publish(topic, false) : !deniesTopic(permissions, "publish", topic),
+    readOwnStream: (topic) => (holdsCopies(topic) ? permissions.subscribe(topic) : !deniesTopic(permissions, "subscribe", topic)),
+    seeOwnStream: (queue, isNew) =>
+      holdsCopies(queue)
+        ? (!isNew && (permissions.quietly ?? permissions).subscribe(queue)) || permissions.publish(queue, false)
+        : !deniesTopic(permissions.quietly ?? permissions, "publish", streamTopicOf(queue)) ||
+          !deniesTopic(permissions, "subscribe", streamTopicOf(queue)),
+    seeStream: ({ mqttFilter, name }) =>
+      (mqttFilter === undefined && (permissions.quietly ?? permissions).publish(name, false)) ||
+      permissions.subscribe(mqttFilter ?? name),
+    quietly: { writeTopic: (exchange, routingKey) => mayWrite(permissions.quietly ?? permissions, exchange, routingKey) }
+  }
+}

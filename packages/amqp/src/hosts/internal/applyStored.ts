@@ -1,0 +1,40 @@
+/**
+ * Gives a virtual host its stored definitions in order, with pauses. Each is applied completely before the next begins.
+ * Nearly all are applied at once, and those run no effect, because the effects would cost more than the definition.
+ */
+import { nextTurn, Steps, untilShortTurn } from "@effectmq/schemas/Ticks"
+import * as Effect from "effect/Effect"
+import type { Definition, Policy } from "../Definitions.js"
+import { patternOf } from "../Policies.js"
+
+interface RestoredHost {
+  applyStored(definition: Definition, done: () => void): void
+}
+
+/** The first pattern that a process compiles loads libraries, which takes most of a turn. */
+const compileAlone = Effect.fnUntraced(function* (policy: Policy) {
+  const pattern = patternOf(policy)
+  if (pattern?.loadsLibraries !== true) return
+  yield* Effect.promise(untilShortTurn)
+  pattern.test("")
+  yield* nextTurn
+})
+
+export const applyStored = Effect.fnUntraced(function* (host: RestoredHost, definitions: Iterable<Definition>) {
+  const steps = new Steps()
+  for (const definition of definitions) {
+    if (steps.isDue()) yield* Effect.async<void>((resume) => steps.resume(() => resume(Effect.void)))
+    if (definition.kind === "policy") yield* compileAlone(definition.policy)
+    let isApplied = false
+    let wake: (() => void) | undefined
+    host.applyStored(definition, () => {
+      isApplied = true
+      wake?.()
+    })
+    if (isApplied) continue
+    yield* Effect.async<void>((resume) => {
+      wake = () => resume(Effect.void)
+      if (isApplied) wake()
+    })
+  }
+})

@@ -1,0 +1,114 @@
+/**
+ * The way of a client's message, in both versions of AMQP: the right to its exchange, the pipeline, and its queues.
+ */
+import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
+import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
+import type { Publisher } from "@effectmq/queues/Queue"
+import type { AmqpMessage } from "../AmqpMessage.js"
+import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { replyAddress, replyTakerOf } from "../../amqp091/replies.js"
+import type { Exchange } from "../../exchanges/Exchange.js"
+import { RoutedMessage } from "../../exchanges/RoutedMessage.js"
+import type { HostClient } from "../../access/internal/HostClient.js"
+import { decideMessage, type PassedMessage, passMessage, reachOf, routeTraced } from "./passMessage.js"
+import { checkLimit, limits } from "../../server/internal/limits.js"
+import { indirectWork } from "@effectmq/network/ConnectionBudget"
+
+const checkKey = ({ connection, rights }: HostClient, exchange: string, key: string): void => {
+  if (rights.writeKey?.(exchange, key) === false) throw connection.refused("write", `topic '${key}' in exchange '${exchange}'`)
+}
+
+const checkQueue = ({ connection, rights }: HostClient, name: string): void => {
+  if (rights.writeQueue?.(name) === false) throw connection.refused("write", `queue '${name}'`)
+}
+
+/** @throws AmqpError where it is missing, or the client may not publish to it with that key */
+export const exchangeToPublish = (client: HostClient, name: string, routingKey: string): Exchange => {
+  const { connection, host, rights } = client
+  const exchange = host.exchangeNamed(name)
+  if (!rights.write(name)) throw connection.refused("write", `exchange '${name}'`)
+  if (exchange.declaration.internal)
+    throw new AmqpError("accessRefused", `cannot publish to internal exchange '${name}' in vhost '${host.name}'`)
+  if (name === "") checkQueue(client, routingKey)
+  if (exchange.declaration.type !== "topic") return exchange
+  if (!rights.writeTopic(name, routingKey)) throw connection.refused("write", `topic '${routingKey}' in exchange '${name}'`)
+  checkKey(client, name, routingKey)
+  return exchange
+}
+
+/** The keys in CC and BCC. */
+export const checkCopies = (client: HostClient, message: AmqpMessage, limitsKeys: boolean): void => {
+  const routed = new RoutedMessage(message, message.routingKey)
+  for (const name of ["CC", "BCC"]) {
+    const type = routed.headers().get(name)?.type ?? "A"
+    if (type !== "A")
+      throw new AmqpError("preconditionFailed", `invalid message: {unacceptable_type_in_header,"${name}",${type}}`)
+  }
+  const routingKeys = routed.copyKeys()
+  checkLimit(routingKeys.length, limits.copyKeysMax, "keys in CC and BCC")
+  if (message.exchange === "") for (const key of routingKeys) checkQueue(client, key)
+  if (!limitsKeys) return
+  // A publish cannot yield midway.
+  const workBefore = indirectWork.units
+  for (const key of routingKeys) {
+    checkKey(client, message.exchange, key)
+    checkLimit(indirectWork.units - workBefore, limits.copyKeysWorkMax, "units of work for the rights to keys in CC and BCC")
+  }
+}
+
+const sourceAndGuardOf = (client: HostClient, exchange: Exchange, message: AmqpMessage) => {
+  const { connection, host } = client
+  const { clientId, context, opened, username: user } = connection
+  const mayUseKey = (routingKey: string): boolean => {
+    try {
+      exchangeToPublish(client, exchange.name, routingKey)
+      return true
+    } catch (error) {
+      if (!(error instanceof AmqpError)) throw error
+      return false
+    }
+  }
+  const isDelayed = exchange.isDelayed && new RoutedMessage(message, message.routingKey).delayMs() > 0
+  const from = { tenant: opened?.tenant ?? "", cause: isDelayed ? "delayed" : "publish", clientId, user } as const
+  const rewritten = (topic: string) => host.rewritten(topic)
+  const reach = (routed: AmqpMessage, key: string) => reachOf(host, routed, key)
+  return [from, { rewritten, reach, mayUseKey, bodyBytesMax: context.options.messageSizeMax }] as const
+}
+
+export const decide = (client: HostClient, pipeline: Pipeline, exchange: Exchange, message: AmqpMessage) =>
+  decideMessage(pipeline, message, ...sourceAndGuardOf(client, exchange, message))
+
+export const pass = (client: HostClient, pipeline: Pipeline, exchange: Exchange, message: AmqpMessage): PassedMessage =>
+  passMessage(pipeline, message, ...sourceAndGuardOf(client, exchange, message))
+
+/** Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher. */
+export const give = (
+  client: HostClient,
+  exchange: Exchange,
+  message: AmqpMessage,
+  hasHeaders: boolean,
+  publisher: Publisher | undefined,
+  tag: number,
+  trace?: PublishTrace
+): number => {
+  if (trace !== undefined) return giveTraced(client, exchange, message, trace, publisher, tag)
+  if (exchange.name !== "" || !message.routingKey.startsWith(replyAddress)) {
+    return client.host.router.publish(exchange, message, hasHeaders, publisher, tag, client.rights)
+  }
+  // At most once.
+  const taker = replyTakerOf(client.connection.context, client.host, message.routingKey)
+  if (taker === undefined) return 0
+  taker.reply(message)
+  publisher?.settled(tag, true)
+  return 1
+}
+
+/** Apart from `give`, which makes no closure. */
+const giveTraced = (
+  client: HostClient,
+  exchange: Exchange,
+  message: AmqpMessage,
+  trace: PublishTrace,
+  publisher: Publisher | undefined,
+  tag: number
+): number => routeTraced(trace, publisher, (traced) => give(client, exchange, message, true, traced, tag))

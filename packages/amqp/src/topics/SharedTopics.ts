@@ -1,0 +1,500 @@
+/**
+ * Joins a virtual host with its tenant's topics: what is published to `amq.topic` reaches MQTT subscribers, what they publish reaches the
+ * queues bound there. Messages of delayed exchanges wait in the tenant's delayed delivery.
+ *
+ * An MQTT publish is acknowledged when the queues have it: to the tenant's routes the exchange is a store that takes what matches.
+ */
+import { delayedPrefix, exchangePublisher as self } from "@effectmq/messaging/delayed/Delayed"
+import type { Message } from "@effectmq/messaging/Message"
+import type { Messaging } from "@effectmq/messaging/Messaging"
+import type { PendingTake, StreamBinding } from "@effectmq/messaging/core/RouteTable"
+import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
+import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { noProgress } from "@effectmq/queues/Progress"
+import type { Progress, Publisher, Queue } from "@effectmq/queues/Queue"
+import type { WritePressure } from "@effectmq/queues/WritePressure"
+import { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
+import { Diverted } from "@effectmq/schemas/state/DelayedState"
+import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import { reserveReached } from "@effectmq/storage/disk/withinReserve"
+import * as Effect from "effect/Effect"
+import * as Runtime from "effect/Runtime"
+import type { AmqpMessage } from "../messages/AmqpMessage.js"
+import { decodeDelayed } from "../messages/DelayedMessage.js"
+import type { Binding } from "../exchanges/Binding.js"
+import type { Exchange } from "../exchanges/Exchange.js"
+import { type Admission, admitsQueue, findRoute, type Route, sharedExchange } from "../exchanges/Route.js"
+import { RoutedMessage } from "../exchanges/RoutedMessage.js"
+import type { VirtualHost } from "../hosts/VirtualHost.js"
+import { type KeepFor, QueueHandover } from "../messages/internal/QueueHandover.js"
+import { filterOfKey, fromTopicMessage, keyOfTopic, toTopicMessage, topicOfKey } from "./TopicMessage.js"
+import type { SharedTopics } from "../hosts/VirtualHosts.js"
+import { DueMessages, type Obstacle } from "../messages/internal/DueMessages.js"
+import type { Destination, KeepDiverted, Origin } from "../access/internal/Forwarding.js"
+import { limits } from "../server/internal/limits.js"
+import {
+  deniedKey,
+  divertedAt,
+  fullQueue,
+  jsonOf,
+  publishedBy,
+  sourceIdOfWaiting,
+  toWaiting,
+  valuesOf,
+  withKey
+} from "../messages/internal/WaitingMessage.js"
+import { work, workUnits } from "../exchanges/internal/Work.js"
+import { indirectWork } from "@effectmq/network/ConnectionBudget"
+
+const firstRetryMs = 1000
+
+const nameOf = ({ kind, name }: Destination): string => `${kind}/${name}`
+
+const warningEveryMs = 600_000
+
+type Pending = PendingTake | undefined
+
+/** Tells the tenant's publish what became of it. */
+class Taken implements Publisher {
+  constructor(private readonly pending: PendingTake) {}
+
+  settled(_: number, accepted: boolean): void {
+    this.pending.done(accepted ? undefined : refusal)
+  }
+}
+
+const acknowledgerOf = (publisher: Publisher | undefined) => ({
+  acknowledged: (tag: number, error: StorageError | undefined) => publisher?.settled(tag, error === undefined)
+})
+
+const refusal = definiteError({ reason: "full", message: "a queue refused the message" })
+/** A queue does not say whether a write that has failed may turn out to be stored. */
+const failure = withUnknownOutcome(refusal)
+
+class Joined implements SharedTopics {
+  readonly load = {
+    givenCount: 0,
+    isCongested: () => this.space.log.isCongested,
+    isFull: () => this.space.isBroadcastQueueFull,
+    takeCongested: () => this.space.streams.takeCongested(self)
+  }
+  private host: VirtualHost | undefined = undefined
+  /** How many bindings of `amq.topic` come to each filter. */
+  private readonly countsByFilter = new Map<string, number>()
+  /** The message that was taken last: several filters may match it. */
+  private last: Message | undefined = undefined
+  /** A message comes from the shared topics: it does not go back there. */
+  private isTaking = false
+  /** Of delayed messages that somebody has refused. */
+  private readonly progressByMessage = new WeakMap<Message, Progress>()
+  private readonly handover: QueueHandover
+  private readonly dueMessages: DueMessages
+  private droppedCount = 0
+  /** This binding attracts the messages of all topics while the virtual host is behind. */
+  private readonly catchAll: StreamBinding = { topic: `${self}#expected`, filter: "#", taker: this }
+  private stopExpecting: (() => void) | undefined
+  private readonly warnedAtMsByLine = new Map<string, number>()
+
+  constructor(
+    private readonly space: TenantSpace,
+    private readonly run: (effect: Effect.Effect<void>) => void,
+    private readonly pressure: WritePressure | undefined,
+    private readonly metadata: MetadataService | undefined
+  ) {
+    this.handover = new QueueHandover(
+      space.time,
+      (name) => this.host?.topology.queue(name),
+      () => space.streams.isStopped,
+      pressure
+    )
+    this.dueMessages = new DueMessages(space.time, () => space.streams.isStopped, pressure)
+  }
+
+  rewritten(topic: string): string | undefined {
+    return this.space.publishTopic(topic, undefined)
+  }
+
+  share(message: AmqpMessage, publisher?: Publisher): number {
+    const verdict = this.isTaking ? undefined : this.space.rules.judge(topicOfKey(message.routingKey))
+    const shared =
+      verdict === undefined || verdict.refusal !== undefined ? undefined : toTopicMessage(message, self, () => verdict.topic)
+    const waits = publisher !== undefined && shared !== undefined && shared.qos > 0
+    if (!waits) publisher?.settled(0, true)
+    if (shared === undefined) return 0
+    if (verdict?.dueMs !== undefined) {
+      this.schedule(shared, verdict.dueMs(this.space.time.nowMs()), waits ? publisher : undefined, 0)
+      return 1
+    }
+    this.load.givenCount++
+    const { streams } = this.space.routes.routeWithCrowd(shared.topic)
+    const own = streams.filter(({ taker }) => taker === this).length
+    return Math.max(0, this.space.publish(shared, waits ? acknowledgerOf(publisher) : undefined) - own)
+  }
+
+  whenRouted(callback: () => void): void {
+    this.space.whenRouted(callback)
+  }
+
+  delay(
+    exchange: string,
+    message: AmqpMessage,
+    delayMs: number,
+    publisher: Publisher | undefined,
+    tag: number,
+    deniedKeys: ReadonlyArray<string> = [],
+    actor?: Binder,
+    isDeadLetter?: boolean
+  ): void {
+    if (message.sizeBytes > limits.delayedBytesMax) return publisher?.settled(tag, false, true)
+    // A dead letter that was refused would be routed at once and could go round without a pause.
+    if (isDeadLetter !== true && this.space.delayed.isHeapFull()) return publisher?.settled(tag, false)
+    work.units += workUnits.rewrite
+    const nowMs = this.space.time.nowMs()
+    this.schedule(toWaiting(exchange, message, deniedKey, deniedKeys, nowMs, actor), nowMs + delayMs, publisher, tag)
+  }
+
+  /** `dueMs` undefined: it is too far away. */
+  private schedule(message: Message, dueMs: number | undefined, publisher: Publisher | undefined, tag: number): void {
+    this.load.givenCount++
+    const id = dueMs === undefined ? undefined : this.space.delayed.schedule(message, dueMs, acknowledgerOf(publisher), tag)
+    if (id === undefined) publisher?.settled(tag, false)
+  }
+
+  start(host: VirtualHost): void {
+    this.host = host
+    this.space.delayed.startExchanges((message, acknowledger) =>
+      this.dueMessages.add((answered) =>
+        this.due(message, { done: (error) => acknowledger.acknowledged(0, error, 0, -1, -1) }, answered)
+      )
+    )
+  }
+
+  follow(host: VirtualHost, { routingKey }: Binding, change: 1 | -1): void {
+    this.host = host
+    const filter = filterOfKey(routingKey)
+    const before = this.countsByFilter.get(filter) ?? 0
+    const after = before + change
+    if (after === 0) this.countsByFilter.delete(filter)
+    else this.countsByFilter.set(filter, after)
+    if (before > 0 && after > 0) return
+    const { routes } = this.space
+    const binding: StreamBinding = { topic: `${self}/${filter}`, filter, taker: this }
+    if (change === 1) routes.bindStream(binding)
+    else routes.unbindStream(binding)
+    // To other nodes the exchange is a persistent subscriber.
+    routes.watcher?.subscribed(filter, true, change)
+  }
+
+  expectBindings(host: VirtualHost, areExpected: boolean): void {
+    this.host = host
+    this.stopExpecting?.()
+    this.stopExpecting = undefined
+    if (!areExpected) return
+    const { routes } = this.space
+    const { watcher } = routes
+    routes.bindStream(this.catchAll)
+    watcher?.subscribed(this.catchAll.filter, true, 1)
+    this.stopExpecting = () => {
+      routes.unbindStream(this.catchAll)
+      watcher?.subscribed(this.catchAll.filter, true, -1)
+    }
+  }
+
+  take(message: Message, given: Pending): void {
+    const { host } = this
+    if (host === undefined || message === this.last || message.publisher === self) {
+      given?.done(undefined)
+      return
+    }
+    this.last = message
+    const { gate } = host.router
+    if (gate.isOpen) this.route(host, message, given)
+    // Messages of QoS 0 could pile up without a limit, so they are routed at once with the current bindings.
+    else if (given === undefined) this.routeIfBound(host, message, given)
+    else gate.pass(() => this.routeIfBound(host, message, given))
+  }
+
+  /** A message that only `catchAll` has attracted must not meet the rules of `amq.topic`. */
+  private routeIfBound(host: VirtualHost, message: Message, given: Pending): void {
+    const { streams } = this.space.routes.routeWithCrowd(message.topic)
+    if (streams.some((binding) => binding.taker === this && binding !== this.catchAll)) this.route(host, message, given)
+    else given?.done(undefined)
+  }
+
+  private route(host: VirtualHost, message: Message, given: Pending): void {
+    this.isTaking = true
+    const workBefore = work.units
+    this.pressure?.takeHigh()
+    try {
+      const taken = fromTopicMessage(message, this.space.time.nowMs())
+      const forwarding = host.router.forwarding(taken, message)
+      const route = routeOfTopic(host, message.topic, taken, forwarding)
+      const isDue = message.origin?.startsWith(delayedPrefix) === true
+      // The publisher of a delayed message was acknowledged long ago too.
+      const isAcknowledged = given !== undefined && (isDue || given.isAccepted === true)
+      const pending =
+        forwarding === undefined
+          ? given
+          : forwarding.finish(given, isAcknowledged ? this.keeperOf(host, message, taken, message) : undefined)
+      if (isDue || given?.isWill === true) this.deliverDelayed(message, taken, route, pending)
+      else if (pending?.isAccepted === true) this.handOver(taken, route.queues, pending)
+      else if (route.queues.length > 0 && this.pressure?.isAtReserve === true) pending?.done(reserveReached)
+      else if (host.router.deliver(taken, route, pending && new Taken(pending), 0) === 0) pending?.done(undefined)
+      const high = route.queues.length === 0 ? undefined : this.pressure?.takeHigh()
+      if (high !== undefined) this.space.streams.noteCongested(message.publisher, { isCongested: () => high.isHigh })
+    } finally {
+      this.isTaking = false
+      indirectWork.units += work.units - workBefore
+    }
+  }
+
+  /** Its publisher is on another node and cannot be refused. So a copy waits for each full queue; without room for that, the source waits. */
+  private handOver(message: AmqpMessage, queues: ReadonlyArray<Queue>, pending: PendingTake): void {
+    const keepFor: KeepFor = ({ name }, done) => {
+      const nowMs = this.space.time.nowMs()
+      const settled = (_: number, isKept: boolean): void => {
+        if (!isKept) this.warn("messages of other nodes are held up by a full queue", { queue: name })
+        done(isKept)
+      }
+      this.schedule(toWaiting(sharedExchange, message, fullQueue, [name], nowMs), nowMs + firstRetryMs, { settled }, 0)
+    }
+    this.handover.deliver(message, queues, new Taken(pending), pending.isOnlyCopy === true ? keepFor : undefined)
+  }
+
+  /** A copy waits for each destination whose dead letter is not stored. Without room for that, `source` waits and is tried again itself. */
+  private keeperOf(host: VirtualHost, source: Message, message: AmqpMessage, { publisher, retain, topic }: Origin): KeepDiverted {
+    const { delayed, streams, time } = this.space
+    const keep: KeepDiverted = (destination, done) => {
+      const diverted: Diverted = { destination, publisher, retain, topic }
+      const holdUp = (): void => {
+        this.warn("messages are held up by a dead letter that cannot be stored", { destination: destination.name })
+        time.after(firstRetryMs, () => {
+          if (streams.isStopped) return
+          if (host.router.gate.isBehind) return holdUp()
+          this.retryDiverted(host, source, message, diverted, (isDone) => (isDone ? done() : keep(destination, done)))
+        })
+      }
+      const acknowledged = (_: number, error: StorageError | undefined): void => (error === undefined ? done() : holdUp())
+      const nowMs = time.nowMs()
+      const copy = toWaiting(sharedExchange, message, divertedAt, [JSON.stringify(diverted)], nowMs)
+      // The copies of a delayed message pass the bound, one for each destination: after a restart it is not published again.
+      if (delayed.schedule(copy, nowMs + firstRetryMs, { acknowledged }, 0, undefined, source.origin) === undefined) holdUp()
+    }
+    return keep
+  }
+
+  /** Checks the message again at that destination alone. `isDone` false: it is diverted still, and was not stored. */
+  private retryDiverted(
+    host: VirtualHost,
+    source: Message,
+    message: AmqpMessage,
+    diverted: Diverted,
+    done: (isDone: boolean) => void
+  ): void {
+    const forwarding = host.router.forwarding(message, diverted)
+    const queues = queuesOfDiverted(host, diverted, message, forwarding)
+    let isDone = true
+    const pending: PendingTake = { isAccepted: true, isOnlyCopy: true, done: () => done(isDone) }
+    const keep: KeepDiverted = (destination, kept) => {
+      // The destination has let it pass, and one behind it has not.
+      if (nameOf(destination) !== nameOf(diverted.destination))
+        return this.keeperOf(host, source, message, diverted)(destination, kept)
+      isDone = false
+      kept()
+    }
+    this.handOver(message, queues, forwarding?.finish(pending, keep) ?? pending)
+  }
+
+  /** A message of a delayed exchange has waited for long enough. `isSynced`: this node has caught up with the metadata since then. */
+  private due(
+    waiting: Message,
+    pending: PendingTake,
+    answered: (obstacle: Obstacle | undefined) => void,
+    isSynced = false
+  ): void {
+    const { host, metadata } = this
+    if (host?.router.gate.isBehind === true) return answered("metadata")
+    work.units += workUnits.rewrite + (waiting.sizeBytes >> 8)
+    // Only what `delay` has made is for an exchange.
+    const given = waiting.publisher === self ? decodeDelayed(waiting.payload, this.space.time.nowMs()) : undefined
+    const exchange = given && host?.topology.exchange(given.exchange)
+    const isGone = !this.space.delayed.has(waiting.origin ?? "")
+    const drop = (): void => {
+      answered(undefined)
+      pending.done(undefined)
+    }
+    if (host === undefined || given === undefined || exchange === undefined || isGone) return drop()
+    let actor: Binder | undefined
+    let diverted: Diverted | undefined
+    try {
+      actor = jsonOf(waiting, publishedBy, Binder)
+      diverted = jsonOf(waiting, divertedAt, Diverted)
+    } catch (error) {
+      this.warn("a delayed message cannot be read, and stays stored", { cause: (error as SyntaxError).message })
+      return answered("unreadable")
+    }
+    if (actor !== undefined && !host.mayPublish(actor, exchange.name)) {
+      if (isSynced || metadata === undefined) {
+        this.warn("a delayed message is dropped, because its publisher has lost the right to the exchange", {
+          exchange: exchange.name
+        })
+        return drop()
+      }
+      // Old metadata would make a new user or right look revoked.
+      const onSuccess = (): void => {
+        this.dueMessages.add((answeredAgain) => this.due(waiting, pending, answeredAgain, true))
+        answered(undefined)
+      }
+      return this.run(Effect.match(metadata.sync, { onSuccess, onFailure: () => answered("metadata") }))
+    }
+    if (diverted !== undefined) {
+      const message = withKey(given, keyOfTopic(diverted.topic))
+      message.sourceId = sourceIdOfWaiting(waiting)
+      this.retryDiverted(host, waiting, message, diverted, (isDone) => {
+        answered(isDone ? undefined : nameOf(diverted.destination))
+        if (isDone) pending.done(undefined)
+      })
+      return
+    }
+    const { message, route } = routeOfDue(host, exchange, given, waiting)
+    message.sourceId = sourceIdOfWaiting(waiting)
+    this.deliverRest(waiting, message, route, (hasFailed, full) => {
+      answered(full)
+      if (full === undefined) pending.done(hasFailed ? failure : undefined)
+    })
+  }
+
+  /** Each retry of a delayed MQTT message or a will would go to its subscribers again. So a copy takes its place, and waits only for the full queues. */
+  private deliverDelayed(waiting: Message, message: AmqpMessage, route: Route, pending: Pending): void {
+    const done = (error: StorageError | undefined): void => {
+      if (error !== undefined && this.last === waiting) this.last = undefined
+      if (error !== undefined && pending === undefined) this.dropped(message)
+      pending?.done(error)
+    }
+    this.deliverRest(waiting, message, route, (hasFailed, full) => {
+      if (full === undefined) return done(hasFailed ? failure : undefined)
+      const { reached } = this.progressByMessage.get(waiting) ?? noProgress()
+      const queues = route.queues.filter((queue) => !reached.has(queue))
+      const acknowledged = (_: number, error: StorageError | undefined): void => {
+        if (error === undefined) for (const queue of queues) reached.add(queue)
+        done(error)
+      }
+      const nowMs = this.space.time.nowMs()
+      const names = queues.map(({ name }) => name)
+      const copy = toWaiting(sharedExchange, message, fullQueue, names, nowMs)
+      const id = this.space.delayed.schedule(copy, nowMs + firstRetryMs, { acknowledged }, 0, undefined, waiting.origin)
+      if (id === undefined) done(refusal)
+    })
+  }
+
+  /** To those that an earlier try did not reach. `hasFailed`: a store has; the delayed delivery tries again on an error. */
+  private deliverRest(
+    waiting: Message,
+    message: AmqpMessage,
+    route: Route,
+    done: (hasFailed: boolean, full: Queue | undefined) => void
+  ): void {
+    const progress = this.progressByMessage.get(waiting) ?? noProgress()
+    const settled = (_: number, accepted: boolean): void => {
+      if (!accepted) this.progressByMessage.set(waiting, progress)
+      const isFull = !accepted && !progress.hasFailed
+      done(!accepted && !isFull, isFull ? route.queues.find((queue) => !progress.reached.has(queue)) : undefined)
+    }
+    if (this.host?.router.deliverRest(message, route, progress, { settled }, 0) === 0) done(false, undefined)
+  }
+
+  private dropped({ exchange, routingKey }: AmqpMessage): void {
+    this.warn("delayed messages of QoS 0 that cannot be kept for a queue are dropped", {
+      exchange,
+      routingKey,
+      total: ++this.droppedCount
+    })
+  }
+
+  private warn(line: string, fields: Readonly<Record<string, unknown>>): void {
+    const nowMs = this.space.time.nowMs()
+    if (Math.abs(nowMs - (this.warnedAtMsByLine.get(line) ?? Number.NEGATIVE_INFINITY)) < warningEveryMs) return
+    this.warnedAtMsByLine.set(line, nowMs)
+    this.run(Effect.annotateLogs(Effect.logWarning(line), { vhost: this.host?.name, ...fields }))
+  }
+}
+
+/** Where a message that has waited goes, and what its readers see. */
+const routeOfDue = (
+  { router, topology }: VirtualHost,
+  exchange: Exchange,
+  given: AmqpMessage,
+  waiting: Message
+): { readonly message: AmqpMessage; readonly route: Route } => {
+  const names = valuesOf(waiting, fullQueue)
+  if (names.length > 0) {
+    const queues = names.flatMap((name) => topology.queue(name) ?? [])
+    return { message: given, route: { epoch: topology.epoch, queues, isShared: false, isKept: false } }
+  }
+  const { message, routingKeys } = new RoutedMessage(given, given.routingKey).addressed()
+  const denied = new Set(valuesOf(waiting, deniedKey))
+  const route = message.hasDied
+    ? router.deadLetterRoute(exchange, message, routingKeys)
+    : router.forAnybody(router.allowedRoute(exchange, message, routingKeys, { writeTopic: (_, key) => !denied.has(key) }))
+  return { message, route }
+}
+
+/** Where a message goes from the destination that had diverted it. One that is deleted is asked too, so that its dead letter is stored. */
+const queuesOfDiverted = (
+  host: VirtualHost,
+  { destination: { kind, name, queue }, topic }: Diverted,
+  message: AmqpMessage,
+  admission: Admission | undefined
+): ReadonlyArray<Queue> => {
+  if (admission?.admits(kind, name, queue) === false) return []
+  if (kind === "topic") {
+    const stream = queue === undefined ? undefined : host.topology.queue(queue)
+    return stream !== undefined && admitsQueue(admission, stream) ? [stream] : []
+  }
+  const exchange = host.topology.exchange(name)
+  const behind: Admission = {
+    // The first has just been asked, and a binding back to `amq.topic` would lead to all that have the message.
+    admits: (itsKind, itsName, itsQueue) =>
+      itsKind === "exchange" && (itsName === name || itsName === sharedExchange)
+        ? itsName === name
+        : admission?.admits(itsKind, itsName, itsQueue) !== false
+  }
+  return exchange === undefined ? [] : routeOfTopic(host, topic, message, behind, exchange).queues
+}
+
+/**
+ * The right to a binding was checked on its filter. Its key matches more than that: `a.b.#` the topic `a/b.c`, and `#` those below `$`.
+ * For such topics only the bindings count whose filter matches too.
+ */
+const routeOfTopic = (
+  host: VirtualHost,
+  topic: string,
+  message: AmqpMessage,
+  admission: Admission | undefined,
+  exchange: Exchange = host.exchangeNamed(sharedExchange)
+): Route => {
+  const isPlain = !topic.includes(".") && !topic.startsWith("$")
+  if (isPlain && admission === undefined) return host.route(exchange, message, message.routingKey)
+  return findRoute(host.topology, exchange, new RoutedMessage(message, message.routingKey), {
+    admission,
+    counts: isPlain ? undefined : countsFor(topic)
+  })
+}
+
+export const countsFor =
+  (topic: string) =>
+  ({ routingKey }: Binding): boolean =>
+    matchesFilter(filterOfKey(routingKey), topic)
+
+export const openTopics = (
+  messaging: typeof Messaging.Service,
+  tenant: string,
+  pressure?: WritePressure,
+  metadata?: MetadataService,
+  opening = messaging.space(tenant)
+): Effect.Effect<SharedTopics> =>
+  Effect.map(Effect.all([Effect.orDie(opening), Effect.runtime<never>()]), ([space, runtime]) => {
+    return new Joined(space, Runtime.runFork(runtime), pressure, metadata)
+  })
