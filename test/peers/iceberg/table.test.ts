@@ -14,7 +14,7 @@ import { RestCatalog } from "../../../packages/rules/src/internal/connectors/ice
 import { openWarehouse } from "../../../packages/rules/src/internal/connectors/iceberg/Warehouse.js"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
 import { adminOf, producerAt } from "../../support/Pipelines.js"
-import { type IcebergServers, type JavaRow, signingKeys, startIceberg } from "./IcebergServers.js"
+import { catalogToken, type IcebergServers, icebergPython, type JavaRow, signingKeys, startIceberg } from "./IcebergServers.js"
 
 let peers: IcebergServers
 let broker: BrokerProcess
@@ -356,6 +356,21 @@ it.each([
     for (const name of engines) expect.soft(read[name], name).toEqual({ rows: [{ n: 0 }], later: [0] })
   }
 )
+
+it("iceberg-rust cannot read a changed struct that pyiceberg has written either", async () => {
+  await icebergPython(`import datetime, pyarrow
+from pyiceberg.catalog.rest import RestCatalog
+from pyiceberg.types import StringType
+catalog = RestCatalog("peer", uri="${peers.optionsFor("control").iceberg.catalog}", token="${catalogToken}")
+catalog.create_namespace_if_not_exists("tests")
+rows = pyarrow.Table.from_pylist([{"n": 0, "part": {"a": 1}, "_timestamp": datetime.datetime.now(datetime.timezone.utc)}])
+table = catalog.create_table("tests.control", rows.schema, location="file://${inFolder().folder}")
+with table.transaction() as change:
+    change.append(rows)
+    change.update_schema().add_column(("part", "b"), StringType()).commit()
+    change.append(pyarrow.Table.from_pylist([{**rows.to_pylist()[0], "n": 1, "part": {"a": 2, "b": "new"}}]))`)
+  expect((await peers.engines("control", ["n", "part"], 0)).rust).toEqual(changedStructInRust)
+})
 
 it("signs for a catalog that chooses the location and hands out temporary keys", async () => {
   const { iceberg, s3 } = peers.optionsFor("managed")
