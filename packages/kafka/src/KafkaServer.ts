@@ -8,7 +8,7 @@ import { listenForClients } from "@effectmq/cluster/listenForClients"
 import * as Administration from "./internal/admin/Administration.js"
 import { advertise } from "./internal/advertise.js"
 import type { KafkaParts } from "./internal/mirror/MirrorHost.js"
-import { makeRackReads, RackReads } from "./internal/replicas/RackReads.js"
+import { leaderOnlyReads, makeRackReads, RackReads } from "./internal/replicas/RackReads.js"
 import * as Shares from "./internal/shares/Shares.js"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
 import type { Messaging } from "@effectmq/messaging/Messaging"
@@ -137,7 +137,7 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
 
     const apisByKey: Array<ServedApi | undefined> = []
     const known = { tables: apis.map(({ table }) => table).sort((a, b) => a.key - b.key) }
-    const rackReads = options.current.fetchFromFollowers === true ? yield* makeRackReads : undefined
+    const rackReads = options.current.fetchFromFollowers === true ? yield* makeRackReads : yield* leaderOnlyReads
     const services = Context.add(Context.make(KnownApis, known), RackReads, rackReads)
     for (const { make, options, table } of apis) {
       const handler = yield* Effect.provide(make, services)

@@ -1,18 +1,32 @@
 /**
- * Fetching from followers [KIP-392], request by request, on three processes.
+ * Fetching from followers [KIP-392], request by request, on three processes that encrypt their disks.
  */
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
+import { newMasterKey } from "../../support/KnownSecrets.js"
 import { startInRacks } from "../../support/RackCluster.js"
 import { until } from "../../support/Until.js"
 import { type Fields, RawKafkaClient } from "../RawKafkaClient.js"
 
 let racks: Awaited<ReturnType<typeof startInRacks>>
+const keyFolder = mkdtempSync(join(tmpdir(), "effectmq-key-"))
 
 beforeAll(async () => {
-  racks = await startInRacks({ "kafka.autoCreateTopics": false, "cluster.nodeTimeoutSeconds": 10 })
+  const keyFile = join(keyFolder, "master.key")
+  writeFileSync(keyFile, newMasterKey())
+  racks = await startInRacks({
+    "kafka.autoCreateTopics": false,
+    "cluster.nodeTimeoutSeconds": 10,
+    "encryption.keyFile": keyFile
+  })
 }, 180_000)
-afterAll(() => racks?.cluster.remove())
+afterAll(async () => {
+  await racks?.cluster.remove()
+  rmSync(keyFolder, { recursive: true })
+})
 
 const eventually = <A>(look: () => Promise<A>) => expect.poll(look, { timeout: 30_000 })
 
@@ -78,6 +92,22 @@ it("a follower wakes a waiting session, and leaves offsets out of range to the l
   await eventually(() => fetch(follower)).toMatchObject(sentBack)
 })
 
+it("a follower serves the leader's decrypted bytes, and none of a deleted topic with the same name", async () => {
+  const first = await setUp("reborn")
+  await first.leader.produced("reborn", 7)
+  await eventually(() => first.fetch(first.follower)).toMatchObject({ ...served, highWatermark: 2 })
+  await racks.cluster.call(1, "DELETE", "topics/reborn")
+  await eventually(() => first.fetch(first.follower)).toMatchObject({ errorCode: ErrorCode.unknownTopicOrPartition })
+  const { fetch, leader, leaderId } = await setUp("reborn")
+  const { records } = await fetch(leader, 0, { rackId: "" })
+  for (const nodeId of racks.cluster.nodeIds.filter((one) => one !== leaderId)) {
+    const follower = nodeId === first.followerId ? first.follower : await connect(nodeId)
+    let answer: Fields
+    await until(async () => (answer = await fetch(follower, 0, { rackId: `zone-${nodeId}` })).hasRecords, "the follower serves")
+    expect(answer).toMatchObject({ highWatermark: 1, records })
+  }
+})
+
 it("a follower applies quotas", async () => {
   const { fetch, follower, leader } = await setUp("limited")
   const setQuota = async (remove: boolean) => {
@@ -107,4 +137,29 @@ it("a follower refuses a consumer that loses its right", async () => {
   await eventually(() => fetch(follower)).toMatchObject(served)
   await racks.cluster.call(1, "POST", "acl/rules", { effect: "deny", action: "all", filter: "secret", who: {} })
   await eventually(() => fetch(follower)).toMatchObject({ errorCode: ErrorCode.topicAuthorizationFailed, hasRecords: false })
+})
+
+it("consumers stay with the leader if either node has the setting off", { timeout: 180_000 }, async () => {
+  const { fetch } = await setUp("mixed")
+  await racks.cluster.node(3).stop()
+  await racks.cluster.node(3).start({ "kafka.fetchFromFollowers": false })
+  await racks.settled()
+  for (const [leaderId, followerId] of [
+    [1, 3],
+    [3, 1]
+  ]) {
+    await racks.reassign("mixed", 0, [leaderId, followerId, 2])
+    const [leader, follower] = [await connect(leaderId), await connect(followerId)]
+    const fetchInRack = async (client: RawKafkaClient) =>
+      fetch(client, 0, {
+        rackId: `zone-${followerId}`,
+        currentLeaderEpoch: (await leader.topic("mixed")).partitions[0].leaderEpoch
+      })
+    await eventually(() => fetchInRack(follower)).toMatchObject({
+      errorCode: 0,
+      preferredReadReplica: leaderId,
+      hasRecords: false
+    })
+    await eventually(() => fetchInRack(leader)).toMatchObject(served)
+  }
 })

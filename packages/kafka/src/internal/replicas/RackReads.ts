@@ -6,8 +6,8 @@ import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
 import { groupOf, isAlive } from "@effectmq/metadata/core/Groups"
-import { topicWithId } from "@effectmq/metadata/core/Image"
-import { leaderEpochOf, servingGroupOf } from "@effectmq/metadata/core/Placement"
+import { type Image, topicWithId } from "@effectmq/metadata/core/Image"
+import { leaderEpochOf, servingGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
@@ -55,6 +55,13 @@ const unusableFollower =
 
 const failed = (errorCode: number): Effect.Effect<EntryRead> => Effect.succeed({ ...nothingRead, errorCode })
 
+const placementOf = (image: Image, entry: FetchEntry, { client: { topics } }: Call) => {
+  const topic = entry.topic === "" ? topics.byUuid(entry.topicId) : topics.get(entry.topic)
+  if (topic === undefined || entry.index < 0 || entry.index >= topic.partitions) return undefined
+  const group = groupOf(image, servingGroupOf(image, topic, entry.index))
+  return group && { topic, group }
+}
+
 export class RackReader {
   private readonly redirects = new Redirects()
   private readonly followedByEpoch = new Map<string, FollowedGroup>()
@@ -71,14 +78,10 @@ export class RackReader {
     return (entry, call, bytesMax) => {
       // Clients without leader epochs, such as KafkaJS and librdkafka 2.0, would wait for a dead follower for minutes.
       if (entry.leaderEpoch < 0) return readEntry(entry, call, bytesMax)
-      const { topics } = call.client
-      const image = metadata.image()
-      const topic = entry.topic === "" ? topics.byUuid(entry.topicId) : topics.get(entry.topic)
-      const exists = topic !== undefined && entry.index >= 0 && entry.index < topic.partitions
-      const group = exists ? groupOf(image, servingGroupOf(image, topic, entry.index)) : undefined
-      if (!exists || group === undefined) return readEntry(entry, call, bytesMax)
-      const fetch = { entry, call, bytesMax, topic, group, nearby }
-      return group.owner === broker.nodeId ? this.readAsLeader(fetch) : this.readAsFollower(fetch)
+      const placement = placementOf(metadata.image(), entry, call)
+      if (placement === undefined) return readEntry(entry, call, bytesMax)
+      const fetch = { entry, call, bytesMax, nearby, ...placement }
+      return fetch.group.owner === broker.nodeId ? this.readAsLeader(fetch) : this.readAsFollower(fetch)
     }
   }
 
@@ -149,9 +152,24 @@ export class RackReader {
   }
 }
 
-/** It is undefined unless the server has the option `fetchFromFollowers`. */
+/**
+ * The reader of a node without the option `fetchFromFollowers`. During a rolling restart, a leader with that option may still send consumers
+ * here. They are recognised by their current leader epoch, and are sent back, because an error would not end their preference for this node.
+ */
+export const leaderOnlyReads = Effect.map(Effect.all([Broker, Metadata]), ([{ nodeId }, metadata]) => {
+  const read: typeof readEntry = (entry, call, bytesMax) => {
+    const image = metadata.image()
+    const { group, topic } = placementOf(image, entry, call) ?? {}
+    const isFollower = topic !== undefined && group !== undefined && group.owner !== nodeId && isAlive(image, group.owner)
+    return isFollower && entry.leaderEpoch === leaderEpochOf(image, topic, entry.index) && mayRead(call.client, topic)
+      ? Effect.succeed({ ...nothingRead, preferredReplica: group.owner })
+      : readEntry(entry, call, bytesMax)
+  }
+  return { readerFor: () => (sharesPartitions(metadata.image()) ? read : undefined) }
+})
+
 export class RackReads extends Context.Reference<RackReads>()("@effectmq/kafka/RackReads", {
-  defaultValue: (): RackReader | undefined => undefined
+  defaultValue: (): Pick<RackReader, "readerFor"> | undefined => undefined
 }) {}
 
 export const makeRackReads = Effect.gen(function* () {
