@@ -82,6 +82,8 @@ export const fetchLimits = { callsMax: 65_536, callTimeoutMs: fetchWaitMsMax + 1
 
 /** How long an append waits for an owner that is offline. */
 const offlineMsMax = 10_000
+/** How long a read waits for an owner that is not ready. */
+const notReadyMsMax = 3_000
 const sizesMsMax = 2_000
 const retryMs = 100
 const lateRetryMs = 1_000
@@ -94,14 +96,19 @@ type PartitionId = ShardId & Pick<Topic, "topicId">
 /** The call was not carried out, and may be repeated. */
 class OwnerUnavailable extends StorageError {}
 
+/** The partition is new or is moving: it has no owner yet, or its owner lacks the newest metadata or is still opening the shard group. */
+class OwnerNotReady extends OwnerUnavailable {}
+
 /** The link broke or the owner changed during the call, which may have been carried out. */
 class Interrupted extends StorageError {}
 
 const unavailable = (message: string) => new OwnerUnavailable({ reason: "io", message })
 
+const notReady = (message: string) => new OwnerNotReady({ reason: "io", message })
+
 const failureOf = (error: PartitionRefused | NodeCallFailed): StorageError => {
   if (error._tag === "PartitionRefused") {
-    if (error.reason === "elsewhere") return unavailable(error.message)
+    if (error.reason === "elsewhere") return notReady(error.message)
     if (error.reason === "not-owner") return new Interrupted({ reason: "io", message: error.message })
     const reason = error.reason === "trimmed" ? "closed" : (error.reason as StorageErrorReason)
     return new StorageError({ reason, message: error.message, isOutcomeUnknown: error.isOutcomeUnknown })
@@ -203,7 +210,26 @@ const make = Effect.gen(function* () {
       const shardGroupId = ownerOf(image, topic, partition)
       const calls = callsAt(shardGroupId)
       if (calls !== undefined) return Effect.mapError(use(calls), failureOf)
-      return Effect.fail(unavailable(offline(shardGroupId, name, partition)))
+      const failure = shardGroupId === undefined ? notReady : unavailable
+      return Effect.fail(failure(offline(shardGroupId, name, partition)))
+    })
+
+  let gaveUpAtMs = Number.NEGATIVE_INFINITY
+
+  /** After a wait in vain, reads fail at once for a while. Otherwise a request about many partitions would wait for each of them in turn. */
+  const callWhenReady = <A>(id: PartitionId, use: Parameters<typeof call<A>>[1]) =>
+    Effect.suspend(() => {
+      const sinceMs = performance.now()
+      const mayRepeat = (error: StorageError): boolean => {
+        const { partitions = 0 } = topicWithId(metadata.image(), id.tenant, id.topic, id.topicId) ?? {}
+        if (!(error instanceof OwnerNotReady) || id.partition >= partitions || sinceMs - gaveUpAtMs < offlineMsMax) return false
+        if (performance.now() - sinceMs < notReadyMsMax) return true
+        gaveUpAtMs = performance.now()
+        return false
+      }
+      const attempt = (): Effect.Effect<A, StorageError> =>
+        Effect.catchIf(call(id, use), mayRepeat, () => Effect.delay(attempt(), retryMs))
+      return attempt()
     })
 
   /** The sender's side of `ForwardedAppends`. */
@@ -260,9 +286,9 @@ const make = Effect.gen(function* () {
 
   const callsOf = (id: PartitionId, needsOutcome = () => false): RemoteCalls => ({
     append: appenderOf(id, needsOutcome),
-    read: (fromOffset, options) => call(id, (calls) => calls.Read({ ...id, fromOffset, ...options })),
+    read: (fromOffset, options) => callWhenReady(id, (calls) => calls.Read({ ...id, fromOffset, ...options })),
     offsetForTimestamp: (timestampMs) =>
-      call(id, (calls) => calls.OffsetForTimestamp({ ...id, timestampMs })).pipe(Effect.map(({ offset }) => offset))
+      callWhenReady(id, (calls) => calls.OffsetForTimestamp({ ...id, timestampMs })).pipe(Effect.map(({ offset }) => offset))
   })
   const idOf = ({ name, tenant, topicId }: Topic, partition: number): PartitionId => ({ tenant, topic: name, topicId, partition })
 
@@ -312,7 +338,7 @@ const make = Effect.gen(function* () {
     look: (topic, partition) => {
       const id = idOf(topic, partition)
       return Effect.map(
-        call(id, (calls) => calls.Ends(id)),
+        callWhenReady(id, (calls) => calls.Ends(id)),
         (ends) => new RemoteShard(id, callsOf(id), run, ends)
       )
     }

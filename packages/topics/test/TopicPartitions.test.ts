@@ -16,17 +16,19 @@ import { shardOptionsOf } from "@effectmq/storage/topics/TopicShard"
 import * as StoredShards from "@effectmq/storage/topics/TopicShards"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { vi } from "vitest"
+import { onTestFinished, vi } from "vitest"
 import { makePartitionWriters } from "../src/PartitionWriters.js"
 import * as TopicPartitions from "../src/TopicPartitions.js"
 import { shardFinder, TopicReader } from "../src/TopicReader.js"
 
-/** One group that is always active, so that appends take the path between groups. */
+const isActive = vi.fn(() => true)
+
+/** One active group, so that appends take the path between groups. */
 const oneGroup = Layer.succeed(ShardGroups, {
   register: (controller) =>
     Effect.map(controller({ groupId: 1, ownership: soleOwnership, provide: () => {} } as unknown as ActiveGroup), (value) => ({
-      get: () => value,
-      all: () => [value]
+      get: () => (isActive() ? value : undefined),
+      all: () => (isActive() ? [value] : [])
     })),
   start: Effect.void,
   progress: () => []
@@ -147,6 +149,36 @@ it.live("a record with a source id is stored once, and the records beside it get
     const answers = yield* Effect.promise(() => Promise.all([append(sourceIdOf(1)), append(), append(sourceIdOf(2)), append()]))
     expect([answers[1], answers[3]]).toEqual([1, 3])
   }).pipe(Effect.scoped, Effect.provide(services))
+)
+
+it.live(
+  "reads wait for an owner that does not have the partition yet, but not for ever and not for each partition",
+  () =>
+    Effect.gen(function* () {
+      yield* (yield* Controller).submit({
+        _tag: "CreateTopic",
+        ...(yield* stamp),
+        tenant: "default",
+        name: "t",
+        engine: "memory"
+      })
+      const topic = topicOf((yield* Metadata).image(), "default", "t") as Topic
+      const look = (yield* TopicPartitions.TopicPartitions).look(topic, 0)
+      isActive.mockReturnValueOnce(false)
+      const shard = yield* look
+      isActive.mockReturnValueOnce(false)
+      expect((yield* shard.read(0, { bytesMax: 1 })).batches).toEqual([])
+      isActive.mockReturnValueOnce(false)
+      expect(yield* shard.offsetForTimestamp(0)).toBe(0)
+
+      onTestFinished(() => void isActive.mockReset())
+      isActive.mockReturnValue(false)
+      expect((yield* Effect.flip(look)).message).toBe("the node does not have partition 0 of t")
+      isActive.mockClear()
+      yield* Effect.flip(look)
+      expect(isActive).toHaveBeenCalledOnce()
+    }).pipe(Effect.provide(services)),
+  30_000
 )
 
 it.live("the ends of many partitions come in their order, with a reason for each that is missing", () =>
