@@ -18,7 +18,7 @@ export interface Row {
   readonly isForClients: boolean
   /** Why no test shows it; "" where tests do, or where it is for clients. */
   readonly instead: string
-  /** `file: title`, as the page has them. */
+  /** The names of the test files. */
   readonly tests: ReadonlyArray<string>
 }
 
@@ -34,8 +34,8 @@ export const rows = (): ReadonlyArray<Row> => {
     if (match === null) continue
     const [, number = "", says = "", shown = ""] = match
     const parts = shown.split("<br>").filter((part) => part !== "")
-    const tests = parts.filter((part) => part.includes(".test.ts: "))
-    const rest = parts.filter((part) => !part.includes(".test.ts: "))
+    const tests = parts.filter((part) => part.endsWith(".test.ts"))
+    const rest = parts.filter((part) => !part.endsWith(".test.ts"))
     found.push({
       id: `${version}-${number}`,
       says,
@@ -51,17 +51,16 @@ const folders = ["test/conformance/", "packages/mqtt/test/"]
 
 const titlePattern = /"((?:[^"\\\n]|\\.)*\[MQTT[35]-(?:[^"\\\n]|\\.)*)"/g
 
-/** `file: title` of every test, by the statements that its title names. */
+/** The test files, by the statements that their titles name. */
 export const testsById = (): ReadonlyMap<string, ReadonlyArray<string>> => {
   const found = new Map<string, Array<string>>()
   for (const folder of folders) {
     for (const file of readdirSync(root + folder).sort()) {
       if (!file.endsWith(".test.ts") || file === "clauses.test.ts") continue
       for (const [, title = ""] of readFileSync(root + folder + file, "utf8").matchAll(titlePattern)) {
-        const name = title.replaceAll(/ ?\[MQTT[^\]]*\]/g, "").trim()
         for (const [, id = ""] of title.matchAll(/\[(MQTT[35]-[0-9.]+-\d+)\]/g)) {
           const tests = found.get(id) ?? []
-          tests.push(`${file}: ${name}`)
+          if (!tests.includes(file)) tests.push(file)
           found.set(id, tests)
         }
       }

@@ -14,7 +14,7 @@ describe(page, () => {
     expect(new Set(all.map(({ id }) => id)).size).toBe(all.length)
   })
 
-  it("names for each statement exactly the tests that name it", () => {
+  it("names for each statement exactly the files whose tests name it", () => {
     const wrong = all.filter(({ id, tests: named }) => [...named].sort().join() !== [...(tests.get(id) ?? [])].sort().join())
     expect(wrong.map(({ id, tests: named }) => ({ id, page: named, tests: tests.get(id) ?? [] }))).toEqual([])
   })
