@@ -18,7 +18,7 @@ const mark = {
   sourceClusterId: id,
   sourceTopicId: id,
   hasOwnFilter: true,
-  isOrdinary: true
+  isOrdinary: false
 }
 
 /** A topic with divergent records has never fetched, so it has none of the fields that a fetch sets. A topic with seals has no histories. */

@@ -176,6 +176,16 @@ const changesByName = {
     level: 10,
     description:
       "A node uploads to S3 early while an idempotent librdkafka producer waits for five partitions. That producer is faster, but the appends can take five times as many requests."
+  },
+  "promoted-connector-topics": {
+    level: 10,
+    description:
+      "A topic connector.* that a release before 0.9.0 has mirrored from EffectMQ and promoted needs an ACL rule, because it may hold a connector's messages."
+  },
+  "unset-broker-configs": {
+    level: 10,
+    description:
+      "Kafka's broker configs broker.rack, log.retention.ms and log.roll.ms are null unless they are set. The defaults are then shown as log.retention.hours and log.roll.hours."
   }
 } satisfies Readonly<Record<string, Change>>
 

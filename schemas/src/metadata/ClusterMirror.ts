@@ -127,7 +127,7 @@ export const MirrorMark = Schema.Struct({
   sourceTopicId: Schema.String,
   /** The source is not EffectMQ and has no MQTT filters, so the topic may be bound here. */
   hasOwnFilter: Schema.optional(Schema.Boolean),
-  /** The topic has a name like that of a connector's own topic, and is known not to be one. */
+  /** The topic has a name like that of a connector's own topic, and is known not to be one. It is false if the copy was sealed without that knowledge. */
   isOrdinary: Schema.optional(Schema.Boolean)
 })
 export type MirrorMark = typeof MirrorMark.Type

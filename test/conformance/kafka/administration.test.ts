@@ -261,6 +261,8 @@ it("a broker shows its identity, its listeners and the defaults of topics", asyn
     "broker.id": "1",
     "log.cleanup.policy": "delete",
     "log.retention.bytes": "-1",
+    "log.retention.hours": "168",
+    "log.retention.ms": null,
     "min.insync.replicas": "1",
     "transaction.max.timeout.ms": expect.stringMatching(/^\d+$/)
   })

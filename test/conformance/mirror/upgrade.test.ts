@@ -50,19 +50,26 @@ it.runIf(hasRelease(commit))("an upgrade closes the unmarked copy of a connector
   const endOf = (topic: string) =>
     expect.poll(() => target.offset(topic, 0, -1).catch(String), { timeout: 30_000, interval: 200 })
   await source.admin("PUT", "users/copier", { password: "secret", superuser: true })
-  await source.admin("PUT", "connectors/hook", { type: "webhook", url: source.process.adminUrl, isPaused: true })
-  await source.createTopic("connector.of-a-user")
+  const hook = { type: "webhook", url: source.process.adminUrl, isPaused: true }
+  await source.admin("PUT", "connectors/hook", hook)
+  for (const name of ["of-a-user", "promoted", "undecided"]) await source.createTopic(`connector.${name}`)
 
   target.process.bin = await bundleRelease(commit)
   await target.process.start()
   const sasl = { mechanism: "PLAIN", username: "copier", password: "secret" }
-  await target.admin("PUT", "mirrors/old", { brokers: [source.address], topics: ["*"], sasl })
-  for (const topic of ["connector.hook", "connector.of-a-user"]) await endOf(topic).toBe(0)
+  for (const name of ["hook", "of-a-user", "promoted", "undecided"]) {
+    await target.admin("PUT", `mirrors/${name}`, { brokers: [source.address], topics: [`connector.${name}`], sasl })
+    await endOf(`connector.${name}`).toBe(0)
+  }
+  await target.admin("POST", "mirrors/promoted/promote", {})
   await Promise.all([source.process.stop(), target.process.stop()])
 
   target.process.bin = undefined
   await target.process.start()
   await expect(target.offset("connector.hook", 0, -1)).rejects.toThrow("error 29")
+  await endOf("connector.promoted").toBe(0)
+  await target.admin("POST", "mirrors/undecided/failover")
+  await expect(target.offset("connector.undecided", 0, -1)).rejects.toThrow("error 29")
   await source.process.start()
   await endOf("connector.of-a-user").toBe(0)
   await until(
@@ -70,4 +77,9 @@ it.runIf(hasRelease(commit))("an upgrade closes the unmarked copy of a connector
     "the copy has the mark"
   )
   await endOf("connector.hook").toContain("error 29")
+
+  // A connector would send and trim the topic that it takes over.
+  for (const name of ["of-a-user", "promoted"]) expect((await target.api("PUT", `connectors/${name}`, hook)).status).toBe(409)
+  await target.admin("PUT", "cluster/compatibility", { level: 10 })
+  await endOf("connector.promoted").toContain("error 29")
 })

@@ -156,9 +156,8 @@ it("takes every topic config of Kafka 3, and shows the same ones as set", async 
   expect(await same((site) => ownConfigsOf(site, "configured"))).toEqual(all)
 })
 
-/** These have the defaults of Kafka 4, or our own. docs/reference/protocols/kafka.md lists them. */
-const otherDefaults =
-  /^((log\.)?(segment\.bytes|message\.timestamp\.after\.max\.ms)|fetch\.max\.bytes|group\.max\.size|log\.(retention|roll)\.ms|broker\.rack)$/
+/** These have the defaults of Kafka 4, or our own. docs/how-to/moving-from-kafka.md lists them. */
+const otherDefaults = /^((log\.)?(segment\.bytes|message\.timestamp\.after\.max\.ms)|fetch\.max\.bytes|group\.max\.size)$/
 /** These describe the node and its listeners. */
 const ofNode = /listener|^(broker\.id|node\.id|process\.roles|sasl\..*|effectmq\..*)$/
 

@@ -113,8 +113,9 @@ export const describeConfigs = api(
             errorCode: ErrorCode.none,
             resourceType,
             resourceName,
-            configs: shown.map(({ documentation, ...config }) => ({
+            configs: shown.map(({ documentation, isUnset, ...config }) => ({
               ...config,
+              value: isUnset === true ? null : config.value,
               // Version 0 tells only whether the resource itself sets the config.
               isDefault:
                 resourceType === resource.topic ? config.configSource !== source.topic : config.configSource === source.default,

@@ -25,6 +25,8 @@ export interface ShownConfig {
   readonly isSensitive: boolean
   readonly configType: number
   readonly documentation: string
+  /** The value is reported as null. */
+  readonly isUnset?: boolean
   /** The values that apply, in the order of their precedence. By default, the config is its only synonym. */
   readonly synonyms?: ReadonlyArray<Synonym>
 }

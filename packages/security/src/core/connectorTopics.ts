@@ -1,9 +1,10 @@
 /**
  * The topics that belong to connectors: `connector.<name>` and `connector.<name>.dead`. Users may have other topics with such names.
  */
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { topicsWhere } from "@effectmq/metadata/core/topicSummaries"
-import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
+import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { connectorSetting, anyConnectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
@@ -18,10 +19,15 @@ const markedTopics = topicsWhere(hasConnectorMark)
 
 const hasMarkedTopic = (image: Image, tenant: string): boolean => markedTopics(image).some((topic) => topic.tenant === tenant)
 
-/** Releases before 0.9.0 neither show nor copy the mark. So a copy from EffectMQ is closed until its source has said that it is ordinary. */
-const mayBeUnmarkedCopy = (image: Image, topic: Topic | undefined): boolean => {
+/**
+ * Releases before 0.9.0 neither show nor copy the mark. So a copy from EffectMQ is closed until its source has said that it is ordinary.
+ * A copy that such a release has promoted has no source to ask, and may be in use. It keeps its rights until the compatibility level is raised.
+ */
+export const mayBeUnmarkedCopy = (image: Image, topic: Topic | undefined): boolean => {
   const state = topic && mirrorStateOf(image, topic)
-  return state !== undefined && state.hasOwnFilter !== true && state.isOrdinary !== true
+  if (topic === undefined || state === undefined || state.hasOwnFilter === true) return false
+  if (state.isOrdinary !== undefined) return !state.isOrdinary
+  return activeMirrorOf(image, topic) !== undefined || hasChange(image, "promoted-connector-topics")
 }
 
 /** Also before the topic is created, and after its connector is deleted. While there is one, so is a topic that may hold its copies. */

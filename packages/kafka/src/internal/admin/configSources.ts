@@ -2,8 +2,10 @@
  * Reports the sources and synonyms of configs as Kafka does [KIP-226]. A topic's config falls back to a broker config. That one is set for
  * the cluster, is set in the node's own settings, or has its default.
  */
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { defaultKafkaOptions, type KafkaOptions } from "../../KafkaOptions.js"
+import { configType } from "../../topics/ConfigDefinition.js"
 import { type ShownConfig, type Synonym, source } from "../../topics/describeConfigs.js"
 import { configDefinitions, kafka3ConfigNames } from "../../topics/topicConfigs.js"
 import { brokerConfigs } from "./brokerConfigs.js"
@@ -65,8 +67,28 @@ const withSynonyms = (config: ShownConfig, synonyms: ReadonlyArray<Synonym>): Sh
   synonyms
 })
 
-export const withBrokerSource = (image: Image, config: ShownConfig): ShownConfig =>
-  withSynonyms(config, brokerSynonymsOf(image, config.name, config.value))
+/** Kafka shows the default of an unset time in a second config, which counts hours. */
+const defaultInHours = (config: ShownConfig): ShownConfig => {
+  const [name, value] = [config.name.replace(/ms$/, "hours"), String(Number(config.value) / 3_600_000)]
+  const documentation = `Applies while ${config.name} is not set.`
+  return {
+    ...config,
+    name,
+    value,
+    documentation,
+    readOnly: true,
+    configType: configType.int,
+    synonyms: [{ name, value, source: source.default }]
+  }
+}
+
+export const withBrokerSources = (image: Image, configs: ReadonlyArray<ShownConfig>): ReadonlyArray<ShownConfig> =>
+  configs.flatMap((given) => {
+    const synonyms = brokerSynonymsOf(image, given.name, given.value)
+    const config = withSynonyms(given, synonyms)
+    if (synonyms.length > 0 || !hasChange(image, "unset-broker-configs")) return [config]
+    return [{ ...config, isUnset: true }, ...(config.name.endsWith(".ms") ? [defaultInHours(config)] : [])]
+  })
 
 export const withTopicSources = (
   image: Image,

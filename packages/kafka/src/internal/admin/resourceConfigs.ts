@@ -16,7 +16,7 @@ import { groupConfigs, groupTexts } from "../groups/groupConfigs.js"
 import { repeatsIn } from "../repeats.js"
 import { Administration, failed, notAdministrator, type Outcome, succeeded } from "./Administration.js"
 import { brokerConfigs } from "./brokerConfigs.js"
-import { showTopicDefaults, withBrokerSource } from "./configSources.js"
+import { showTopicDefaults, withBrokerSources } from "./configSources.js"
 import { fixedBrokerConfigs } from "./fixedBrokerConfigs.js"
 
 interface Resource {
@@ -81,7 +81,7 @@ export const resourceConfigs = Effect.gen(function* () {
         documentation: `${shownByName.get(name)?.documentation ?? ""} The key ${key} of effectmq config.`.trim()
       })
     }
-    const shown = Array.from(shownByName.values(), (config) => withBrokerSource(admin.image(), config))
+    const shown = withBrokerSources(admin.image(), [...shownByName.values()])
     return shown.filter(({ configSource }) => name !== "" || configSource === source.cluster)
   }
 

@@ -5,6 +5,7 @@
  * Every step can be repeated after a crash. The end is recorded before the first abort marker, which is not a part of the shared history.
  */
 import type { PartitionSeal } from "@effectmq/schemas/metadata/ClusterMirror"
+import { ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
 import type { Partition } from "../../topics/Partition.js"
 import { copyKey } from "./Fetchers.js"
 import { abortMarkerAt } from "./lostMarkers.js"
@@ -31,8 +32,9 @@ const record = (context: MirrorContext, sealings: ReadonlyArray<Sealing>): Promi
         const isDone = seals[partition.index] !== null && seals[partition.index]?.isPending !== true
         if (!partition.isClosed && !isDone) seals[partition.index] = seal
       }
+      const isOrdinary = state.isOrdinary ?? (topic.name.startsWith(ownTopicPrefix) ? false : undefined)
       // The size of the state is limited, so the seals take the room of the fields that only copying needs.
-      return { ...state, seals, sourceEpochs: undefined, sourceHistories: undefined, resumedAt: undefined }
+      return { ...state, isOrdinary, seals, sourceEpochs: undefined, sourceHistories: undefined, resumedAt: undefined }
     }
   )
 }

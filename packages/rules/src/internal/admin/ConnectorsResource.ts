@@ -10,7 +10,6 @@ import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { identityOf, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { type AnyConnectorView, PutAnyConnectorBody } from "@effectmq/schemas/admin/Rules"
 import {
   type AnyConnector,
@@ -24,6 +23,7 @@ import {
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
+import { mayBeUnmarkedCopy } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
@@ -58,8 +58,7 @@ const refuseIfTaken = (tenantId: string, name: string) =>
   Effect.flatMap(Metadata, (metadata) => {
     const topic = topicOf(metadata.image(), tenantId, name)
     // A mirror of an earlier release has copied the topics of the other site's connector without their mark.
-    const copy = topic && mirrorStateOf(metadata.image(), topic)
-    return topic === undefined || isConnectors(topic) || (copy !== undefined && copy.hasOwnFilter !== true)
+    return topic === undefined || isConnectors(topic) || mayBeUnmarkedCopy(metadata.image(), topic)
       ? Effect.void
       : conflict(`the topic ${name} exists and is not a connector's`)
   })
