@@ -20,14 +20,13 @@ const markedTopics = topicsWhere(hasConnectorMark)
 const hasMarkedTopic = (image: Image, tenant: string): boolean => markedTopics(image).some((topic) => topic.tenant === tenant)
 
 /**
- * Releases before 0.9.0 neither show nor copy the mark. So a copy from EffectMQ is closed until its source has said that it is ordinary.
- * A copy that such a release has promoted has no source to ask, and may be in use. It keeps its rights until the compatibility level is raised.
+ * Releases before 0.9.0 neither show nor copy the mark. So a copy from EffectMQ is `suspect` until its source has said that it is ordinary.
+ * A copy that such a release has `promoted` has no source to ask, and may be in use. It keeps its rights until the compatibility level is raised.
  */
-export const mayBeUnmarkedCopy = (image: Image, topic: Topic | undefined): boolean => {
-  const state = topic && mirrorStateOf(image, topic)
-  if (topic === undefined || state === undefined || state.hasOwnFilter === true) return false
-  if (state.isOrdinary !== undefined) return !state.isOrdinary
-  return activeMirrorOf(image, topic) !== undefined || hasChange(image, "promoted-connector-topics")
+export const unmarkedCopyStateOf = (image: Image, topic: Topic): "suspect" | "promoted" | undefined => {
+  const state = mirrorStateOf(image, topic)
+  if (state === undefined || state.hasOwnFilter === true || state.isOrdinary === true) return undefined
+  return state.isOrdinary === false || activeMirrorOf(image, topic) !== undefined ? "suspect" : "promoted"
 }
 
 /** Also before the topic is created, and after its connector is deleted. While there is one, so is a topic that may hold its copies. */
@@ -36,9 +35,11 @@ export const isConnectorTopic = (image: Image, tenant: string, name: string): bo
   const { byName } = image.definitions.setOf(anyConnectors.kind, tenant)
   if (holdsCopies(name)) return byName.size > 0 || hasMarkedTopic(image, tenant)
   const topic = topicOf(image, tenant, name)
+  const copyState = topic && unmarkedCopyStateOf(image, topic)
   return (
     byName.has(name.slice(ownTopicPrefix.length).replace(/\.dead$/, "")) ||
     hasConnectorMark(topic) ||
-    mayBeUnmarkedCopy(image, topic)
+    copyState === "suspect" ||
+    (copyState === "promoted" && hasChange(image, "promoted-connector-topics"))
   )
 }

@@ -23,7 +23,7 @@ import {
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
-import { mayBeUnmarkedCopy } from "@effectmq/security/core/connectorTopics"
+import { unmarkedCopyStateOf } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"
 import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
@@ -58,7 +58,7 @@ const refuseIfTaken = (tenantId: string, name: string) =>
   Effect.flatMap(Metadata, (metadata) => {
     const topic = topicOf(metadata.image(), tenantId, name)
     // A mirror of an earlier release has copied the topics of the other site's connector without their mark.
-    return topic === undefined || isConnectors(topic) || mayBeUnmarkedCopy(metadata.image(), topic)
+    return topic === undefined || isConnectors(topic) || unmarkedCopyStateOf(metadata.image(), topic) === "suspect"
       ? Effect.void
       : conflict(`the topic ${name} exists and is not a connector's`)
   })
