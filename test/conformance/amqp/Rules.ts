@@ -1,6 +1,6 @@
 /**
  * The rules of AMQP 0.9.1 as clients of RabbitMQ rely on them, each a small program on amqplib. Where RabbitMQ is installed it is held to
- * the same ones. docs/contributing/protocol-tests.md lists them.
+ * the same ones.
  */
 import { type Channel, type ChannelModel, type ConfirmChannel, connect, type ConsumeMessage, type Options } from "amqplib"
 import { expect } from "vitest"
