@@ -1,6 +1,7 @@
 import { filterRulesId, type JobPosition, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
 import { expect, it } from "vitest"
 import { FilterPositions, merged } from "../src/internal/mirror/site/jobPositions.js"
+import { PendingPositions } from "../src/internal/mirror/site/PendingPositions.js"
 
 const known = (offset: number): JobPosition => ({ offset, logId: "0" })
 const initial = (offset: number): JobPosition => ({ ...known(offset), isInitial: true })
@@ -25,4 +26,22 @@ it("combines the positions of nodes and of rounds", () => {
     [initial(3), initial(3), known(4), initial(9)]
   ]
   expect(merged(filterRulesId, before, news)).toEqual([initial(3), initial(2), known(5), known(5)])
+})
+
+it("a topic whose copy lags holds back only the positions of the jobs that write it", async () => {
+  const pending = new PendingPositions()
+  const reports = ["slow", "fast", "*"].map((id) => ({ id, topic: "t", positions: [], mayRepeat: true, outputs: [id] }))
+  const round = async (version: number, slowEnd: number) => {
+    const ends = ["slow", "fast"].map((topic) => ({ topic, partition: 0, endOffset: version, stableOffset: version }))
+    const stored: Array<string> = []
+    pending.add({ reports: pending.admissible(reports), ends, version })
+    await pending.release(
+      async ({ endOffset, topic }) => topic === "fast" || endOffset <= slowEnd,
+      async (ready, askedAt) => void stored.push(...ready.map(({ id }) => `${id} ${askedAt}`))
+    )
+    return stored
+  }
+  expect(await round(1, 0)).toEqual(["fast 1"])
+  expect(await round(2, 0)).toEqual(["fast 2"])
+  expect(await round(3, 1)).toEqual(["slow 1", "* 1", "fast 3"])
 })

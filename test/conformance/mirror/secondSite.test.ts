@@ -153,9 +153,13 @@ describe("a second site", { timeout: 90_000 }, () => {
     await expectEachOnce(a, 50)
     for (const job of ["connectors/shared", "rules/stored"]) await a.admin("POST", `${job}/resume`)
     await eventually(async () => (await b.admin("GET", "rules/stored")).status.lag).toBe(0)
-    // The status names this connector once the positions of all others have been copied again.
-    await b.admin("PUT", "connectors/late", { type: "parquet", folder: join(lake, "late"), topic: "orders", isPaused: true })
-    await a.shows("other", /connector late/)
+    const ownEndAt = async (site: Broker) => (await site.admin("GET", "topics/connector.own/partitions"))[0].endOffset
+    await eventually(() => ownEndAt(a)).toBe(await ownEndAt(b))
+    // The status names a new connector once the positions have been copied again. Rules on MQTT filters need two such rounds.
+    for (const name of ["late", "last"]) {
+      await b.admin("PUT", `connectors/${name}`, { type: "parquet", folder: join(lake, name), topic: "orders", isPaused: true })
+      await a.shows("other", new RegExp(`connector ${name}`))
+    }
     await caughtUp(b, a, "orders")
     await b.process.kill9()
     await a.admin("POST", "mirrors/other/failover")

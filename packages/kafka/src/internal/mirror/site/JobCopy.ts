@@ -23,20 +23,17 @@ import type { SourceMetadata } from "../source/SourceCluster.js"
 import { copiedEndOf, endsOf, type SourceEnd } from "../sourceEnds.js"
 import type { Findings } from "../syncTopics.js"
 import { askSite, isSite } from "./askSite.js"
-import { FilterPositions, merged, unconfirmed } from "./jobPositions.js"
+import { FilterPositions, keyOf, merged, unconfirmed } from "./jobPositions.js"
+import { PendingPositions } from "./PendingPositions.js"
 
 /** Positions and definitions in one change of the metadata. */
 const changeSizeMax = 500
 const unansweredMsMax = 5 * 60_000
 
-const keyOf = ({ id, topic }: Pick<JobReport, "id" | "topic">): string => `${id}/${topic}`
-
 export class JobCopy {
   /** The source's jobs that this cluster has too, as of the last round. */
   shared: ReadonlyArray<JobReport> = []
-  private waiting:
-    | { readonly reports: ReadonlyArray<JobReport>; readonly ends: ReadonlyArray<SourceEnd>; readonly version: number }
-    | undefined
+  private readonly pending = new PendingPositions()
   failingSinceMs: number | undefined
   private readonly filterPositions = new FilterPositions()
   private newest = { version: -1, revision: 0 }
@@ -160,31 +157,30 @@ export class JobCopy {
       version
     )
     await this.storeWaiting(source)
-    if (this.waiting !== undefined) return
     // A job's position waits until all its outputs are copied. The status names each chosen topic that is not.
     const uncopied = new Set<string>()
     for (const name of reports.some(({ outputs }) => outputs.length > 0) ? source.topicsByName.keys() : [])
       if (!context.copiedTopics().has(name) && choosesTopic(context.options, name)) uncopied.add(name).add("*")
-    const writers = reports.filter(({ outputs }) => outputs.length > 0 && !outputs.some((name) => uncopied.has(name)))
+    const writers = this.pending
+      .admissible(reports)
+      .filter(({ outputs }) => outputs.length > 0 && !outputs.some((name) => uncopied.has(name)))
     if (writers.length === 0) return
     const outputs = new Set(writers.flatMap(({ outputs }) => outputs))
     const written = [...context.copiedTopics().values()].filter(
       ({ topic: { name } }) => (outputs.has("*") || outputs.has(name)) && this.follows(name, source)
     )
-    this.waiting = { reports: writers, ends: await endsOf(context, source, written), version }
+    this.pending.add({ reports: writers, ends: await endsOf(context, source, written), version })
     await this.storeWaiting(source)
   }
 
-  private async storeWaiting(source: SourceMetadata): Promise<void> {
-    const { context, waiting } = this
-    if (waiting === undefined) return
-    for (const { endOffset, partition, topic } of waiting.ends) {
+  private storeWaiting(source: SourceMetadata): Promise<void> {
+    const { context } = this
+    const isCopied = async ({ endOffset, partition, topic }: SourceEnd) => {
       const local = context.copiedTopics().get(topic)?.topic
-      if (local === undefined || !this.follows(topic, source)) continue
-      if (partition >= local.partitions || (await copiedEndOf(context, local, partition)) < endOffset) return
+      if (local === undefined || !this.follows(topic, source)) return true
+      return partition < local.partitions && (await copiedEndOf(context, local, partition)) >= endOffset
     }
-    await this.store(waiting.reports, source, waiting.version)
-    this.waiting = undefined
+    return this.pending.release(isCopied, (reports, version) => this.store(reports, source, version))
   }
 
   /** Whether the source's offsets in this topic mean the same records here, or will once it is created. */

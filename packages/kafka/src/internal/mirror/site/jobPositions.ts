@@ -5,6 +5,8 @@ import { filterRulesId, type JobPosition, type JobReport } from "@effectmq/schem
 
 type Positions = ReadonlyArray<JobPosition>
 
+export const keyOf = ({ id, topic }: Pick<JobReport, "id" | "topic">): string => `${id}/${topic}`
+
 /** A known position replaces an initial one. The position of the rules on MQTT filters never moves back once it is known. */
 export const merged = (jobId: string, before: Positions, news: Positions): Positions =>
   Array.from({ length: Math.max(before.length, news.length) }, (_, partition) => {
