@@ -1,16 +1,20 @@
 /**
- * Periodic work that shares wake-ups. An idle process spends more processor time on waking up than on what its timers do, so periodic
+ * Periodic work, and the drivers through which long work uses the scheduler of the process. The first argument of a driver names the job for
+ * metrics and alarms. It is a constant such as "kafka.group-lag", and programs outside this project may leave it out.
+ *
+ * Periodic work shares wake-ups. An idle process spends more processor time on waking up than on what its timers do, so periodic
  * timers fire at whole multiples of their period: all timers whose periods are multiples of 250 ms wake the process four times a second.
  *
  * The wall clock decides only the phase. Whatever it does, two ticks are between 0.2 and 1.2 periods apart, unless the process is late.
  */
-import { thresholds } from "./Thresholds.js"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
-import { inTurnWithRoom, turnMsMax } from "./internal/inTurnWithRoom.js"
+import { processScheduler, type TurnSource, turnMsMax, unnamedJob } from "./internal/Scheduler.js"
+import { isStepFull, Steps, SynchronousSteps } from "./internal/Steps.js"
 
+export { type JobStep, jobSteps, processScheduler, Scheduler } from "./internal/Scheduler.js"
 export { SpareTime } from "./internal/SpareTime.js"
-export { inTurnWithRoom }
+export { Steps, unnamedJob }
 
 /** A timer may fire slightly before its tick, and must not then fire again for the same tick. */
 const gapShareMin = 0.2
@@ -88,28 +92,51 @@ export const repeatEvery =
   <E, R>(task: Effect.Effect<unknown, E, R>): Effect.Effect<never, E, R> =>
     Effect.forever(Effect.zipRight(task, Effect.sleep(pauseMs)))
 
+type Task = () => void
+
+/** Runs a step of long work in the next turn, or in a later one if other steps fill that turn. Code that is given a `Time` passes it. */
+export function inTurnWithRoom(name: string, step: Task, time?: TurnSource): void
+export function inTurnWithRoom(step: Task, schedule?: (task: Task) => void): void
+export function inTurnWithRoom(first: string | Task, second?: (task: Task) => void, time?: TurnSource): void {
+  if (typeof first === "string") processScheduler.current().enqueue(first, second as Task, time)
+  else processScheduler.current().enqueue(unnamedJob, first, second && { afterTick: (task) => second(task) })
+}
+
 /**
  * Lets the event loop turn, so that sockets and timers are served between the steps of long work. It waits for further turns while other
  * long work fills them. `Effect.yieldNow` lets only other fibers run.
  */
-export const nextTurn: Effect.Effect<void> = Effect.async((resume) => inTurnWithRoom(() => resume(Effect.void)))
+export const nextTurnOf = (name: string): Effect.Effect<void> =>
+  Effect.async((resume) => inTurnWithRoom(name, () => resume(Effect.void)))
+
+export const nextTurn: Effect.Effect<void> = nextTurnOf(unnamedJob)
 
 /** The same as a promise. */
-export const untilNextTurn = (): Promise<void> => new Promise((resolve) => inTurnWithRoom(resolve))
+export const untilNextTurnOf = (name: string): Promise<void> => new Promise((resolve) => inTurnWithRoom(name, resolve))
+
+export const untilNextTurn = (): Promise<void> => untilNextTurnOf(unnamedJob)
+
+/** Counts work that has just taken `ms`, and that must not wait behind long jobs. Those get less of the turn instead. */
+export const chargeTurn = (name: string, ms: number): void => processScheduler.current().charge(name, ms)
 
 /** Makes a wait that lets one fiber pass in each turn of the event loop, for work that cannot be divided. A lone fiber does not wait. */
-export const makeOnePerTurn = (): Effect.Effect<void> => {
-  let isTaken = false
-  const take: Effect.Effect<void> = Effect.suspend(() => {
-    if (isTaken) return Effect.zipRight(nextTurn, take)
-    isTaken = true
-    setImmediate(() => {
-      isTaken = false
-    })
-    return Effect.void
-  })
-  return take
+export const makeOnePerTurn = (name: string = unnamedJob): Effect.Effect<void> =>
+  Effect.suspend(() =>
+    processScheduler.current().claimTurn() ? Effect.void : Effect.zipRight(nextTurnOf(name), makeOnePerTurn(name))
+  )
+
+const shortTurnTriesMax = 8
+
+/** Like `makeOnePerTurn`, but it also waits for a turn that has had little work of any kind so far. It gives up after a few tries. */
+export const untilShortTurnOf = async (name: string): Promise<void> => {
+  for (let tries = 0; tries < shortTurnTriesMax; tries++) {
+    const fromMs = performance.now()
+    await untilNextTurnOf(name)
+    if (performance.now() - fromMs <= turnMsMax && processScheduler.current().claimTurn()) return
+  }
 }
+
+export const untilShortTurn = (): Promise<void> => untilShortTurnOf(unnamedJob)
 
 const burstMsMax = 2000
 const burstBytesMax = 4 * 1024 * 1024
@@ -118,7 +145,7 @@ const burstBytesMax = 4 * 1024 * 1024
  * Makes the pause for a job that reads at a limited rate, which runs it after each read. The job reads in short bursts and sleeps between
  * them, because each wake-up costs an idle process more than a small read.
  */
-export const makeRatePause = (): ((bytes: number, bytesPerSecond: number) => Effect.Effect<void>) => {
+export const makeRatePause = (name: string = unnamedJob): ((bytes: number, bytesPerSecond: number) => Effect.Effect<void>) => {
   let burstBytes = 0
   let burstMs = 0
   return (bytes, bytesPerSecond) =>
@@ -126,7 +153,7 @@ export const makeRatePause = (): ((bytes: number, bytesPerSecond: number) => Eff
       burstBytes += bytes
       // The rate may change within a burst.
       burstMs += (1000 * bytes) / bytesPerSecond
-      if (burstMs < burstMsMax && burstBytes < burstBytesMax) return nextTurn
+      if (burstMs < burstMsMax && burstBytes < burstBytesMax) return nextTurnOf(name)
       const sleep = Effect.sleep(burstMs)
       burstBytes = 0
       burstMs = 0
@@ -134,166 +161,122 @@ export const makeRatePause = (): ((bytes: number, bytesPerSecond: number) => Eff
     })
 }
 
-const stepMsMax = 10
-const stepMsMin = 1
-
-const shortTurnTriesMax = 8
-
-/** Waits for a turn that has had little work so far, so that work which cannot be divided does not add to other such work. It waits a few turns at most. */
-export const untilShortTurn = async (): Promise<void> => {
-  for (let tries = 0; tries < shortTurnTriesMax; tries++) {
-    const fromMs = performance.now()
-    await new Promise((resolve) => setImmediate(resolve))
-    if (performance.now() - fromMs <= turnMsMax) return
-  }
-}
-
-/** The jobs that wait for the same turn of the event loop, and divide its time. */
-let waiting: { count: number } | undefined
-
-/** Registers a job that pauses now. The result is called when the job continues, and returns the time until which its step may run. */
-const beginPause = (): (() => number) => {
-  const jobs = (waiting ??= { count: 0 })
-  jobs.count++
-  return () => {
-    if (waiting === jobs) waiting = undefined
-    return performance.now() + Math.max(stepMsMin, Math.min(stepMsMax, turnMsMax / jobs.count))
-  }
-}
-
-/** Registers a job that pauses by other means. The result is called when the job continues, and returns a test of whether its time is over. */
+/** Registers a job that pauses with `inTurnWithRoom`. The result is called when the job continues, and returns a test of whether its time is over. */
 export const shareNextTurn = (): (() => () => boolean) => {
-  const endPause = beginPause()
+  const scheduler = processScheduler.current()
+  scheduler.reserveShare()
   return () => {
-    const untilMs = endPause()
+    const untilMs = performance.now() + scheduler.stepMs
     return () => performance.now() >= untilMs
   }
 }
+
+/** `steps.pause()` as an effect. */
+export const pauseOf = (steps: Steps): Effect.Effect<void> => Effect.async((resume) => steps.resume(() => resume(Effect.void)))
 
 /**
  * Makes the pause for one long job, which runs it between its items. The pause lets the event loop turn once the job has taken 10 ms since
  * the last turn, or less if other jobs run too, and otherwise does nothing. Whatever the job reads may have changed after a pause.
  */
-export const makePause = (): Effect.Effect<void> => {
-  let untilMs = performance.now() + stepMsMax
-  const turn = Effect.suspend(() => {
-    const endPause = beginPause()
-    return Effect.map(nextTurn, () => {
-      untilMs = endPause()
-    })
-  })
-  return Effect.suspend(() => (performance.now() < untilMs ? Effect.void : turn))
+export const makePause = (name?: string): Effect.Effect<void> => {
+  const steps = new Steps(name)
+  return Effect.suspend(() => (steps.isTimeOver() ? pauseOf(steps) : Effect.void))
 }
+
+type MaybeNamed<Values extends Array<unknown>> = Values | [name: string, ...Values]
+
+/** Goes by the number of arguments, because the items of a job may be a string. */
+const withName = <Values extends Array<unknown>>(values: MaybeNamed<Values>, count: Values["length"]) =>
+  (values.length > count && typeof values[0] === "string" ? values : [unnamedJob, ...values]) as [string, ...Values]
 
 /** Items between two looks at the clock in `visitInSteps`. */
 const visitsPerLook = 512
-/** A job of so few steps never pauses, so whether it runs synchronously does not depend on the speed of the machine. */
-const unpausedSteps = 32
-
-const isStepFull = (count: number): boolean => count >= thresholds.itemsPerStep && count % thresholds.itemsPerStep === 0
 
 /** Calls `visit` for each item, with pauses. It is for work of microseconds for each item. */
-export const visitInSteps = <A>(items: Iterable<A>, visit: (item: A) => void): Effect.Effect<void> =>
-  Effect.gen(function* () {
-    const pause = makePause()
+export function visitInSteps<A>(name: string, items: Iterable<A>, visit: (item: A) => void): Effect.Effect<void>
+export function visitInSteps<A>(items: Iterable<A>, visit: (item: A) => void): Effect.Effect<void>
+export function visitInSteps<A>(...values: MaybeNamed<[Iterable<A>, (item: A) => void]>): Effect.Effect<void> {
+  const [name, items, visit] = withName(values, 2)
+  return Effect.gen(function* () {
+    const steps = new SynchronousSteps(name)
     let count = 0
     for (const item of items) {
       visit(item)
-      if (isStepFull(++count)) yield* nextTurn
-      else if (count % visitsPerLook === 0) yield* pause
+      if (isStepFull(++count) || (count % visitsPerLook === 0 && steps.isTimeOver())) yield* pauseOf(steps)
     }
+    steps.endStep()
   })
+}
+
+type EffectStep<A, E, R> = (item: A) => Effect.Effect<unknown, E, R>
 
 /** Runs `step` for one item after the other, with pauses. */
-export const forEachInSteps = <A, E, R>(
-  items: Iterable<A>,
-  step: (item: A) => Effect.Effect<unknown, E, R>
-): Effect.Effect<void, E, R> =>
-  Effect.gen(function* () {
-    const pause = makePause()
-    let count = 0
+export function forEachInSteps<A, E, R>(name: string, items: Iterable<A>, step: EffectStep<A, E, R>): Effect.Effect<void, E, R>
+export function forEachInSteps<A, E, R>(items: Iterable<A>, step: EffectStep<A, E, R>): Effect.Effect<void, E, R>
+export function forEachInSteps<A, E, R>(...values: MaybeNamed<[Iterable<A>, EffectStep<A, E, R>]>): Effect.Effect<void, E, R> {
+  const [name, items, step] = withName(values, 2)
+  return Effect.gen(function* () {
+    const steps = new Steps(name)
     for (const item of items) {
-      if (isStepFull(++count)) yield* nextTurn
-      else if (count > unpausedSteps) yield* pause
+      if (steps.isDue()) yield* pauseOf(steps)
       yield* step(item)
     }
   })
+}
 
 /** Cuts the items into the steps of a job. Effect's `chunksOf` copies the rest of the array for each chunk, which takes quadratic time. */
 export const slicesOf = <A>(items: ReadonlyArray<A>, length: number): Array<Array<A>> =>
   Array.from({ length: Math.ceil(items.length / length) }, (_, at) => items.slice(at * length, (at + 1) * length))
 
-/** Paces one long job that is written with promises or callbacks: `if (steps.isDue()) await steps.pause()` between its items. */
-export class Steps {
-  private count = 0
-  protected untilMs = performance.now() + stepMsMax
+/** @deprecated Use `Steps`. All jobs that begin in the same turn share its time. */
+export class SharedSteps extends Steps {}
 
-  isDue(): boolean {
-    return isStepFull(++this.count) || (this.count > unpausedSteps && performance.now() >= this.untilMs)
-  }
+type Pacing = Pick<Steps, "isDue" | "resume">
 
-  /** Calls back after a turn of the event loop. */
-  resume(task: () => void): void {
-    const endPause = beginPause()
-    inTurnWithRoom(() => {
-      this.untilMs = endPause()
-      task()
-    })
-  }
-
-  pause(): Promise<void> {
-    return new Promise((resolve) => this.resume(resolve))
-  }
-}
-
-/** Until when the jobs of `SharedSteps` that begin now may run, and when the last of them began. */
-const sharedStep = { untilMs: 0, begunAtMs: Number.NEGATIVE_INFINITY }
-
-/**
- * `Steps` for a job that each shard group begins again and again, so that many begin in the same turn. Those share the time of one first step.
- * The start of a turn cannot be observed for free. So the time is renewed when such a job has paused, or when none has begun for a while.
- */
-export class SharedSteps extends Steps {
-  constructor() {
-    super()
-    const nowMs = this.untilMs - stepMsMax
-    if (Math.abs(nowMs - sharedStep.begunAtMs) > turnMsMax) sharedStep.untilMs = this.untilMs
-    sharedStep.begunAtMs = nowMs
-    this.untilMs = Math.max(nowMs + stepMsMin, Math.min(this.untilMs, sharedStep.untilMs))
-  }
-
-  override resume(task: () => void): void {
-    super.resume(() => {
-      sharedStep.untilMs = this.untilMs
-      task()
-    })
-  }
+const drive = (job: Iterator<unknown>, steps: Pacing): void => {
+  while (job.next().done !== true) if (steps.isDue()) return steps.resume(() => drive(job, steps))
+  if (steps instanceof SynchronousSteps) steps.endStep()
 }
 
 /** Runs a job that yields between its items. A short job has ended when this returns, and a long one continues in later turns. */
-export const runInSteps = (job: Iterator<unknown>, steps: Pick<Steps, "isDue" | "resume"> = new Steps()): void => {
-  while (job.next().done !== true) if (steps.isDue()) return steps.resume(() => runInSteps(job, steps))
+export function runInSteps(name: string, job: Iterator<unknown>): void
+export function runInSteps(job: Iterator<unknown>, steps?: Pacing): void
+export function runInSteps(first: string | Iterator<unknown>, second?: Iterator<unknown> | Pacing): void {
+  if (typeof first === "string") drive(second as Iterator<unknown>, new SynchronousSteps(first))
+  else drive(first, (second as Pacing | undefined) ?? new SynchronousSteps())
 }
 
-/** The same for a caller that waits for the job's result. */
-export const finishInSteps = async <A>(job: Iterator<unknown, A>): Promise<A> => {
-  for (const steps = new Steps(); ; ) {
-    const result = job.next()
+/** Runs the job until it ends or must pause. */
+const takeStep = <A>(job: Iterator<unknown, A>, steps: SynchronousSteps): IteratorResult<unknown, A> => {
+  let result = job.next()
+  while (result.done !== true && !steps.isDue()) result = job.next()
+  steps.endStep()
+  return result
+}
+
+/** `runInSteps` for a caller that waits for the job's result. */
+export function finishInSteps<A>(name: string, job: Iterator<unknown, A>): Promise<A>
+export function finishInSteps<A>(job: Iterator<unknown, A>): Promise<A>
+export async function finishInSteps<A>(...values: MaybeNamed<[Iterator<unknown, A>]>): Promise<A> {
+  const [name, job] = withName(values, 1)
+  for (const steps = new SynchronousSteps(name); ; await steps.pause()) {
+    const result = takeStep(job, steps)
     if (result.done === true) return result.value
-    if (steps.isDue()) await steps.pause()
   }
 }
 
 /** The same as an effect. */
-export const inSteps = <A>(job: () => Iterator<unknown, A>): Effect.Effect<A> =>
-  Effect.gen(function* () {
-    const [steps, begun] = [new Steps(), job()]
-    for (;;) {
-      const result = begun.next()
+export function inSteps<A>(name: string, job: () => Iterator<unknown, A>): Effect.Effect<A>
+export function inSteps<A>(job: () => Iterator<unknown, A>): Effect.Effect<A>
+export function inSteps<A>(...values: MaybeNamed<[() => Iterator<unknown, A>]>): Effect.Effect<A> {
+  const [name, job] = withName(values, 1)
+  return Effect.gen(function* () {
+    for (const [steps, begun] = [new SynchronousSteps(name), job()]; ; yield* pauseOf(steps)) {
+      const result = takeStep(begun, steps)
       if (result.done === true) return result.value
-      if (steps.isDue()) yield* Effect.async<void>((resume) => steps.resume(() => resume(Effect.void)))
     }
   })
+}
 
 /** Runs such a job without a pause. */
 export const finishAtOnce = <A>(job: Iterator<unknown, A>): A => {

@@ -1,7 +1,8 @@
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import { afterEach, expect, it, vi } from "vitest"
+import { afterEach, beforeEach, expect, it, vi } from "vitest"
+import { nodeHost } from "../src/internal/Scheduler.js"
 import { sortInSteps } from "../src/sortInSteps.js"
 import {
   finishAtOnce,
@@ -10,15 +11,19 @@ import {
   makeOnePerTurn,
   makeRatePause,
   msUntilTick,
+  processScheduler,
   repeatOnTicks,
-  runInSteps,
-  SharedSteps,
+  Scheduler,
   sleepUntilDue,
   slicesOf,
   Ticker,
   untilShortTurn
 } from "../src/Ticks.js"
 
+beforeEach(() => {
+  const current = vi.spyOn(processScheduler, "current").mockReturnValue(new Scheduler(nodeHost))
+  return () => current.mockRestore()
+})
 afterEach(() => void vi.useRealTimers())
 
 it("waits until a multiple of the period, and does not fire twice for one tick", () => {
@@ -133,40 +138,6 @@ it("puts off the steps that do not fit into a turn, and lets all jobs advance al
   clock.mockRestore()
   expect([Math.min(...turnsMs) > 0, Math.max(...turnsMs)]).toEqual([true, 30])
   expect(Math.max(...stepCounts) - Math.min(...stepCounts)).toBeLessThanOrEqual(1)
-})
-
-it("goes on with other steps if a step's callback never runs, as after the end of a simulated process", async () => {
-  let nowMs = 0
-  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs)
-  let isAlive = true
-  const schedule = (task: () => void) => void (isAlive && setImmediate(task))
-  const hasContinued = new Promise<void>((resolve) =>
-    inTurnWithRoom(() => {
-      nowMs += 50
-      isAlive = false
-      inTurnWithRoom(resolve)
-    })
-  )
-  const lostStep = vi.fn()
-  inTurnWithRoom(lostStep, schedule)
-  await hasContinued
-  clock.mockRestore()
-  expect(lostStep).not.toHaveBeenCalled()
-})
-
-it("shares the first step among the shared jobs that begin in one turn", async () => {
-  let nowMs = 0
-  const clock = vi.spyOn(performance, "now").mockImplementation(() => nowMs)
-  let endedCount = 0
-  function* job(): Generator<void> {
-    for (let item = 0; item < 1024; item++) yield void (nowMs += 1 / 64)
-    endedCount++
-  }
-  for (let count = 0; count < 6; count++) runInSteps(job(), new SharedSteps())
-  const firstTurnMs = nowMs
-  while (endedCount < 6) await new Promise((resolve) => setImmediate(resolve))
-  clock.mockRestore()
-  expect(firstTurnMs).toBe(10 + 5 * 1)
 })
 
 it("lets one fiber pass in each turn, and the first at once", async () => {

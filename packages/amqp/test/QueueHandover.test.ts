@@ -1,6 +1,7 @@
 import type { Publisher, Queue } from "@effectmq/queues/Queue"
 import { WritePressure } from "@effectmq/queues/WritePressure"
-import { expect, it } from "vitest"
+import { processScheduler, Scheduler } from "@effectmq/schemas/Ticks"
+import { expect, it, vi } from "vitest"
 import type { AmqpMessage } from "../src/messages/AmqpMessage.js"
 import { QueueHandover } from "../src/messages/internal/QueueHandover.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
@@ -56,13 +57,16 @@ it("does not give a message that a deleted queue failed to store to the next que
 
 /** Delivers 20 messages to all the queues, and lets no tick end. */
 const deliverInOneTick = (queues: ReadonlyArray<Queue>, uptimeMs = () => 0): void => {
-  const time = { nowMs: () => 0, uptimeMs, afterTick: () => {}, after: () => () => {} }
+  const scheduler = vi.spyOn(processScheduler, "current").mockReturnValue(new Scheduler({ whenTaskEnds: () => {} }))
+  const clock = vi.spyOn(performance, "now").mockImplementation(uptimeMs)
+  const time = { nowMs: () => 0, afterTick: () => {}, after: () => () => {} }
   const handover = new QueueHandover(
     time,
     () => undefined,
     () => false
   )
   for (let id = 0; id < 20; id++) handover.deliver(messageOf(id), queues, { settled: () => {} })
+  for (const spy of [scheduler, clock]) spy.mockRestore()
 }
 
 it("counts the creation of lanes as work, so the first message to many queues takes more than one tick", () => {
@@ -75,7 +79,7 @@ it("counts the creation of lanes as work, so the first message to many queues ta
 it("ends a tick by the clock if its work is slower than the budget assumes", () => {
   const [fast, slow] = [queueOf("fast"), queueOf("slow")]
   deliverInOneTick(Array(1000).fill(fast.queue))
-  deliverInOneTick(Array(1000).fill(slow.queue), () => slow.given.length / 100)
+  deliverInOneTick(Array(1000).fill(slow.queue), () => slow.given.length / 50)
   expect([fast.given.length, slow.given.length]).toEqual([8250, 750])
 })
 

@@ -1,15 +1,17 @@
 /**
- * What the process itself uses: memory, CPU time, garbage collection and event-loop delay.
+ * What the process itself uses: memory, CPU time, garbage collection, event-loop delay and the steps of long jobs.
  *
- * Event-loop delay is reported over the window that ended last (so that any number of readers see the same).
+ * Delay and steps are reported over the window that ended last (so that any number of readers see the same).
  * Everything else is read from the runtime at scrape; nothing here runs per message.
  */
+import { type JobStep, jobSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { constants, PerformanceObserver } from "node:perf_hooks"
 import { memoryUsage, resourceUsage, uptime } from "node:process"
+import { JobTimes } from "./internal/JobTimes.js"
 import { type DelayWindow, LoopDelay } from "./internal/LoopDelay.js"
-import { Meters } from "./Meters.js"
+import { Meters, type MetersService } from "./Meters.js"
 
 export interface ProcessMetersOptions {
   /** How long one window of event-loop delay lasts; default 10 s. */
@@ -49,6 +51,11 @@ export const layer = (options: ProcessMetersOptions = {}): Layer.Layer<never, ne
     })
   )
 
+const jobTimesByMeters = new WeakMap<MetersService, JobTimes>()
+
+/** The longest step of a job in the window that the delay of the event loop is reported for. */
+export const longestJobStep = (meters: MetersService): JobStep | undefined => jobTimesByMeters.get(meters)?.longestStep
+
 const eventLoopDelay = (options: ProcessMetersOptions) =>
   Effect.gen(function* () {
     const meters = yield* Meters
@@ -56,16 +63,30 @@ const eventLoopDelay = (options: ProcessMetersOptions) =>
       Effect.sync(() => new LoopDelay(options.resolutionMs ?? resolutionMsDefault)),
       (sampler) => Effect.sync(() => sampler.stop())
     )
+    let jobTimes = new JobTimes()
+    jobTimesByMeters.set(meters, jobTimes)
+    const onStep = (step: unknown) => jobTimes.add(step as JobStep)
+    yield* Effect.acquireRelease(
+      Effect.sync(() => jobSteps.subscribe(onStep)),
+      () => Effect.sync(() => jobSteps.unsubscribe(onStep))
+    )
     let lastWindow: DelayWindow | undefined
     yield* Effect.sync(() => {
       lastWindow = delay.window
       delay.reset()
+      jobTimesByMeters.set(meters, jobTimes)
+      jobTimes = new JobTimes()
     }).pipe(Effect.delay(options.windowMs ?? windowMsDefault), Effect.forever, Effect.forkScoped)
     const name = "effectmq_event_loop_delay_seconds"
     const help = "Delay of the event loop over the last window, with the sampler's resolution included."
     meters.gauge(name, help, () => (lastWindow ?? delay.window).p50, { statistic: "p50" })
     meters.gauge(name, help, () => (lastWindow ?? delay.window).p99, { statistic: "p99" })
     meters.gauge(name, help, () => (lastWindow ?? delay.window).max, { statistic: "max" })
+    meters.gauges?.(
+      "effectmq_job_step_seconds",
+      "Longest step and total time over the last window, for the ten jobs with the longest steps.",
+      () => jobTimesByMeters.get(meters)?.values() ?? []
+    )
   })
 
 const garbageCollection = Effect.gen(function* () {

@@ -1,6 +1,9 @@
 import { expect, it } from "@effect/vitest"
+import { jobSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as TestClock from "effect/TestClock"
+import { jobNamesMax } from "../src/internal/JobTimes.js"
 import { Meters } from "../src/Meters.js"
 import * as ProcessMeters from "../src/ProcessMeters.js"
 import * as PrometheusMeters from "../src/PrometheusMeters.js"
@@ -24,4 +27,24 @@ it.live("ProcessMeters reads the process", () =>
   }).pipe(
     Effect.provide(ProcessMeters.layer({ windowMs: 20, resolutionMs: 1 }).pipe(Layer.provideMerge(PrometheusMeters.layerMemory)))
   )
+)
+
+it.effect("ProcessMeters names the jobs with the longest steps of the last window, however many names there are", () =>
+  Effect.gen(function* () {
+    const meters = yield* Meters
+    const series = () => [...meters.snapshot()].filter(([name]) => name.startsWith("effectmq_job_step_seconds"))
+    for (const ms of [300_000, 200_000]) jobSteps.publish({ name: "slow", ms })
+    for (let at = 0; at < jobNamesMax; at++) jobSteps.publish({ name: `job-${at}`, ms: 2 })
+    jobSteps.publish({ name: "late", ms: 100_000 })
+    yield* TestClock.adjust(10_000)
+    expect(ProcessMeters.longestJobStep(meters)).toEqual({ name: "slow", ms: 300_000 })
+    expect(series()).toHaveLength(20)
+    expect(Object.fromEntries(series())).toMatchObject({
+      'effectmq_job_step_seconds{name="slow",statistic="max"}': 300,
+      'effectmq_job_step_seconds{name="slow",statistic="sum"}': 500,
+      'effectmq_job_step_seconds{name="other",statistic="max"}': 100
+    })
+    yield* TestClock.adjust(10_000)
+    expect(ProcessMeters.longestJobStep(meters)?.name).not.toBe("slow")
+  }).pipe(Effect.provide(ProcessMeters.layer().pipe(Layer.provideMerge(PrometheusMeters.layerMemory))))
 )

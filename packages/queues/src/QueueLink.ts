@@ -4,6 +4,7 @@
 import { thresholds } from "@effectmq/schemas/Thresholds"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import type { LinkedQueueState, QueueNotice } from "@effectmq/schemas/rpc/QueueLink"
+import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
 import { Fifo } from "./core/Fifo.js"
 import { FanOut, PublishIds } from "./internal/LinkedPublish.js"
 import { type Answered, LinkSession, type SessionOwner } from "./internal/LinkSession.js"
@@ -209,7 +210,7 @@ export class QueueLink implements SessionOwner {
       if (done === true) return
       if (queue.isAttached !== true && !this.subscribed.has(queue)) queue.detached()
     }
-    this.ports.turns.time.afterTick(() => this.detachIdle(queues, endedSessionCount))
+    inTurnWithRoom("queues.detach-idle", () => this.detachIdle(queues, endedSessionCount), this.ports.turns.time)
   }
 
   private connect(): void {

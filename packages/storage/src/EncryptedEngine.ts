@@ -5,6 +5,7 @@
 import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { batchHeaderSizeBytes } from "@effectmq/schemas/record/RecordBatch"
 import { tierTopic } from "@effectmq/schemas/ReservedTopics"
+import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -48,6 +49,7 @@ const rewriteOf = (keyring: KeyringService, progress: RewriteProgress): Rewrite 
       if (workedMs >= sliceMs) {
         await new Promise((resolve) => setTimeout(resolve, 2 * sliceMs))
         await progress.advance(0)
+        await untilNextTurnOf("storage.key-rotation")
         workedMs = 0
       }
       const startMs = performance.now()

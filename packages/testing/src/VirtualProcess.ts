@@ -10,6 +10,7 @@
  *   comes first is drawn, where the world draws.
  */
 import { AsyncResource } from "node:async_hooks"
+import { Scheduler } from "@effectmq/schemas/Ticks"
 import { AgreedClock } from "@effectmq/schemas/time/AgreedClock"
 import { hostClocks } from "@effectmq/schemas/time/NodeClock"
 import * as Cause from "effect/Cause"
@@ -80,6 +81,7 @@ export class VirtualProcess implements Running {
   effectRandom: Random.Random
   /** Each incarnation starts with a new one. */
   agreedClock = new AgreedClock(hostClocks)
+  scheduler = this.newScheduler()
   private readonly cryptoStreams = new Map<RandomFunctionName, () => number>()
   private immediates: Array<VirtualTimer> = []
   private immediatesHead = 0
@@ -125,8 +127,14 @@ export class VirtualProcess implements Running {
     this.immediates = []
     this.immediatesHead = 0
     this.timers.clear()
+    this.scheduler = this.newScheduler()
     this.busyUntilMs = 0
     this.tasksLeft = Number.POSITIVE_INFINITY
+  }
+
+  /** The clock stands still within a task, so the end of the task is known in advance. */
+  private newScheduler(): Scheduler {
+    return new Scheduler({ whenTaskEnds: (callback) => callback(this.uptimeMs() + this.taskMs) })
   }
 
   /** Tells once when it is killed, or that it is dead. Answers how to ask no more. */
@@ -144,6 +152,7 @@ export class VirtualProcess implements Running {
     this.incarnation++
     this.bootLocalMs = this.localMs
     this.agreedClock = new AgreedClock(hostClocks)
+    this.scheduler = this.newScheduler()
     this.cryptoStreams.clear()
     this.random = this.newRandom()
     this.effectRandom = Random.make(this.random())

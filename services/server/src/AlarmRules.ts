@@ -21,9 +21,11 @@ import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { type AlarmRule, Alarms, thresholdRule } from "@effectmq/metrics/Alarms"
 import { type HeapUse, HeapWatch, heapProblem, makeShortageCheck, memoryHigh } from "@effectmq/metrics/HeapWatch"
 import { type HistogramSummary, Meters } from "@effectmq/metrics/Meters"
+import { longestJobStep } from "@effectmq/metrics/ProcessMeters"
 import { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import type { JobStep } from "@effectmq/schemas/Ticks"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -53,6 +55,8 @@ export interface AlarmSources {
   relieveMemory?(): number
   /** 99th percentile over the window that ended last; undefined where it is not measured. */
   eventLoopDelaySeconds(): number | undefined
+  /** The longest step of a job in the same window. */
+  longestJobStep?(): JobStep | undefined
   /** Count and sum of all syncs since start. */
   walSyncs(): HistogramSummary
 }
@@ -131,7 +135,11 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       "event-loop-slow",
       () => setting("alarms.eventLoopDelayMs") / 1000,
       () => sources.eventLoopDelaySeconds() ?? 0,
-      (seconds) => `the event loop is ${milliseconds(seconds)} ms late`
+      (seconds) => {
+        const step = sources.longestJobStep?.()
+        const job = step === undefined ? "" : `; the job with the longest step was ${step.name} (${Math.round(step.ms)} ms)`
+        return `the event loop is ${milliseconds(seconds)} ms late${job}`
+      }
     ),
     {
       name: memoryHigh,
@@ -207,6 +215,7 @@ export const layer = (
         fullHeap: () => heap.nearlyFull(),
         relieveMemory: () => heap.relieve?.() ?? 0,
         eventLoopDelaySeconds: () => meters.value("effectmq_event_loop_delay_seconds", { statistic: "p99" }),
+        longestJobStep: () => longestJobStep(meters),
         walSyncs: () => meters.summary("effectmq_wal_sync_seconds") ?? noSyncs
       })
       meters.gauge("effectmq_memory_alarm_threshold_bytes", "Resident memory at which the alarm memory-high is raised", () =>

@@ -29,6 +29,7 @@ class Node {
   delayed = 0
   delayedBytes = 0
   residentBytes = 0
+  longestStep: { name: string; ms: number } | undefined
   delaySeconds: number | undefined = undefined
   syncs = { count: 10, sum: 100 }
   private readonly raised = new Map<string, string>()
@@ -48,6 +49,7 @@ class Node {
       delayedBytes: () => this.delayedBytes,
       residentBytes: () => this.residentBytes,
       machineBytes: 1024 * 1024 * 1024,
+      longestJobStep: () => this.longestStep,
       eventLoopDelaySeconds: () => this.delaySeconds,
       walSyncs: () => this.syncs
     }
@@ -144,6 +146,15 @@ describe("alarms", () => {
     expect(node.look()).toEqual({
       "memory-high": "900 MiB of memory, 88 % of the machine's",
       "event-loop-slow": "the event loop is 250 ms late"
+    })
+  })
+
+  it("name the job with the longest step when the event loop is late", () => {
+    const node = new Node()
+    node.delaySeconds = 0.25
+    node.longestStep = { name: "kafka.group-lag", ms: 230.4 }
+    expect(node.look()).toEqual({
+      "event-loop-slow": "the event loop is 250 ms late; the job with the longest step was kafka.group-lag (230 ms)"
     })
   })
 

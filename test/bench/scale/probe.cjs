@@ -47,6 +47,8 @@ const turns = {
   /** The intervals that took long, in microseconds of the monotonic clock. */
   long: [],
   longestShortMs: 0,
+  /** The longest step that the broker's scheduler has reported, with the name of its job. */
+  longestStep: undefined,
   usedMs: 0,
   tickedAtUs: nowUs(),
   timer: undefined,
@@ -61,16 +63,17 @@ const turns = {
   /** Begins a new measurement, and returns the result of the last one. */
   restart(tickMs) {
     turns.tick()
-    const { long, longestShortMs } = turns
+    const { long, longestShortMs, longestStep } = turns
     // Node writes out its buffer of trace events whenever the categories change.
     turns.tracing.disable()
     turns.tracing.enable()
     Object.assign(turns, { longestShortMs: 0, ended: long, long: [], usedMs: usedNanoseconds() / 1e6, tickedAtUs: nowUs() })
+    turns.longestStep = undefined
     clearInterval(turns.timer)
     clearImmediate(turns.immediate)
     if (tickMs > 10) turns.follow()
     else turns.timer = setInterval(turns.tick, tickMs).unref()
-    return { long, longestShortMs }
+    return { long, longestShortMs, longestStep }
   },
   /** A rare timer would report many short turns as one. An unreferenced immediate runs in every turn, and does not wake the process. */
   follow() {
@@ -78,6 +81,9 @@ const turns = {
     turns.immediate = setImmediate(turns.follow).unref()
   },
   start() {
+    require("node:diagnostics_channel").subscribe("effectmq:job-step", (step) => {
+      if (step.ms > (turns.longestStep?.ms ?? 0)) turns.longestStep = step
+    })
     // Only the second category has the sweeping that V8 does outside a collection.
     turns.tracing = require("node:trace_events").createTracing({ categories: ["v8", "disabled-by-default-v8.gc"] })
     // The first result is dropped, because Node's own start comes before its event loop.

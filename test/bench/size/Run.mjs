@@ -38,7 +38,7 @@ const pausesText = (steps) => {
   return `pauses of ${each(pauses.map(sum))} ms, longest ${each(pauses.map(largest))}, full collections ${each(fullCounts)}`
 }
 
-/** Names the longest turn of each node without the collector's processor time, and the turns that miss the goal. */
+/** Names the longest turn of each node without the collector's processor time, the turns that miss the goal, and the job with the longest step. */
 const turnsText = (turns, steps) => {
   const long = turns.map(({ long }, node) =>
     long.map((turn) => {
@@ -50,10 +50,12 @@ const turnsText = (turns, steps) => {
   const wholeMs = largest(long.flat().map(({ ms }) => ms))
   const missed = long.flat().filter(({ ownMs }) => ownMs > stallMsMax)
   const first = missed.slice(0, 20).map(({ atSeconds, ownMs }) => `${ownMs.toFixed()} at ${atSeconds.toFixed(1)} s`)
+  const [step] = turns.flatMap(({ longestStep }) => longestStep ?? []).sort((left, right) => right.ms - left.ms)
   return (
     each(longest) +
     (wholeMs > Math.max(stallMsMax, ...longest) ? ` (${wholeMs.toFixed()} with collections)` : "") +
-    (missed.length > 0 ? `, missed by ${missed.length}: ${first.join(", ")}` : "")
+    (missed.length > 0 ? `, missed by ${missed.length}: ${first.join(", ")}` : "") +
+    (step === undefined ? "" : `; longest step ${step.ms.toFixed()} in ${step.name}`)
   )
 }
 

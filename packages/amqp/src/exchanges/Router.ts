@@ -58,7 +58,7 @@ export class Router {
   readonly gate = new RoutingGate()
   /** The exchanges that keep routes. An exchange looks them up by itself, so it forgets them some time after its last new one. */
   private readonly keepers = new Cache<Exchange, true>({ bytesMax: keptBytesMax, dropped: (exchange) => exchange.forgetRoutes() })
-  private readonly replays = new PacedTasks(systemTime)
+  private readonly replays = new PacedTasks("amqp.history-replays", systemTime)
   private readonly histories = new HistoryReplays(this.replays, systemTime)
 
   constructor(

@@ -246,7 +246,7 @@ export class Deletions {
       this.write(key, remainder, succeeded, () => true)
     }
     const deleteObject = (): void => {
-      if (fill(rest, deletion.incoming, rest.length + bindingsReadPerTurn)) return inTurnWithRoom(deleteObject)
+      if (fill(rest, deletion.incoming, rest.length + bindingsReadPerTurn)) return inTurnWithRoom("amqp.deletions", deleteObject)
       deletion.incoming = undefined
       this.keep(changes, deleted, [object], unusedExchange)
     }
@@ -257,7 +257,7 @@ export class Deletions {
       const written: Done = (error) => {
         if (error !== undefined) return stored(error)
         rest.length -= some.length
-        setImmediate(removeRest)
+        inTurnWithRoom("amqp.deletions", removeRest)
       }
       this.keep(some.map(removalOf), written, [object])
     }

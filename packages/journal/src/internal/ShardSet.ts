@@ -11,7 +11,7 @@ import { entryIndex, entryOperations, type Operation } from "@effectmq/schemas/j
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
-import { forEachInSteps, nextTurn, SharedSteps, Steps, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, nextTurnOf, slicesOf, Steps, visitInSteps } from "@effectmq/schemas/Ticks"
 import { denseBatches } from "@effectmq/storage/batches/denseBatches"
 import { setDestination } from "@effectmq/storage/batches/EmbeddedBatches"
 import { lendRecords } from "@effectmq/storage/batches/FrameMemory"
@@ -95,7 +95,7 @@ export class ShardSet {
   async states(): Promise<ReadonlyArray<ShardState>> {
     if (this.openings.hasUnopened) await this.openings.openAll()
     const [compacted, others]: [Array<ShardState>, Array<ShardState>] = [[], []]
-    const steps = new Steps()
+    const steps = new Steps("journal.shard-set")
     // The map's own iterator would visit a key again if its shard is removed and created anew.
     for (const key of [...this.held.keys()]) {
       if (steps.isDue()) await steps.pause()
@@ -117,7 +117,7 @@ export class ShardSet {
     await this.openings.clear()
     const others: Array<readonly [string, Catalogued]> = []
     const prefix = `${this.storeEngine}/`
-    const steps = new Steps()
+    const steps = new Steps("journal.shard-set")
     for (const [key, catalogued] of catalog) {
       if (key.startsWith(prefix) && !key.includes(`/${sharedTierTopic}/`)) this.openings.add(key, catalogued)
       else others.push([key, catalogued])
@@ -129,7 +129,7 @@ export class ShardSet {
   async load(catalog: Iterable<readonly [string, Catalogued]>): Promise<void> {
     const hold = ([key, { born, options }]: readonly [string, Catalogued]) =>
       Effect.map(this.opening(key, options), (shard) => this.held.set(key, { born, options, shard }))
-    await this.run(forEachInSteps(catalog, hold))
+    await this.run(forEachInSteps("journal.shard-set", catalog, hold))
   }
 
   /**
@@ -142,7 +142,13 @@ export class ShardSet {
       if (engine.name === this.storeEngine || engine.sync === undefined) continue
       const prefix = `${engine.name}/`
       const named: Array<string> = []
-      await this.run(visitInSteps(catalog, ([key, { born }]) => born <= applied && key.startsWith(prefix) && named.push(key)))
+      await this.run(
+        visitInSteps(
+          "journal.shard-set",
+          catalog,
+          ([key, { born }]) => born <= applied && key.startsWith(prefix) && named.push(key)
+        )
+      )
       if (named.length === 0) continue
       const stored = new Set((await this.run(engine.list)).map((id) => keyOf(engine.name, id)))
       for (const key of named) if (!stored.has(key)) missing.push(key)
@@ -162,7 +168,7 @@ export class ShardSet {
 
   async catalogueAll(): Promise<void> {
     const writes = new Writes()
-    const steps = new Steps()
+    const steps = new Steps("journal.shard-set")
     for (const [key, { born, options }] of this.held) {
       this.store?.catalogue(writes, key, { born, options })
       if (steps.isDue()) await steps.pause()
@@ -204,7 +210,9 @@ export class ShardSet {
       if (next.done === true) this.unretained = undefined
       else step.push(next.value)
     }
-    return this.load(step.filter(([, held]) => isOpen(held) && isCleaned(held.options))).then(() => this.run(nextTurn))
+    return this.load(step.filter(([, held]) => isOpen(held) && isCleaned(held.options))).then(() =>
+      this.run(nextTurnOf("journal.shard-set"))
+    )
   }
 
   async clear(): Promise<void> {
@@ -235,7 +243,7 @@ export class ShardSet {
   async prepareCopy(wanted: ReadonlyArray<ShardState>, behindMs: number): Promise<ReadonlyArray<number>> {
     await this.openings.openAll()
     const kept = new Set<string>()
-    const steps = new Steps()
+    const steps = new Steps("journal.shard-set")
     for (const { born, end, key, options } of wanted) {
       if (steps.isDue()) await steps.pause()
       const held = this.held.get(key) as OpenShard | undefined
@@ -261,7 +269,7 @@ export class ShardSet {
   /** Whether a copy of these shards would begin by removing a shard of some size. */
   async hasRecordsOutside(wanted: ReadonlyArray<ShardState>): Promise<boolean> {
     await this.openings.openAll()
-    const steps = new Steps()
+    const steps = new Steps("journal.shard-set")
     const outside = new Set<HeldShard>()
     for (const held of this.held.values()) {
       if (isOpen(held) && held.shard.sizeBytes() > smallBatchBytes) outside.add(held)
@@ -319,7 +327,7 @@ export class ShardSet {
     removesEarly?: IsRemovedLater
   ): Promise<void> {
     const writes = new Writes()
-    const steps = new SharedSteps()
+    const steps = new Steps("journal.apply")
     try {
       for (const { bytes, isOwn, logged } of entries) {
         const index = entryIndex(bytes) || Number.POSITIVE_INFINITY
@@ -405,7 +413,7 @@ export class ShardSet {
       }
       await writes.settled()
       // Shards in memory are removed without any I/O.
-      if (keys.length > removalsMax) await this.run(nextTurn)
+      if (keys.length > removalsMax) await this.run(nextTurnOf("journal.shard-set"))
     }
   }
 
@@ -462,7 +470,7 @@ export class ShardSet {
 
   private async storedKeys(): Promise<ReadonlyArray<string>> {
     const keys: Array<string> = []
-    const steps = new Steps()
+    const steps = new Steps("journal.shard-set")
     for (const engine of this.engines) {
       for (const id of await this.run(engine.list)) {
         if (id.topic !== journalTopic) keys.push(keyOf(engine.name, id))

@@ -13,7 +13,7 @@ import { ShardWriter } from "@effectmq/topics/ShardWriter"
 import type { Time } from "@effectmq/messaging/Time"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
+import { finishAtOnce, inTurnWithRoom, runInSteps } from "@effectmq/schemas/Ticks"
 import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -73,10 +73,10 @@ export class CoordinatorLog {
   write(records: Records, done: Written): void {
     if (this.encoding !== undefined) this.waiting.push({ records, done })
     else if (typeof records === "function") {
-      const turnForEachStep = { isDue: () => true, resume: (task: () => void) => this.time.afterTick(task) }
-      runInSteps((this.encoding = this.encodeAndWrite(records, done)), turnForEachStep)
+      const resume = (task: () => void) => inTurnWithRoom("kafka.coordinator-log", task, this.time)
+      runInSteps((this.encoding = this.encodeAndWrite(records, done)), { isDue: () => true, resume })
     } else if (records.length <= recordsAtOnceMax) this.writer.append({ records, done })
-    else runInSteps((this.encoding = this.writeInSteps({ records, done })))
+    else runInSteps("kafka.coordinator-log", (this.encoding = this.writeInSteps({ records, done })))
   }
 
   /** Appends now what has gathered in this tick. */

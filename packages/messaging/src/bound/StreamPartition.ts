@@ -14,6 +14,7 @@ import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { batchIsRouted, routedAttribute } from "@effectmq/schemas/record/RecordBatch"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -73,9 +74,8 @@ interface Backlog {
 const isExactlyOnce = ({ origin, qos }: Message): boolean => qos === 2 && origin !== undefined
 
 const retryMs = 1000
-/** A slice ends after this many records and headers, or after this time. */
+/** A slice ends after this many records and headers, or when the scheduler ends its step. */
 const sliceSizeMax = 4096
-const sliceMsMax = 10
 const sizePerClockCheck = 32
 /** Unpacking so many bytes counts as one record. */
 const unpackedBytesPerRecord = 1024
@@ -237,7 +237,7 @@ export class StreamPartition implements Acknowledger {
       until,
       cursor: undefined
     }
-    this.relaySlice(this.backlog)
+    this.relaySlice(this.backlog, new Steps("messaging.bound-topic"))
   }
 
   /** Relays the next slice in a later tick if there is room for it, or else reads on if all is stored. */
@@ -245,16 +245,15 @@ export class StreamPartition implements Acknowledger {
     if (this.backlog === undefined) return this.follower?.wake()
     if (this.isSliceScheduled || this.isHeldUp || this.waiting.size + this.untakenCount >= unstoredMax) return
     this.isSliceScheduled = true
-    this.time.afterTick(() => {
+    const steps = new Steps("messaging.bound-topic", this.time)
+    steps.resume(() => {
       this.isSliceScheduled = false
-      if (this.backlog !== undefined && !this.isStopped) this.relaySlice(this.backlog)
+      if (this.backlog !== undefined && !this.isStopped) this.relaySlice(this.backlog, steps)
     })
   }
 
-  private relaySlice(backlog: Backlog): void {
-    const { time } = this
-    const nowMs = time.nowMs()
-    const beganMs = time.uptimeMs?.() ?? 0
+  private relaySlice(backlog: Backlog, steps: Steps): void {
+    const nowMs = this.time.nowMs()
     for (let size = 0, checkedSize = 0; size < sliceSizeMax && !this.isHeldUp; ) {
       if (backlog.cursor === undefined && backlog.batches.length === 0) {
         this.backlog = undefined
@@ -263,7 +262,7 @@ export class StreamPartition implements Acknowledger {
       size += this.relayNext(backlog, nowMs)
       if (size - checkedSize < sizePerClockCheck) continue
       checkedSize = size
-      if ((time.uptimeMs?.() ?? 0) - beganMs >= sliceMsMax) break
+      if (steps.isTimeOver()) break
     }
     this.proceed()
   }

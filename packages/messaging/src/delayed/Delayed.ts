@@ -97,7 +97,7 @@ export class Delayed {
   private retriedBytes = 0
   private queue = new DueQueue<string>()
   /** Passes over what may be all messages. */
-  private readonly jobs = new JobQueue()
+  private readonly jobs = new JobQueue("messaging.delayed")
   /** Messages that are due only by a clock that is in doubt. */
   private readonly postponed = new DueQueue<string>()
   /** The latest time at which a message was received, by the clock of that moment. */

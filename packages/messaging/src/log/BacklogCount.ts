@@ -61,7 +61,7 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
         if (isGapless) log.counts[source] = { reached: Math.min(until, nextOffset), until }
         const next = Math.max(from + 1, nextOffset)
         const countNext = () => countFrom(source, next, until, isGapless && nextOffset > from, 2 * counted >= next - from)
-        const goOn = next >= until ? countNext : () => inTurnWithRoom(countNext, (task) => time.afterTick(task))
+        const goOn = next >= until ? countNext : () => inTurnWithRoom("messaging.backlog-count", countNext, time)
         if (log.arrivals.isFleet) log.arrivals.rest(goOn)
         else time.after(restMs, goOn)
       })

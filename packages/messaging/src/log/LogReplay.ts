@@ -104,11 +104,7 @@ export class LogReplay {
     this.moving = true
     const { arrivals } = this
     if (arrivals?.isFleet === true && arrivals.count !== this.arrivedCount) arrivals.rest(() => this.nextPiece())
-    else
-      inTurnWithRoom(
-        () => this.nextPiece(),
-        (task) => this.time.afterTick(task)
-      )
+    else inTurnWithRoom("messaging.log-replay", () => this.nextPiece(), this.time)
     this.arrivedCount = arrivals?.count ?? 0
   }
 

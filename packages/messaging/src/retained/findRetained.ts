@@ -1,6 +1,7 @@
 /**
  * Reads and removes retained messages wherever they are stored: in this shard group, or in those that own them.
  */
+import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { Message } from "../Message.js"
 import type { TenantSpace } from "../TenantSpace.js"
@@ -23,7 +24,7 @@ export const findRetained = (
     if (!isWanted()) return
     for (let steps = 0; !cursor.done && foundByTopic.size < countMax; steps++) {
       if (remote?.wait(goOn) === true) return
-      if (steps === stepsPerTurn) return space.time.afterTick(goOn)
+      if (steps === stepsPerTurn) return inTurnWithRoom("messaging.find-retained", goOn, space.time)
       const message = cursor.next(1)?.message
       if (message !== undefined) foundByTopic.set(message.topic, message)
     }

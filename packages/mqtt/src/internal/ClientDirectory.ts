@@ -9,7 +9,7 @@ import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { type DirectoryGrant, type DirectoryRequest, DirectoryRequests } from "@effectmq/schemas/rpc/ClientDirectory"
-import { runInSteps, SharedSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/schemas/Ticks"
 import type { Claim, Granted } from "../cluster/ClaimWords.js"
 
 export interface DirectoryParts {
@@ -112,7 +112,7 @@ export class ClientDirectory {
         frames.push({ requests, arrivedAtMs: nowMs })
         if (job === undefined || frames.size === 1) {
           job = handleFrames()
-          return runInSteps(job, new SharedSteps())
+          return runInSteps(job)
         }
         if (nowMs - (frames.peek()?.arrivedAtMs ?? nowMs) <= waitMsMax) return
         for (let left = 2 * requests.filter(([kind]) => kind === "claim").length; left > 0; left--) job.next()

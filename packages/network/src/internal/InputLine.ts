@@ -7,6 +7,7 @@
  * - No socket is paused. A connection that sends more than may wait is handled at once, so lasting overload still backs up in the kernel.
  */
 import { Buffer } from "node:buffer"
+import { chargeTurn } from "@effectmq/schemas/Ticks"
 
 export interface InputTaker {
   /** The input of a relayed client waits only on the node that has its session, where a takeover can ask for it. */
@@ -93,9 +94,12 @@ export class InputLine {
   private releaseSome(): void {
     const fromMs = this.nowMs()
     const overdueMsMax = Math.max(turnMsMax, fromMs - this.lastTurnEndedMs)
+    let tookMs = 0
     for (const [connection, { sinceMs }] of this.inputByConnection) {
       this.release(connection)
-      if (this.nowMs() - fromMs >= (fromMs - sinceMs > overdueMs ? overdueMsMax : turnMsMax)) return
+      tookMs = this.nowMs() - fromMs
+      if (tookMs >= (fromMs - sinceMs > overdueMs ? overdueMsMax : turnMsMax)) break
     }
+    chargeTurn("network.waiting-input", tookMs)
   }
 }

@@ -2,6 +2,7 @@
  * The queue of connections that have used up their work budget. They continue round-robin, and together get about one budget per turn of the
  * event loop: many busy connections delay a quiet one no longer than one does.
  */
+import { chargeTurn } from "@effectmq/schemas/Ticks"
 import { workUnitsPerTurn } from "../ConnectionBudget.js"
 
 /** A turn also ends after this time, in case work costs more than was charged for it. */
@@ -50,11 +51,13 @@ export class WorkTurns {
     this.isScheduled = false
     this.turn++
     this.units = 0
+    if (this.waiting.length === 0) return
     const beganMs = this.nowMs()
     for (let left = this.waiting.length; left > 0; left--) {
       this.waiting.shift()?.()
       if (this.isOver(this.units, beganMs)) break
     }
+    chargeTurn("network.busy-connections", this.nowMs() - beganMs)
     if (this.waiting.length > 0) this.scheduleNext()
   }
 }

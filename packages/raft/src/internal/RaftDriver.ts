@@ -13,6 +13,7 @@ import type { CommandEntry, Entry } from "@effectmq/schemas/raft/Entry"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { RaftMessage } from "@effectmq/schemas/raft/RaftMessage"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
+import { chargeTurn } from "@effectmq/schemas/Ticks"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
@@ -372,7 +373,9 @@ export class RaftDriver {
     }
     const fromMs = performance.now()
     if (commands.length > 0) this.parts.stateMachine.apply(commands)
-    this.applyingMs += performance.now() - fromMs
+    const tookMs = performance.now() - fromMs
+    this.applyingMs += tookMs
+    chargeTurn("raft.apply", tookMs)
     this.parts.meters.applied.value += commands.length
     this.appliedBytes += bytes
     this.snapshots.applied(committed.length, bytes)

@@ -4,6 +4,7 @@
 import type { ExportRecord } from "@effectmq/export/ExportRecord"
 import type { FairQueue, InTurn } from "@effectmq/schemas/limits/FairQueue"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import { Steps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { messageOf } from "../core/CompiledRule.js"
 import type { Fields } from "../core/Values.js"
@@ -122,23 +123,18 @@ export interface Outcomes<A = LogRecord> {
 /** Why some records of a request have no outcome. A `Refusal` says that at least one of them is bad, and `Delivery` then searches for it. */
 export type Objection = Refusal | Outage | undefined
 
-/** Of the event loop, for records in a row. */
-const turnMsMax = 10
-
 /** Converts the records in turns with other work. A record on which `convert` throws an error or a `Refusal` is rejected. */
 export const convertAll = async <A>(records: ReadonlyArray<LogRecord>, convert: (record: LogRecord) => A) => {
   const converted: Array<A> = []
   const rejections: Array<Rejection> = []
-  let sinceMs = performance.now()
+  const steps = new Steps("rules.connector")
   for (const record of records) {
     try {
       converted.push(convert(record))
     } catch (error) {
       rejections.push([record, error instanceof Refusal ? error : notConverted(error)])
     }
-    if (performance.now() - sinceMs < turnMsMax) continue
-    await new Promise((resolve) => setImmediate(resolve))
-    sinceMs = performance.now()
+    if (steps.isTimeOver()) await steps.pause()
   }
   return { converted, rejections }
 }

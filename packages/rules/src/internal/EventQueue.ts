@@ -4,6 +4,7 @@
  * Invariant: nothing waits for a rule. Events wait in a bounded queue, and those that do not fit are counted as skipped.
  */
 import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Steps } from "@effectmq/schemas/Ticks"
 import type { Input } from "../core/Frame.js"
 import { filtersOfEvent } from "../core/Source.js"
 import { outageOf } from "./Connector.js"
@@ -19,8 +20,6 @@ export interface Event {
 
 const setting = "limits.rules.eventBytesMax"
 const eventOverheadBytes = 512
-/** How long events are handled before other work gets a turn. */
-const turnMsMax = 10
 
 const noteSkipped = ({ job }: RunningRule, count: number): void => {
   job.tally.skipped += count
@@ -73,12 +72,8 @@ export class EventQueue {
 
   private async work(): Promise<void> {
     this.isWorking = true
-    let untilMs = 0
-    const nextTurn = async () => {
-      await new Promise((resolve) => setImmediate(resolve))
-      untilMs = performance.now() + turnMsMax
-    }
-    await nextTurn()
+    const steps = new Steps("rules.events")
+    await steps.pause()
     for (let event = this.waiting.shift(); event !== undefined; event = this.waiting.shift()) {
       this.waitingBytes -= event.sizeBytes + eventOverheadBytes
       const input = event.input()
@@ -87,7 +82,7 @@ export class EventQueue {
       for (const rule of this.rulesByEvent.get(event.name)?.values() ?? []) {
         if (skipped > 0) noteSkipped(rule, skipped)
         this.give(rule, input, event)
-        if (performance.now() > untilMs) await nextTurn()
+        if (steps.isTimeOver()) await steps.pause()
       }
     }
     for (const [name, skipped] of this.skippedByEvent) {

@@ -10,6 +10,7 @@ import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { backoffMs } from "@effectmq/schemas/limits/Backoff"
 import type { PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { destinationInWords, type Outgoing, sizeOf } from "../core/Action.js"
@@ -52,8 +53,6 @@ const outputSetting = "limits.rules.outputBytesMax"
 const outputOverheadBytes = 1024
 /** What a message that waits for jq counts as. Publishers are slowed once about 500 wait. */
 const jqOverheadBytes = 32 * 1024
-/** Of the event loop, for records in a row. */
-const turnMsMax = 10
 
 const notEvaluated = "the SQL or a template failed on a message"
 const notAccepted = "the destination rejected an output"
@@ -179,17 +178,17 @@ export class RunningRule {
         send: ({ logId, name, records }, outcomes) =>
           attempt(async (signal) => {
             let open: Array<Promise<void>> = []
-            let sinceMs = performance.now()
+            const steps = new Steps("rules.records")
             for (const record of records) {
               const source = `${name}/${record.partition}/${record.offset}`
               // An offset is used again if its record was lost, for example by a restore.
               const taken = take(record, fieldsOfRecord(record), source, isAbandoned, `${logId}/${source}/${record.timestampMs}`)
               if (taken !== undefined) open.push(taken)
-              if (!this.isCongested() && performance.now() - sinceMs < turnMsMax) continue
-              await Promise.all([...open, new Promise((resolve) => setImmediate(resolve))])
+              if (!this.isCongested() && !steps.isTimeOver()) continue
+              await Promise.all(open)
+              await steps.pause()
               signal.throwIfAborted()
               open = []
-              sinceMs = performance.now()
             }
             await Promise.all(open)
             // The rule has counted its outputs itself.

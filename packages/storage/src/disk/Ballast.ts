@@ -7,6 +7,7 @@
  */
 import { randomBytes } from "node:crypto"
 import { dirname } from "node:path"
+import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import { DiskError, type DiskFile, type DiskService, writevFully } from "./Disk.js"
 
 const growthStepBytes = 256 * 1024
@@ -107,7 +108,7 @@ export class Ballast {
     while (this.canGrow) {
       const piece = noise.subarray(0, Math.min(noise.length, this.missingBytes))
       this.withFile("write", (file) => writevFully(this.disk, file, [piece], this.disk.sizeBytes(file)))
-      await new Promise((resolve) => setImmediate(resolve))
+      await untilNextTurnOf("storage.ballast")
     }
   }
 

@@ -8,6 +8,7 @@
 import { syncBuiltinESMExports } from "node:module"
 import process from "node:process"
 import { promisify } from "node:util"
+import { processScheduler, type Scheduler } from "@effectmq/schemas/Ticks"
 import type { AgreedClock } from "@effectmq/schemas/time/AgreedClock"
 import { processClock } from "@effectmq/schemas/time/NodeClock"
 import * as DefaultServices from "effect/DefaultServices"
@@ -50,6 +51,7 @@ export interface Running {
   /** The stream from which a random function of `node:crypto` or Web Crypto draws. */
   randomFor(name: RandomFunctionName): () => number
   readonly agreedClock: AgreedClock
+  readonly scheduler: Scheduler
   /** Effect's. */
   readonly effectRandom: Random.Random
 }
@@ -186,6 +188,8 @@ export const replace = (running: () => Running): (() => void) => {
   installed = running
   const realClock = processClock.current
   processClock.current = () => running().agreedClock
+  const realScheduler = processScheduler.current
+  processScheduler.current = () => running().scheduler
   Object.assign(globalThis, virtualTimers, { Date: VirtualDate })
   randomFunctions.simulated = cryptoOf(running)
   real.Date.now = () => Math.floor(running().wallMs())
@@ -207,6 +211,7 @@ export const replace = (running: () => Running): (() => void) => {
     MutableRef.update(nextFiberId, (fibers) => Math.max(fibers, fibersBefore))
     installed = undefined
     processClock.current = realClock
+    processScheduler.current = realScheduler
     Object.assign(globalThis, globals)
     randomFunctions.simulated = undefined
     Date.now = now

@@ -10,9 +10,9 @@ import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effe
 import { type BrowsedRecord, type DecodedValue, type RecordPage, shownBytesMax } from "@effectmq/schemas/admin/Records"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
-import { makePause } from "@effectmq/schemas/Ticks"
+import { makePause, nextTurnOf, pauseOf, Steps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
-import { finds, nextTurn } from "../../http/NamePages.js"
+import { finds } from "../../http/NamePages.js"
 import type { RecordCodecs } from "../../Protocol.js"
 import type { BrowseQuery } from "../../http/Queries.js"
 import { shownHeaders } from "../TopicShards.js"
@@ -30,8 +30,6 @@ const windowRecordsMax = 2000
 const headersShownMax = 32
 /** Further headers of a record are neither shown nor searched. */
 const headersSearchedMax = 1000
-/** The event loop is held for about so long at a time. */
-const turnMsMax = 10
 
 const decoderOf = (topic: Topic, codecs: RecordCodecs | undefined): Decoder | undefined => {
   if (codecs?.yieldingDecoder !== undefined) return codecs.yieldingDecoder(topic)
@@ -110,7 +108,7 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
     const isBackwards = wanted.end === "newest"
     const matches = matcherOf(wanted.contains ?? "")
     const untilMs = performance.now() + budget.ms
-    let turnEndMs = performance.now() + turnMsMax
+    const steps = new Steps("admin.browse-topic")
     const ranges = new Map<number, Range>()
     /** By partition: the first record, in the order of reading, for which the page has no room. */
     const firstEvicted = new Map<number, number>()
@@ -149,18 +147,20 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
               if (matches(record, decoded)) page.add(rank, viewOf(record, decoded))
               if (isBackwards) range.from = record.offset
               else range.to = record.offset + 1
-              if (performance.now() < turnEndMs) continue
+              if (!steps.isTimeOver()) continue
               if (performance.now() > untilMs + budget.lastReadMs) return false
-              yield* nextTurn
-              turnEndMs = performance.now() + turnMsMax
+              yield* pauseOf(steps)
             }
             return true
           })
         const read = (from: number) =>
-          Effect.map(Effect.zipRight(nextTurn, reader.read(from, { bytesMax: readBytesMax })), (result) => {
-            for (const record of result.records) left.bytes -= decodedSizeOf(record)
-            return result
-          })
+          Effect.map(
+            Effect.zipRight(nextTurnOf("admin.browse-topic"), reader.read(from, { bytesMax: readBytesMax })),
+            (result) => {
+              for (const record of result.records) left.bytes -= decodedSizeOf(record)
+              return result
+            }
+          )
         const mayGoOn = () => left.records > 0 && left.bytes > 0 && performance.now() < untilMs
 
         if (!isBackwards) {
@@ -207,7 +207,7 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
       )
 
     // An empty partition is scanned without any wait, so thousands of them would hold up the reads of the others.
-    const pause = makePause()
+    const pause = makePause("admin.browse-topic")
     yield* Effect.forEach(partitions, (partition) => Effect.zipRight(pause, scan(partition)), { concurrency: 16, discard: true })
     for (const [partition, offset] of firstEvicted) {
       const range = ranges.get(partition) as Range

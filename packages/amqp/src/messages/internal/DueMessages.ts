@@ -28,7 +28,7 @@ export class DueMessages {
     private readonly isStopped: () => boolean,
     pressure?: WritePressure
   ) {
-    this.tasks = new PacedTasks(time, isStopped, pressure)
+    this.tasks = new PacedTasks("amqp.due-messages", time, isStopped, pressure)
   }
 
   add(attempt: Attempt, waitedFor?: Obstacle): void {

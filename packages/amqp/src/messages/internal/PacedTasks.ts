@@ -5,22 +5,24 @@ import { Fifo } from "@effectmq/messaging/core/Fifo"
 import type { Time } from "@effectmq/messaging/Time"
 import { workUnitsPerTurn } from "@effectmq/network/ConnectionBudget"
 import type { WritePressure } from "@effectmq/queues/WritePressure"
+import { Steps } from "@effectmq/schemas/Ticks"
 import { work } from "../../exchanges/internal/Work.js"
 
-/** The budget assumes optimized code, and code that runs for the first time takes many times as long. So the clock ends a tick too. */
-const tickMsMax = 5
+/** The budget assumes optimized code, and code that runs for the first time takes many times as long. So the scheduler ends a tick too. */
 const unitsPerClockCheck = workUnitsPerTurn / 16
 
 export class PacedTasks {
   private readonly waiting = new Fifo<() => void>()
   private spentUnits = 0
   private checkedUnits = 0
-  private beganMs = 0
+  /** The step of this tick, once a task has run in it. */
+  private steps: Steps | undefined
   private isScheduled = false
   private isRunning = false
 
   constructor(
-    private readonly time: Pick<Time, "afterTick" | "uptimeMs">,
+    private readonly name: string,
+    private readonly time: Pick<Time, "afterTick">,
     private readonly isStopped: () => boolean = () => false,
     private readonly pressure?: WritePressure
   ) {}
@@ -32,11 +34,11 @@ export class PacedTasks {
   }
 
   private proceed(): void {
-    const { pressure, waiting } = this
+    const { name, pressure, time, waiting } = this
     this.isRunning = true
     try {
       while (waiting.length > 0 && this.spentUnits < workUnitsPerTurn && pressure?.isHigh !== true) {
-        if (this.spentUnits === 0) this.beganMs = this.time.uptimeMs?.() ?? 0
+        this.steps ??= new Steps(name, time)
         const before = work.units
         waiting.shift()?.()
         this.spend(work.units - before)
@@ -46,18 +48,28 @@ export class PacedTasks {
     }
     if (this.isScheduled) return
     this.isScheduled = true
-    if (pressure?.isHigh === true) pressure.wait(() => this.time.afterTick(this.nextTick))
-    else this.time.afterTick(this.nextTick)
+    if (pressure?.isHigh === true) pressure.wait(() => this.pause())
+    else if (waiting.length > 0) this.pause()
+    else time.afterTick(this.nextTick)
+  }
+
+  private pause(): void {
+    const { name, time } = this
+    const steps = new Steps(name, time)
+    steps.resume(() => this.beginTick(steps))
   }
 
   private spend(units: number): void {
     this.spentUnits += units
     if (this.spentUnits - this.checkedUnits < unitsPerClockCheck) return
     this.checkedUnits = this.spentUnits
-    if ((this.time.uptimeMs?.() ?? 0) - this.beganMs >= tickMsMax) this.spentUnits = workUnitsPerTurn
+    if (this.steps?.isTimeOver() === true) this.spentUnits = workUnitsPerTurn
   }
 
-  private readonly nextTick = (): void => {
+  private readonly nextTick = (): void => this.beginTick(undefined)
+
+  private beginTick(steps: Steps | undefined): void {
+    this.steps = this.waiting.length > 0 ? steps : undefined
     this.isScheduled = false
     this.spentUnits = 0
     this.checkedUnits = 0

@@ -59,7 +59,7 @@ export class QueueHandover {
     private readonly isStopped: () => boolean,
     private readonly pressure?: WritePressure
   ) {
-    this.tasks = new PacedTasks(time, isStopped, pressure)
+    this.tasks = new PacedTasks("amqp.queue-handover", time, isStopped, pressure)
   }
 
   /** `source` is told once, when each queue has the message or has refused it by a rule of its own. With `keepFor`, being full is no such rule. */

@@ -7,6 +7,7 @@
  */
 import type { Time } from "@effectmq/messaging/Time"
 import { indirectWork } from "@effectmq/network/ConnectionBudget"
+import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
 import { ClassicGroup } from "../../groups/core/ClassicGroup.js"
 import {
   type Answer,
@@ -145,7 +146,7 @@ export class ModernGroups<Group extends ConvertibleGroup> {
     if (group !== undefined) this.assigning.add(group)
     if (this.isStepScheduled || this.assigning.size === 0) return
     this.isStepScheduled = true
-    this.host.time.afterTick(() => this.step())
+    inTurnWithRoom("kafka.assignment", () => this.step(), this.host.time)
   }
 
   private step(): void {

@@ -176,7 +176,7 @@ export class InboundLink implements NodeLinkHandler {
       this.isPaused = false
       this.onDrain()
     }
-    inTurnWithRoom(resume, (task) => this.peers.afterTick(task))
+    inTurnWithRoom("messaging.inbound-link", resume, this.peers)
   }
 
   /** At the end of a tick, tells the other group what it need not keep any more. */

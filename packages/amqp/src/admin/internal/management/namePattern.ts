@@ -6,7 +6,7 @@ import { finds, firstOf } from "@effectmq/admin/http/NamePages"
 import { type AdminError, badRequest } from "@effectmq/admin/http/AdminRequest"
 import { Pattern } from "@effectmq/security/Pattern"
 import * as Effect from "effect/Effect"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { pauseOf, Steps } from "@effectmq/schemas/Ticks"
 
 /** As members of a character class. RabbitMQ matches bytes, so its classes are those of ASCII too. */
 const membersByClass: ReadonlyMap<string, string> = new Map([
@@ -60,8 +60,6 @@ export const namePattern = (source: string): Pattern | undefined => {
   return Pattern.of(result)
 }
 
-const turnMsMax = 5
-
 /** The items whose names the expression finds. Clients have their turn in between, and an expression that gives up is refused. */
 export const matching = <A>(
   items: ReadonlyArray<A>,
@@ -72,14 +70,12 @@ export const matching = <A>(
     const pattern = namePattern(source)
     if (pattern === undefined) return yield* badRequest("the name is not a regular expression, or uses what is not supported")
     const found: Array<A> = []
-    let turnEndsMs = performance.now() + turnMsMax
+    const steps = new Steps("amqp.name-pattern")
     for (const item of items) {
       const isMatch = pattern.test(nameOf(item).toLowerCase())
       if (isMatch === undefined) return yield* badRequest("the regular expression takes too many steps")
       if (isMatch) found.push(item)
-      if (performance.now() < turnEndsMs) continue
-      yield* nextTurn
-      turnEndsMs = performance.now() + turnMsMax
+      if (steps.isTimeOver()) yield* pauseOf(steps)
     }
     return found
   })

@@ -3,6 +3,7 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { recordOf } from "@effectmq/topics/LogRecord"
@@ -14,7 +15,7 @@ import { fromRecord, identified, idOf, type Message } from "../../core/Message.j
 import { groupOfRetryTopic } from "../../core/names.js"
 import { refuse } from "../../core/Refusal.js"
 import { type Handler, type Request, responseCode, success } from "../Request.js"
-import { nextTurn, type Place, placesOf, queuesAtOnce } from "./queues.js"
+import { type Place, placesOf, queuesAtOnce } from "./queues.js"
 
 const foundMax = 64
 const foundBytesMax = 8 * 1024 * 1024

@@ -1,8 +1,8 @@
 /**
  * What the admin requests read of a topic's queues.
  */
-import { systemTime } from "@effectmq/messaging/Time"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { nextTurn } from "@effectmq/schemas/Ticks"
 import { visitRecords } from "@effectmq/topics/LogRecord"
 import * as Effect from "effect/Effect"
 import { placeOf } from "../../../consumers/ConsumerPorts.js"
@@ -10,9 +10,6 @@ import type { Broker } from "../../Broker.js"
 
 /** How many queues one request reads at a time. */
 export const queuesAtOnce = { concurrency: 4 } as const
-
-/** Lets other clients have their turn. */
-export const nextTurn = Effect.async<void>((resume) => systemTime.afterTick(() => resume(Effect.void)))
 
 export const placesOf = (topic: Topic) => Array.from({ length: topic.partitions }, (_, partition) => placeOf(topic, partition))
 

@@ -2,6 +2,7 @@
  * AWS Signature Version 4: the headers that prove who sends a request, and that nobody changed it.
  */
 import { createHash, createHmac } from "node:crypto"
+import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
 
 export interface S3Keys {
   readonly accessKeyId: string
@@ -47,7 +48,7 @@ const turnBytes = 1024 * 1024
 export const bodyHash = async (body: Uint8Array, algorithm = "sha256", encoding: "hex" | "base64" = "hex"): Promise<string> => {
   const hash = createHash(algorithm)
   for (let at = 0; at < body.length; at += turnBytes) {
-    if (at > 0) await new Promise<void>((resolve) => setImmediate(resolve))
+    if (at > 0) await untilNextTurnOf("storage.body-hash")
     hash.update(body.subarray(at, at + turnBytes))
   }
   return hash.digest(encoding)
