@@ -48,7 +48,7 @@ describe("calls", () => {
       /\bDate\.now\b|\bnew Date\(\s*\)|\bperformance\.now\b|\bMath\.random\b|(?<![.\w$])(setTimeout|setInterval|setImmediate|queueMicrotask)\s*\(|\bhrtime\b/g
     // The shared timers and the node's clock are in schemas because every package may import it.
     const among = product.filter(
-      (source) => isPure(source) && !/^schemas\/src\/(Ticks|internal\/inTurnWithRoom|time\/NodeClock)\.ts$/.test(source.path)
+      (source) => isPure(source) && !/^schemas\/src\/(Ticks|internal\/(Scheduler|Steps)|time\/NodeClock)\.ts$/.test(source.path)
     )
     expect(callsOf(among, pattern, "time is a tick and randomness an argument")).toEqual([])
   })
@@ -70,6 +70,37 @@ describe("calls", () => {
     const among = product.filter((source) => source.path.startsWith("packages/"))
     const pattern = /\bEffect\.(repeat|schedule)\(([^{\n]*, )?Schedule\.(spaced|fixed)\(/g
     expect(callsOf(among, pattern, "use repeatEvery of @effectmq/schemas/Ticks")).toEqual([])
+  })
+
+  it("no bare setImmediate as a pause", () => {
+    // These files wait for I/O or for the end of a tick, and must not wait behind long work.
+    const allowed = /^packages\/testing\/|\/(ConnectionBudget|Following|makeTestBroker|ReadAhead|ServedStore|SimulatedDisk)\.ts$/
+    const among = product.filter(({ path }) => !allowed.test(path))
+    const pattern = /\bsetImmediate\((\(\) => )?(resolve|resume)\b|\bawait setImmediate\(/g
+    expect(callsOf(among, pattern, "use nextTurnOf or untilNextTurnOf of @effectmq/schemas/Ticks")).toEqual([])
+  })
+
+  it("no private time limit for a turn", () => {
+    // Connections and Raft have shares of their own (ADR 0029). A rewrite of encrypted records limits its rate.
+    const allowed = /\/(Scheduler|InputLine|ReadTurns|WorkTurns|RaftDriver|EncryptedEngine)\.ts$/
+    const among = product.filter(({ code, path }) => !allowed.test(path) && /\bperformance\.now\b|\buptimeMs\b/.test(code))
+    const pattern = /\b((turn|slice)(Ends?)?Ms(Max)?|(step|tick)MsMax|\w+MsPer(Turn|Step|Slice|Tick)\w*) =/g
+    expect(callsOf(among, pattern, "use Steps or makePause of @effectmq/schemas/Ticks")).toEqual([])
+  })
+
+  it("every long job has a name", () => {
+    const drivers =
+      "(visit|forEach|finish)InSteps|inSteps|inTurnWithRoom|make(Pause|RatePause|OnePerTurn|Slices)|new (Shared)?Steps"
+    // With a second argument, runInSteps takes the name from its `Steps`, or is paced by a count.
+    const run = "runInSteps(?!.*(isDue|makeSteps))"
+    const pattern = new RegExp(
+      String.raw`(?<![.*\w])((${drivers}|${run})\((?!\s*("|name\b))|until(Next|Short)Turn\b|nextTurn\b(?!\(|[\w\s,]*\} from ))`,
+      "g"
+    )
+    const among = product.filter(({ imports }) => imports.some(({ specifier }) => /\/(Ticks|makeSlices(\.js)?)$/.test(specifier)))
+    expect(callsOf(among, pattern, 'pass a name such as "kafka.group-lag" first, or use the function that ends in Of')).toEqual(
+      []
+    )
   })
 
   it("no timeouts of Effect, which delay an interruption", () => {

@@ -58,7 +58,7 @@ const startAll = <E, R>(protocols: ReadonlyArray<Protocol<never, E, R>>) =>
     }
     const startedByName = new Map<string, Started<never>>()
     // A protocol without stored data starts without waiting for I/O.
-    const pause = makePause()
+    const pause = makePause("admin.protocols")
     const startOne = (protocol: Protocol<never, E, R>) =>
       Effect.gen(function* () {
         yield* pause

@@ -265,7 +265,7 @@ const make = (given: AmqpServerOptions) =>
       for (const tenant of tenantsToReview) reviewBindings(tenant)
       tenantsToReview.clear()
       for (const [, { peers }] of hosts.mirrors()) peers?.clientCounts?.review()
-      return visitInSteps(connections, (connection) => connection.tick(nowMs()))
+      return visitInSteps("amqp.server", connections, (connection) => connection.tick(nowMs()))
     }).pipe(Effect.zipRight(Effect.sleep(tickMs)), Effect.forever, Effect.forkScoped)
 
     yield* relay?.accept("amqp", (output, word) => new AmqpConnection(output, context, connections, word as RelayedClient)) ??

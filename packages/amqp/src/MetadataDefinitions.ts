@@ -2,7 +2,7 @@
  * `Definitions` in the cluster's metadata: every node sees the same exchanges, queues, bindings and policies, in the same order.
  */
 import { clusterHas } from "@effectmq/schemas/Features"
-import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import { kindsInOrder as order, largeChangeOf, tenantOfKey } from "./hosts/internal/largeChange.js"
 import { clusterNameOf, hostLimitsOf, userLimitsOf } from "./access/internal/storedLimits.js"
 import { tableOfText, tableText } from "./hosts/internal/storedTables.js"
@@ -111,7 +111,7 @@ const equalBindings = (
   function* candidates() {
     for (const prefix of prefixes) yield* image.amqpByKey.valuesWithPrefix(prefix)
   }
-  const look = visitInSteps(candidates(), (stored) => {
+  const look = visitInSteps("amqp.metadata-definitions", candidates(), (stored) => {
     if (identities.has(definitionKey(fromStored(stored)))) keys.push(amqpDefinitionKey(stored))
   })
   return Effect.as(look, keys)
@@ -212,7 +212,8 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
             yield* change({ deleted: first })
             const afterFirst = expected.map((one) => (first.includes(one.key) ? { ...one, id: amqpIdOf(undefined) } : one))
             yield* change({ deleted: second, expected: afterFirst })
-            for (const deleted of portions) yield* Effect.zipRight(nextTurn, change({ deleted, expected: afterFirst }))
+            for (const deleted of portions)
+              yield* Effect.zipRight(nextTurnOf("amqp.metadata-definitions"), change({ deleted, expected: afterFirst }))
             if (put.length > 0) yield* change({ put, expected: afterFirst })
           })
           yield* Effect.ensuring(all, Effect.sync(() => deleting.delete(tenant)).pipe(Effect.zipRight(latch.open)))

@@ -116,7 +116,7 @@ const make = (options: MovingGroupsOptions) =>
     const host: TenureHost = {
       nodeId,
       meterOf: balancer.meterOf,
-      turnToClose: makeOnePerTurn(),
+      turnToClose: makeOnePerTurn("cluster.moving-groups"),
       closingWrites: { count: 0 },
       stopTimeoutMs: options.stopTimeoutMs ?? 45_000,
       turnOf: (groupId) =>

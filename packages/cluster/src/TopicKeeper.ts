@@ -67,7 +67,7 @@ const follow = ({ definitions, engine }: Keeping, known: Known, image: Image): E
     const clusterId = image.cluster?.clusterId ?? ""
     const names = new Set<string>()
     const changed: Array<readonly [name: string, text: string, definition: Kept]> = []
-    yield* visitInSteps(image.topicsByName.values(), (whole) => {
+    yield* visitInSteps("cluster.topic-keeper", image.topicsByName.values(), (whole) => {
       // What the broker keeps for itself is of no use elsewhere.
       if (whole.engine !== engine || isReservedTopic(whole.name)) return
       const { owners: _, leaderEpochs: __, copies, epochOffsets, ...topic } = whole

@@ -96,7 +96,7 @@ export const make = <State, Command, Event, Reply, Failure>(
     const snapshot = (of: State, at: number) =>
       Effect.gen(function* () {
         const lines: Array<string> = []
-        yield* visitInSteps(decider.snapshot(of), (event) => lines.push(codec.encode(event)))
+        yield* visitInSteps("eventsource.coordinator", decider.snapshot(of), (event) => lines.push(codec.encode(event)))
         const previous = snapshotSequence
         yield* store.saveSnapshot({ sequence: at, events: lines })
         snapshotSequence = at

@@ -53,7 +53,7 @@ export const rangesOf = (
     : [bounds.partition]
 ): Effect.Effect<ReadonlyArray<PartitionRange>, StorageError, ShardEngines> =>
   Effect.flatMap(shardFinder(topic, partitions), (find) => {
-    const pause = makePause()
+    const pause = makePause("export.topic-export")
     const rangeOf = (partition: number) =>
       Effect.gen(function* () {
         yield* pause

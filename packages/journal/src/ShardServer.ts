@@ -255,7 +255,7 @@ export class ShardServer {
   }
 
   private async scanAll(): Promise<void> {
-    const steps = new Steps()
+    const steps = new Steps("journal.shard-server")
     for (const lent of [...this.lent.values()]) {
       this.look(lent)
       if (this.touched.size >= looksPerScanMin) this.report()

@@ -35,7 +35,7 @@ import type { RecentErrors } from "@effectmq/security/RecentErrors"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberId from "effect/FiberId"
@@ -122,7 +122,7 @@ const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) =>
 const make = (listening: ReadonlyArray<KafkaListener>) =>
   Effect.gen(function* () {
     // The layers below were built without a turn of the event loop.
-    yield* nextTurn
+    yield* nextTurnOf("kafka.server")
     const network = yield* Network
     const meters = yield* Meters
     const { options } = yield* Broker.Broker

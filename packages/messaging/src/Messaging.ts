@@ -19,7 +19,7 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { Durability, ShardOptions } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
-import { nextTurn, sleepUntilTick } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, sleepUntilTick } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
@@ -376,7 +376,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
     const { transport } = yield* ClusterContext
     let connect: Effect.Effect<void, never, Scope> = Effect.void
     if (transport !== undefined) {
-      yield* nextTurn
+      yield* nextTurnOf("messaging.start")
       // Another node's subscribers want messages of it.
       const openAgain = (tenant: string): Effect.Effect<void> =>
         Effect.suspend(() => borrowSpace(service, tenant)).pipe(
@@ -405,7 +405,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
       peers = links.peers
       logDrops = links.logDrops
       // After a start, linking and the opening of a tenant each take tens of milliseconds. The lock keeps them in separate turns.
-      connect = opening(Effect.zipRight(links.connect, nextTurn))
+      connect = opening(Effect.zipRight(links.connect, nextTurnOf("messaging.start")))
     }
 
     /** To be run under the lock, so that the space is not retired before its user is noted. */

@@ -11,7 +11,7 @@
  * only that one.
  */
 import type { Slices } from "@effectmq/messaging/core/Slices"
-import { makeSlices } from "@effectmq/messaging/makeSlices"
+import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
 import type { Rights, RightsChange } from "@effectmq/security/Rights"
 import type { Session } from "./core/Session.js"
 import type { SessionOwner } from "./internal/SessionTable.js"
@@ -62,7 +62,7 @@ export class RightsReview {
   private ended = { clients: 0, sessions: 0 }
 
   constructor(private readonly parts: RightsReviewParts) {
-    this.slices = makeSlices(parts)
+    this.slices = makeSlicesOf("mqtt.rights-review", parts)
   }
 
   changed(change: RightsChange): void {

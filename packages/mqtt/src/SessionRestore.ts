@@ -57,19 +57,19 @@ export const restoreSessions = (
       if (places.length > 0) finishers.push(() => restoreInflight(space, session, places, unwritten))
       return session
     }
-    yield* visitInSteps(opened.sessionsByClientId, ([clientId, loaded]) => rebuild(clientId, loaded))
+    yield* visitInSteps("mqtt.session-restore", opened.sessionsByClientId, ([clientId, loaded]) => rebuild(clientId, loaded))
     if (opened.undecoded !== undefined && opened.undecoded.size > 0) {
       const dormant = new DormantSessions(context, opened.undecoded, rebuild)
       registry.sessionsByClientId.dormant = dormant
       registry.passIncarnation(opened.undecoded.incarnationMax)
-      yield* inSteps(dormant.wakeUrgent.bind(dormant))
+      yield* inSteps("mqtt.session-restore", dormant.wakeUrgent.bind(dormant))
     }
     yield* fetchAll(space, wanted)
-    yield* visitInSteps(finishers, (finish) => finish())
+    yield* visitInSteps("mqtt.session-restore", finishers, (finish) => finish())
 
     /** What the broker has taken over by its origin, in the log or to be published later, counts as received. */
     const willsByOrigin = new LargeMap<string, StoredWill>()
-    yield* visitInSteps(opened.willsByOrigin, ([origin, will]) => willsByOrigin.set(origin, will))
+    yield* visitInSteps("mqtt.session-restore", opened.willsByOrigin, ([origin, will]) => willsByOrigin.set(origin, will))
     const fold = (origin: string) => {
       const will = readWillOrigin(origin)
       if (will !== undefined) {
@@ -94,15 +94,19 @@ export const restoreSessions = (
         fold(origin)
       }
     })
-    yield* visitInSteps(space.delayed.ids(), (id) => fold(id.slice(delayedPrefix.length)))
-    yield* visitInSteps(registry.sessionsByClientId.awake(), (session) => session.inboundCount > 0 && session.inbound.settle())
+    yield* visitInSteps("mqtt.session-restore", space.delayed.ids(), (id) => fold(id.slice(delayedPrefix.length)))
+    yield* visitInSteps(
+      "mqtt.session-restore",
+      registry.sessionsByClientId.awake(),
+      (session) => session.inboundCount > 0 && session.inbound.settle()
+    )
     if (restoreParked !== undefined) yield* restoreParked(context, registry, willsByOrigin)
     space.restored(fired, (holder) => {
       const session = registry.get(holder.clientId)
       return session?.incarnation !== holder.incarnation || holder.handOut < session.nextHandOut
     })
-    yield* visitInSteps(unwritten, (write) => write())
-    yield* visitInSteps(willsByOrigin, (will) => registry.resumeWills([will]))
+    yield* visitInSteps("mqtt.session-restore", unwritten, (write) => write())
+    yield* visitInSteps("mqtt.session-restore", willsByOrigin, (will) => registry.resumeWills([will]))
     registry.begin()
   }).pipe(
     Effect.mapError((cause) => {

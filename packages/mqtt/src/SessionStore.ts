@@ -363,7 +363,7 @@ const open = (
     const shards = yield* openShards(engines, options, tenant)
     let loaded = yield* loadAll(shards, decodedMax)
     if (loaded.undecoded?.isWasteful === true) loaded = yield* loadAll(shards, Number.POSITIVE_INFINITY)
-    yield* visitInSteps(loaded.sessionsByClientId, ([clientId, session]) => {
+    yield* visitInSteps("mqtt.session-store", loaded.sessionsByClientId, ([clientId, session]) => {
       // Parts of a session whose header is gone: it had ended.
       if (session.header === undefined) loaded.sessionsByClientId.delete(clientId)
     })

@@ -13,7 +13,7 @@
  */
 import { type ChangedState, StateWriter } from "@effectmq/eventsource/StateWriter"
 import type { Slices } from "@effectmq/messaging/core/Slices"
-import { makeSlices } from "@effectmq/messaging/makeSlices"
+import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
 import type { Time } from "@effectmq/messaging/Time"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -102,7 +102,7 @@ export class SessionWriter implements ChangedState<Write> {
     this.changesPerRoundMax = Math.ceil(changesPerRoundMax / shardCount)
     this.changesPerTurnMax = Math.ceil(changesPerTurnMax / shardCount)
     this.roundLimit = Math.ceil(changesPerRoundAtFirst / shardCount)
-    this.slices = makeSlices(time, Math.ceil(failuresPerTurnMax / shardCount))
+    this.slices = makeSlicesOf("mqtt.session-writer", time, Math.ceil(failuresPerTurnMax / shardCount))
   }
 
   /** The sessions that wait for a round. */

@@ -4,7 +4,7 @@
  */
 import { borrowSpace, type MessagingService } from "@effectmq/messaging/Messaging"
 import { Slices } from "@effectmq/messaging/core/Slices"
-import { makeSlices } from "@effectmq/messaging/makeSlices"
+import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
 import type { SpaceHolder } from "@effectmq/messaging/SpaceHolder"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { sameData } from "@effectmq/schemas/config/Live"
@@ -210,7 +210,7 @@ export class TenantTable {
     this.restore.stop()
     for (const { registry } of this.tenantsByName.values()) registry.sessionsByClientId.dormant?.stop()
     this.allDisconnected.unsafeClose()
-    runInSteps(this.disconnectAll())
+    runInSteps("mqtt.tenant-table", this.disconnectAll())
   }
 
   /** Waits until `close` has disconnected all clients. */
@@ -326,7 +326,7 @@ export class TenantTable {
         pipeline: this.pipeline,
         options,
         counters: new SessionCounters(),
-        slices: makeSlices(space.time),
+        slices: makeSlicesOf("mqtt.sessions", space.time),
         answers: new Slices((task) => space.time.afterTick(task), answersPerTurn),
         exclusiveByFilter: new ExclusiveFilters<Session>(space),
         dropping: this.dropping,

@@ -18,7 +18,7 @@ export class ConnectionSweep<C extends object> {
   start(): void {
     const isRunning = this.visited !== undefined
     this.visited = new WeakSet()
-    if (!isRunning) runInSteps(this.passes())
+    if (!isRunning) runInSteps("network.connection-sweep", this.passes())
   }
 
   /** Returns whether a sweep still has to visit the connection. */

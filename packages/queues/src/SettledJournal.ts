@@ -8,7 +8,7 @@
 import type { Time } from "./Time.js"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 
@@ -311,7 +311,7 @@ export class SettledJournal {
   /** Clears the records of shards that are neither marked as found nor known to `exists`. */
   clear(exists?: (shard: string) => boolean): Effect.Effect<void, StorageError> {
     const removals: Array<KeyedValue> = []
-    const look = visitInSteps(this.restoredByShard, ([name, { isFound, pagesByNumber }]) => {
+    const look = visitInSteps("queues.settled-journal", this.restoredByShard, ([name, { isFound, pagesByNumber }]) => {
       if (isFound || exists?.(name) === true) return
       removals.push([headKey(name), undefined])
       for (const page of pagesByNumber?.keys() ?? []) removals.push([pageKey(name, page), undefined])
@@ -327,7 +327,7 @@ export class SettledJournal {
       for (const record of records) {
         if (batch.push(record) < recordsPerPutMax) continue
         yield* this.put(batch.splice(0))
-        yield* nextTurn
+        yield* nextTurnOf("queues.settled-journal")
       }
       if (batch.length > 0) yield* this.put(batch)
     })

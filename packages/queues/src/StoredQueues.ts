@@ -140,7 +140,7 @@ export class StoredQueues {
   /** Without it the next start counts as one after a crash. */
   get close(): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
-      yield* visitInSteps(this.sources.destinations(), (destination) => destination.writeMarks())
+      yield* visitInSteps("queues.stored-queues", this.sources.destinations(), (destination) => destination.writeMarks())
       this.sources.flush()
       yield* this.journal.close
     })

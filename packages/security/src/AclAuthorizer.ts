@@ -281,7 +281,7 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
         Effect.sync(() => timetable.start()),
         (stop) => Effect.sync(stop)
       )
-      yield* inSteps(() => timetable.load())
+      yield* inSteps("security.acl-authorizer", () => timetable.load())
       const shared: Shared = {
         metadata,
         timetable,

@@ -136,7 +136,7 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
         stopFollowing()
       })
     )
-    yield* visitInSteps(firstUsers, (user) => scramIterations.count(user, 1))
+    yield* visitInSteps("security.users-authenticator", firstUsers, (user) => scramIterations.count(user, 1))
     const hasNoLogins = () => !everConfigured && nobodyExists()
     const isOpen = () => !allowAnonymous && hasNoLogins()
 

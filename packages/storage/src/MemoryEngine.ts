@@ -182,7 +182,7 @@ class MemoryLog implements MemoryHost {
   async #clean(which: "due" | "all"): Promise<void> {
     // An iterator that rests keeps every former table of its set alive.
     this.#roomCursor = undefined
-    const steps = new Steps()
+    const steps = new Steps("storage.memory-engine")
     const mayExpire = (shard: MemoryShard, nowMs: number) => shard.mayNeedRetention(nowMs)
     for await (const shard of dueInSteps(this.#shardsWithRetention, mayExpire, this.now, steps)) shard.retain(this.now())
     const { tombstoneRetentionMs = 5 * 60 * 1000 } = this.options

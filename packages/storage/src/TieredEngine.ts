@@ -116,7 +116,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
         if (!shard.isRetainedHere && shard.runs.length === 0 && !isOn(shard.options)) return
         if (which === "all" || upkeep.mayNeedCleaning(shard, isOn(shard.options), limits, nowMs)) chosen.push(shard)
       }
-      return Effect.as(visitInSteps([...shards.values()], choose), chosen)
+      return Effect.as(visitInSteps("storage.tiered-engine", [...shards.values()], choose), chosen)
     }
     let fault: string | undefined
     /** Says once that the tier is away, and once that it is back. */
@@ -124,7 +124,7 @@ export const make = (inner: ShardEngineService, given: Options<TieredEngineOptio
       Effect.gen(function* () {
         if (live.current.takeSweepRequest?.() === true) isSweepRequested = true
         let away: ObjectStoreError | undefined
-        const pause = makePause()
+        const pause = makePause("storage.tiered-engine")
         for (const shard of yield* shardsToClean(which)) {
           yield* pause
           // What is wrong with one shard holds up no other, and retention needs no store.

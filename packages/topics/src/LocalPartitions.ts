@@ -138,7 +138,7 @@ export const localPartitions = Effect.gen(function* () {
       const refusals: Array<{ readonly index: number; readonly message: string }> = []
       const [sizesBytes, localStartOffsets, tieredEndOffsets]: Array<Array<number>> = [[], [], []]
       const doubtsByGroup = new Map<Group, Map<boolean, string | undefined>>()
-      const pause = makePause()
+      const pause = makePause("topics.local-partitions")
       for (const { partitions, tenant, topic: name, topicId } of topics) {
         let image = metadata.image()
         let topic = topicWithId(image, tenant, name, topicId)

@@ -143,7 +143,7 @@ export const endsByLooks = (
         onSuccess: (shard) => ({ startOffset: shard.startOffset(), endOffset: shard.committedOffset() })
       })
     const ends: Array<PartitionEnds> = []
-    const pause = makePause()
+    const pause = makePause("topics.topic-partitions")
     while (ends.length < wanted.length) {
       if (ends.length > 0) yield* pause
       const some = wanted.slice(ends.length, ends.length + looksAtOnceMax)

@@ -1,7 +1,7 @@
 /**
  * Reads the records of one partition of a stored topic, on whichever node it is, as a `read_committed` consumer sees them.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
@@ -218,7 +218,7 @@ export class TopicReader {
         if (read !== undefined) return read
         if (visits >= visitsPerTurnMax) {
           visits = 0
-          yield* nextTurn
+          yield* nextTurnOf("topics.topic-reader")
           continue
         }
         source.cursor = undefined

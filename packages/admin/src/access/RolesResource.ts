@@ -18,7 +18,7 @@ import {
   roleGrants,
   roles
 } from "@effectmq/schemas/metadata/Role"
-import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
 import { ValidityClock } from "@effectmq/security/core/ValidityClock"
@@ -65,14 +65,14 @@ const summariesOf = (
   Effect.gen(function* () {
     const clock = new ValidityClock(Date.now())
     const found: Array<Definitions.Defined<Role>> = []
-    yield* visitInSteps(Definitions.each(image, roles, tenantId), (role) => {
+    yield* visitInSteps("admin.roles", Definitions.each(image, roles, tenantId), (role) => {
       if ((only ?? role.name) === role.name) found.push(role)
     })
     const byRole = new Map(
       found.map(({ name }) => [name, { ruleIds: [] as Array<string>, grants: [] as Array<GrantSummary>, grantCount: 0 }])
     )
-    yield* visitInSteps(aclRulesOf(image, tenantId), ({ id, who }) => byRole.get(who.role ?? "")?.ruleIds.push(id))
-    yield* visitInSteps(Definitions.each(image, roleGrants, tenantId), ({ name, value }) => {
+    yield* visitInSteps("admin.roles", aclRulesOf(image, tenantId), ({ id, who }) => byRole.get(who.role ?? "")?.ruleIds.push(id))
+    yield* visitInSteps("admin.roles", Definitions.each(image, roleGrants, tenantId), ({ name, value }) => {
       for (const { role, validity } of value) {
         const parts = byRole.get(role)
         if (parts !== undefined && ++parts.grantCount <= grantsMax)
@@ -141,7 +141,7 @@ const putRole = Effect.gen(function* () {
     return Effect.succeed({ steps: [...revocations, ofRole], result: { isNew, isStored } })
   })
   const { isNew } = yield* Effect.mapError(
-    Effect.repeat(Effect.zipRight(nextTurn, step), { until: ({ isStored }) => isStored }),
+    Effect.repeat(Effect.zipRight(nextTurnOf("admin.roles"), step), { until: ({ isStored }) => isStored }),
     ofMetadata
   )
   yield* audited(tenantId, "role-put", name, `${role.adminRole ?? "no role"} in the admin API, ${validityText(role.validity)}`)
@@ -172,7 +172,10 @@ const deleteRole = Effect.gen(function* () {
   })
   yield* Effect.mapError(step, asAdminError)
   yield* audited(tenantId, "role-delete", name)
-  yield* Effect.mapError(Effect.repeat(Effect.zipRight(nextTurn, revokeSome), { until: (isDone) => isDone }), ofMetadata)
+  yield* Effect.mapError(
+    Effect.repeat(Effect.zipRight(nextTurnOf("admin.roles"), revokeSome), { until: (isDone) => isDone }),
+    ofMetadata
+  )
   return done
 })
 

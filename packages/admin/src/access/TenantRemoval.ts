@@ -32,9 +32,13 @@ export const clear = (name: string): Effect.Effect<void, never, ServedProtocols 
       .spaces()
       .filter(({ tenant }) => tenant === name)
       .map((space) => ({ space, ids: space.delayed.snapshotIds(), cursor: space.retained.find("#") }))
-    for (const { ids, space } of found) yield* visitInSteps(ids, (id) => space.delayed.cancel(id))
+    for (const { ids, space } of found) yield* visitInSteps("admin.tenant-removal", ids, (id) => space.delayed.cancel(id))
     for (const { cursor, space } of found)
-      yield* visitInSteps(entriesOf(cursor), (entry) => entry && space.retained.delete(entry.message.topic))
+      yield* visitInSteps(
+        "admin.tenant-removal",
+        entriesOf(cursor),
+        (entry) => entry && space.retained.delete(entry.message.topic)
+      )
   })
 
 export const layer: Layer.Layer<never, never, Metadata | ServedProtocols | Messaging | ServerSettings> = Layer.scopedDiscard(

@@ -192,7 +192,7 @@ const importUsers = Effect.gen(function* () {
   const setting = "admin.importBytesMax"
   const bytesMax = Math.floor((yield* ServerSettings).live.current[setting] / 2)
   const { mosquitto } = yield* body(ImportUsersBody, { bytesMax, setting })
-  const { skipped: unreadable, users } = yield* inSteps(() => parsePasswordFileInSteps(mosquitto))
+  const { skipped: unreadable, users } = yield* inSteps("admin.users", () => parsePasswordFileInSteps(mosquitto))
   const skipped = [...unreadable]
   const { submit } = yield* Controller
   let added = 0

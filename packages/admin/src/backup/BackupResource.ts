@@ -81,7 +81,7 @@ const archive = (
     if (problems.length > problemsMax) problems.push(`and ${problems.splice(problemsMax - 1).length} more files are damaged`)
     const all = { ...about, problems: problems.length === 0 ? undefined : problems, files: listed }
     const last = Stream.flatMap(
-      inSteps(() => encodeContents(all)),
+      inSteps("admin.backup", () => encodeContents(all)),
       (bytes) => entry(fileOfBytes(backupNames.contents, bytes))
     )
     const warning = Effect.annotateLogs(Effect.logError("a backup is incomplete"), { problem: problems[0] })

@@ -39,7 +39,7 @@ const status = Effect.gen(function* () {
   if (!sharesPartitions(image)) return ok(answer)
   const groups = GroupControl.statusOf(image)
   // For each node with groups that have no other replica, all partitions and queues are looked at.
-  const pause = makePause()
+  const pause = makePause("admin.cluster")
   const nodes = yield* Effect.forEach(answer.nodes, (node) =>
     Effect.zipLeft(
       Effect.sync(() => ({ ...node, holds: holdingsOf(image, node.nodeId), roles: rolesOf(image, node.nodeId) })),

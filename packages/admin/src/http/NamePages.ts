@@ -3,7 +3,7 @@
  * a few thousand of them, and no more are kept than the page has.
  */
 import { sortInSteps } from "@effectmq/schemas/sortInSteps"
-import { inSteps, nextTurn } from "@effectmq/schemas/Ticks"
+import { inSteps, nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 
 export interface PageWanted {
@@ -22,7 +22,7 @@ export interface Page<A> {
 /** Looked at in one turn: about a millisecond. */
 const turnMax = 4000
 
-export { nextTurn }
+export { nextTurn } from "@effectmq/schemas/Ticks"
 
 /** Whether a page in the order of names is asked for, and not the list as it has always been. */
 export const isPaged = ({ after, contains }: PageWanted): boolean => after !== undefined || contains !== undefined
@@ -78,10 +78,10 @@ export const pageOf = <A>(
   Effect.gen(function* () {
     const matches = finds(contains)
     const first = new FirstNames<A>(limit + 1)
-    const cut = inSteps(() => first.cut())
+    const cut = inSteps("admin.name-pages", () => first.cut())
     let looked = 0
     for (const item of items) {
-      if (++looked % turnMax === 0) yield* nextTurn
+      if (++looked % turnMax === 0) yield* nextTurnOf("admin.name-pages")
       const name = nameOf(item)
       if ((after !== undefined && name <= after) || !first.takes(name)) continue
       if (matches(name) && isWanted(item)) first.add(name, item)
@@ -108,7 +108,7 @@ export const firstOf = <A>(items: Iterable<A>, isWanted: (item: A) => boolean, c
     const found: Array<A> = []
     let looked = 0
     for (const item of items) {
-      if (++looked % turnMax === 0) yield* nextTurn
+      if (++looked % turnMax === 0) yield* nextTurnOf("admin.name-pages")
       if (!isWanted(item)) continue
       if (found.length === countMax) return { items: found, more: true }
       found.push(item)
@@ -121,7 +121,7 @@ export const lookThrough = <A>(items: Iterable<A>, turnSize: number, look: (item
   Effect.gen(function* () {
     let looked = 0
     for (const item of items) {
-      if (++looked % turnSize === 0) yield* nextTurn
+      if (++looked % turnSize === 0) yield* nextTurnOf("admin.name-pages")
       if (!look(item)) return
     }
   })

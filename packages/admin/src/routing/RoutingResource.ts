@@ -51,7 +51,7 @@ const listSubscribers = Effect.gen(function* () {
     const direct = matches.filter(({ subscriber }) => subscriber.clientId !== standInClientId)
     const listed = direct.slice(0, subscribersListedMax)
     let clientCount = direct.length
-    yield* visitInSteps(crowd?.matches() ?? [], (match) => {
+    yield* visitInSteps("admin.routing", crowd?.matches() ?? [], (match) => {
       if (clientCount++ < subscribersListedMax) listed.push(match)
     })
     parts.push({

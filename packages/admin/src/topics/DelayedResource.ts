@@ -28,7 +28,7 @@ const soonestIn = (tenantId: string, count: number) =>
     let dueMsMax = Number.POSITIVE_INFINITY
     const cut = () => found.sort((left, right) => left.entry.dueMs - right.entry.dueMs).splice(count)
     for (const { delayed, suffix } of yield* storesOf(tenantId)) {
-      yield* visitInSteps(delayed.entries(), (entry) => {
+      yield* visitInSteps("admin.delayed", delayed.entries(), (entry) => {
         if (entry.dueMs >= dueMsMax || found.push({ entry, suffix }) < 2 * count) return
         dueMsMax = cut()[0]?.entry.dueMs ?? dueMsMax
       })

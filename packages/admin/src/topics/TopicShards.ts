@@ -61,7 +61,7 @@ export const partitions = (topic: Topic): Effect.Effect<ReadonlyArray<TopicParti
           ...((shard?.tieredEndOffset?.() ?? 0) === 0 ? {} : { localStartOffset: shard?.localStartOffset?.() })
         })
       )
-    yield* forEachInSteps(Arr.chunksOf(all, partitionsAtOnceMax), (some) =>
+    yield* forEachInSteps("admin.topic-shards", Arr.chunksOf(all, partitionsAtOnceMax), (some) =>
       Effect.map(Effect.forEach(some, describe, { concurrency: "unbounded" }), (described) => found.push(...described))
     )
     return found

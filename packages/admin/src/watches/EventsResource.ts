@@ -58,7 +58,7 @@ const streamOf = (pieces: Iterator<Buffer>): Stream.Stream<Buffer> => {
     const piece = pieces.next()
     return piece.done === true ? Effect.fail(Option.none()) : Effect.succeed(piece.value)
   })
-  return Stream.repeatEffectOption(Effect.zipRight(makePause(), next))
+  return Stream.repeatEffectOption(Effect.zipRight(makePause("admin.events"), next))
 }
 
 const refreshMs = 2000

@@ -5,7 +5,7 @@
  * a fiftieth of the time at most.
  */
 import type { AdminRole } from "@effectmq/schemas/metadata/User"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -73,7 +73,7 @@ export const make = (look: Look, pathsMax: () => number = () => 1000): Effect.Ef
     const looks = (watch: Watch, ...asked: Parameters<Look>): Effect.Effect<never> =>
       Effect.gen(function* () {
         // A page begins all of its watches together.
-        yield* nextTurn
+        yield* nextTurnOf("admin.watches")
         const startMs = performance.now()
         const answer = yield* look(...asked)
         const tookMs = performance.now() - startMs

@@ -159,7 +159,7 @@ const sumsOf = (host: VirtualHost): Effect.Effect<AmqpQueueSums> =>
     const totals = { ...noFlow }
     const counts = { ready: 0, unacknowledged: 0, consumers: 0 }
     let areKnown = !host.isRestoring
-    const adding = visitInSteps(host.topology.queuesByName.values(), ({ queue }) => {
+    const adding = visitInSteps("amqp.details-api", host.topology.queuesByName.values(), ({ queue }) => {
       const [flow, { consumers, ready, unacknowledged }] = [queue.totals?.() ?? noFlow, queue.counts()]
       areKnown &&= hasCounts(queue)
       totals.published += flow.published
@@ -191,7 +191,7 @@ const queueRange = Effect.gen(function* () {
   yield* awaitCounts(shown)
   yield* checkCountsReadable(host, sums === true ? queuesByName.values() : shown)
   const queues: Array<AmqpQueueDetails> = []
-  yield* inSteps(function* () {
+  yield* inSteps("amqp.details-api", function* () {
     for (const hosted of shown) yield queues.push(detailsOf(hosted))
   })
   const range = { total: all.length, matching: found.length, queues: reverse ? queues.reverse() : queues }
@@ -247,7 +247,7 @@ const listConnections = Effect.gen(function* () {
       .filter(({ consumers }) => consumers.length > 0)
     return channels.length === 0 || found.push({ ...connection, channels }) < consumingConnectionsMax
   }
-  yield* inSteps(function* () {
+  yield* inSteps("amqp.details-api", function* () {
     for (const client of clients) {
       if (!add(client)) return
       yield

@@ -114,7 +114,7 @@ const listUsers = Effect.gen(function* () {
     })
   }
   const now = yield* image
-  const names = yield* inSteps(() => namesakesByName(now))
+  const names = yield* inSteps("amqp.users-api", () => namesakesByName(now))
   const rightsOf = yield* rightsReader
   if (withHashes) yield* audited(defaultTenant, "amqp-users-export", String(names.length))
   return yield* okList(names, (users) => summaryOf(now, Arr.ensure(users), rightsOf, withHashes))

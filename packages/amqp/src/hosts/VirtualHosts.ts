@@ -305,7 +305,7 @@ export class VirtualHosts implements SpaceHolder {
         yield* this.backlog.whenApplied(host)
         // Policies come first, because a queue that is still opening misses a change of them.
         const [others, policies] = partition(late.splice(0), ({ definition }) => definition.kind === "policy")
-        yield* inSteps(function* () {
+        yield* inSteps("amqp.virtual-hosts", function* () {
           for (const change of policies.concat(others)) yield host.apply(change)
         })
       }

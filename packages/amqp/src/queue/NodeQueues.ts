@@ -13,7 +13,7 @@ import type { Durability } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
-import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import { waitUntil } from "../server/internal/waitUntil.js"
 import * as Effect from "effect/Effect"
 import { type StreamTopics, streamTopicOf } from "../topics/StreamTopics.js"
@@ -108,9 +108,9 @@ export class NodeQueues {
       if (isLost()) return
       if (unstored !== undefined) {
         unstored.isMoving = true
-        yield* visitInSteps(unstored.lanes, (lane) => lane.storeUnstored())
+        yield* visitInSteps("amqp.node-queues", unstored.lanes, (lane) => lane.storeUnstored())
       }
-      yield* nextTurn
+      yield* nextTurnOf("amqp.node-queues")
       yield* waitUntil(() => isLost() || (this.pressure.isIdle && !this.turns.hasWriters), flushMsMax)
     })
   }

@@ -2,7 +2,7 @@
  * The controllers of one group while this node owns it, with the services that they see.
  */
 import { clusterHas } from "@effectmq/schemas/Features"
-import { makePause, nextTurn } from "@effectmq/schemas/Ticks"
+import { makePause, nextTurnOf } from "@effectmq/schemas/Ticks"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { groupOf, isReplicated } from "@effectmq/metadata/core/Groups"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -114,7 +114,7 @@ export class Activation implements ActiveGroup, LinkOwner {
     const { gate, groupId, host } = this
     return Effect.gen(this, function* () {
       // Writers append at the end of the tick in which their finalizers ran.
-      yield* Effect.addFinalizer(() => Effect.andThen(Effect.repeatN(nextTurn, 1), () => this.end()))
+      yield* Effect.addFinalizer(() => Effect.andThen(Effect.repeatN(nextTurnOf("cluster.activation"), 1), () => this.end()))
       const shared = host.stores === undefined ? [] : yield* host.stores.enginesOf(groupId)
       const engines = [...local, ...shared.map(({ service }) => service)].map((engine) => gate.guard(engine))
       yield* this.handover.receive(engines)
@@ -127,7 +127,7 @@ export class Activation implements ActiveGroup, LinkOwner {
       const own = this.services as Context.Context<Metadata | Controller | NodeTransport | ShardEngines.ShardEngines>
       for (const engine of shared) yield* Effect.provide(followOwners(engine, groupId, gate), own)
       // The event loop may turn between two controllers, both when they start and when their finalizers run.
-      const pause = makePause()
+      const pause = makePause("cluster.activation")
       const pauseAtClose = Scope.addFinalizer(yield* Effect.scope, pause)
       for (const one of host.registrations) {
         yield* pause

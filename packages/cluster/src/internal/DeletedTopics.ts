@@ -47,8 +47,10 @@ const follow = (groupId: number, owners: NameOwners) =>
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     const known: Array<string> = []
-    yield* visitInSteps(metadata.image().topicsByName.keys(), (key) => known.push(key))
-    yield* forEachInSteps(slicesOf(known, namesPerStep), (keys) => Effect.sync(() => guard.record(keys)))
+    yield* visitInSteps("cluster.deleted-topics", metadata.image().topicsByName.keys(), (key) => known.push(key))
+    yield* forEachInSteps("cluster.deleted-topics", slicesOf(known, namesPerStep), (keys) =>
+      Effect.sync(() => guard.record(keys))
+    )
     fork(retriedLater(recordTenants(metadata.image().tenantsById.keys())))
 
     const removeTopics = Effect.flatMap(guard.staleKeys, (keys) => retriedLater(guard.settle(keys)))

@@ -96,7 +96,7 @@ export class GroupHandover implements Handover {
     if (builder === undefined || engine === undefined || group.isOver) return
     this.save(endMark, Buffer.from(String(group.epoch)))
     const shard = yield* engine.open(shardId, shardOptions)
-    yield* forEachInSteps([...batches.splice(0), builder.finish()], (batch) =>
+    yield* forEachInSteps("cluster.group-handover", [...batches.splice(0), builder.finish()], (batch) =>
       Effect.async<void, StorageError>((resume) => {
         shard.append(batch, (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
       })

@@ -48,7 +48,11 @@ class IdlePartitions {
     return this.insist(
       Effect.gen(this, function* () {
         const ids: Array<ShardId> = []
-        yield* visitInSteps(yield* this.engine.list, (id) => this.topicOf(id) !== undefined && ids.push(id))
+        yield* visitInSteps(
+          "cluster.idle-partitions",
+          yield* this.engine.list,
+          (id) => this.topicOf(id) !== undefined && ids.push(id)
+        )
         yield* this.open(ids.slice(0, thresholds.promptShards))
         const spareTime = new SpareTime()
         for (let at = thresholds.promptShards; at < ids.length; at += partitionsAtOnce) {
@@ -65,7 +69,7 @@ class IdlePartitions {
       Effect.flatMap(partitionsIn(this.engines, this.engine, { name, tenant }), (partitions) =>
         this.open(partitions.map((partition) => ({ tenant, topic: name, partition })))
       )
-    return this.insist(forEachInSteps(topics, openTopic))
+    return this.insist(forEachInSteps("cluster.idle-partitions", topics, openTopic))
   }
 
   /** The topic as it is by now, if this group has the partition: it may have been changed or deleted. */
@@ -85,7 +89,7 @@ class IdlePartitions {
         ({ message }) => Effect.annotateLogs(Effect.logWarning(`a partition cannot be opened: ${message}`), { ...id })
       )
     }
-    const pause = makePause()
+    const pause = makePause("cluster.idle-partitions")
     // A failure does not interrupt the other openings.
     const openSome = (some: ReadonlyArray<ShardId>, step: number) =>
       Effect.mapError(

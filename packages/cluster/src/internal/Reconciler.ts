@@ -23,7 +23,7 @@ const makeSummarizer = () => {
   let summarized: Image["topicsByName"] | undefined
   const summarize = Effect.fnUntraced(function* (image: Image) {
     summarized = image.topicsByName
-    const pause = makePause()
+    const pause = makePause("cluster.reconciler")
     for (const summaryOf of takeoverSummaries) {
       summaryOf(image)
       yield* pause
@@ -106,7 +106,7 @@ export const placePartitions = (shared: ReadonlyArray<SharedEngine>, claimMsOf =
       const due: Array<Topic> = []
       const engines = topicCountsByEngine(image)
       const isAnyDue = hasUndecidedTopic(image) || (isAnyOffline && shared.some(({ service }) => engines.has(service.name)))
-      yield* visitInSteps(isAnyDue ? image.topicsByName.values() : internalTopics(image), (topic) => {
+      yield* visitInSteps("cluster.reconciler", isAnyDue ? image.topicsByName.values() : internalTopics(image), (topic) => {
         if (!topics.has(topic) && !isUndecided(image, topic)) topics.add(topic)
         if (!topics.has(topic) || (isAnyOffline && shared.some(({ service }) => service.name === topic.engine))) due.push(topic)
       })

@@ -68,7 +68,11 @@ export class TopicGuard {
     const { topicsByName } = this.metadata.image()
     const stale: Array<string> = []
     if (topicsByName === this.cleanTopics) return stale
-    yield* visitInSteps([...this.owners.byKey.keys()], (key) => !isTenantKey(key) && this.isStale(key) && stale.push(key))
+    yield* visitInSteps(
+      "cluster.topic-guard",
+      [...this.owners.byKey.keys()],
+      (key) => !isTenantKey(key) && this.isStale(key) && stale.push(key)
+    )
     if (stale.length === 0) this.cleanTopics = topicsByName
     return stale
   })
@@ -186,11 +190,14 @@ export class TopicGuard {
           engine.remove({ tenant, topic, partition }),
           Effect.annotateLogs(Effect.logDebug("removed a partition of a deleted topic"), { tenant, topic, partition })
         )
-      return Effect.flatMap(partitionsIn(this.engines, engine, { tenant, name: topic }), (all) => forEachInSteps(all, removeOne))
+      return Effect.flatMap(partitionsIn(this.engines, engine, { tenant, name: topic }), (all) =>
+        forEachInSteps("cluster.topic-guard", all, removeOne)
+      )
     }
     return forEachInSteps(
+      "cluster.topic-guard",
       this.engines.all.filter(({ isShared }) => isShared !== true),
-      (engine) => forEachInSteps(keys, (key) => removeFrom(engine, key))
+      (engine) => forEachInSteps("cluster.topic-guard", keys, (key) => removeFrom(engine, key))
     )
   }
 }

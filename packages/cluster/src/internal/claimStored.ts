@@ -100,13 +100,13 @@ export const claimStored = (nodeId: number, hasData = true) =>
       // A store that is down must not hold up a node that has nothing to claim.
       const ids = engine.isShared === true && !isAnyUndecided ? [] : yield* engine.list
       const unclaimed: Array<readonly [ShardId, Topic]> = []
-      yield* visitInSteps(ids, (id) => {
+      yield* visitInSteps("cluster.claim-stored", ids, (id) => {
         const topic = image.topicsByName.get(topicKeyOf(id))
         if (topic === undefined) return
         if (isInternalTopic(topic.name) ? isUndecided(image, topic) : ownerOf(image, topic, id.partition) !== nodeId)
           unclaimed.push([id, topic])
       })
-      yield* forEachInSteps(unclaimed, ([id, topic]) =>
+      yield* forEachInSteps("cluster.claim-stored", unclaimed, ([id, topic]) =>
         Effect.map(heldBy(engine, id, topic), (partitions) => {
           for (const partition of partitions) held.set(topic, (held.get(topic) ?? new Set<number>()).add(partition))
         })

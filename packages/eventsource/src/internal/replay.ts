@@ -34,7 +34,7 @@ export const replay = <State, Command, Event, Reply, Failure>(
     }
 
     const snapshotSequence = snapshot?.sequence ?? 0
-    const pause = makePause()
+    const pause = makePause("eventsource.replay")
     let applied = 0
     for (const line of snapshot?.events ?? []) {
       if (!apply(line, snapshotSequence)) break

@@ -274,7 +274,7 @@ export class Follower implements PingedReplica {
     const release = this.parts.replica.holdCompaction()
     try {
       const shards = await set.states()
-      const steps = new Steps()
+      const steps = new Steps("journal.follower")
       for (this.reportCleaning(reports); reports?.isMidway === true && !link.isClosed; this.reportCleaning(reports))
         await steps.pause()
       let sent = 0

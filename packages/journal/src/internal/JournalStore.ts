@@ -83,7 +83,7 @@ export class JournalStore {
     const checkpoint = values.get(checkpointKey)
     values.delete(checkpointKey)
     const catalog = new Map<string, Catalogued>()
-    const steps = new Steps()
+    const steps = new Steps("journal.store")
     const read = makeCatalogReader()
     for (const [key, value] of values) {
       catalog.set(key, read(value.toString()))

@@ -35,7 +35,8 @@ const shardsPerStep = 32
 const restMs = 25
 
 /** The rests of a node's replicas often end together, so their next steps share the limit for long work. */
-const rest = (): Promise<void> => new Promise((resolve) => setTimeout(() => inTurnWithRoom(resolve), restMs))
+const rest = (): Promise<void> =>
+  new Promise((resolve) => setTimeout(() => inTurnWithRoom("journal.shard-openings", resolve), restMs))
 
 export const isOpen = (held: HeldShard | undefined): held is OpenShard => held?.shard !== undefined
 
@@ -74,7 +75,7 @@ export class ShardOpenings {
   }
 
   async openAll(): Promise<void> {
-    const steps = new Steps()
+    const steps = new Steps("journal.shard-openings")
     for (const keys = this.host.held.keys(); this.hasUnopened; ) {
       const step = this.nextUnopened(keys)
       if (step.length === 0) return

@@ -41,7 +41,7 @@ export async function* copyPieces(
   pastCompacted: () => void
 ): AsyncGenerator<Buffer> {
   const operations: Array<Operation> = []
-  const steps = new Steps()
+  const steps = new Steps("journal.copy-pieces")
   let bytes = 0
   for (const [at, { born, end, key, options }] of states.entries()) {
     if (steps.isDue()) await steps.pause()

@@ -95,7 +95,7 @@ const view = (tenantId: string, operations: GroupOperations, groupId: string) =>
   Effect.gen(function* () {
     const group = yield* Effect.mapError(operations.find(groupId), refused)
     const progress = yield* operations.reachableProgress(group)
-    return yield* okWithLists(yield* inSteps(() => viewOf(tenantId, operations, group, progress)))
+    return yield* okWithLists(yield* inSteps("kafka.groups-api", () => viewOf(tenantId, operations, group, progress)))
   })
 
 const showGroup = Effect.gen(function* () {

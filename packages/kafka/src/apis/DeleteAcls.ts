@@ -82,7 +82,7 @@ export const deleteAcls = apiWith(table, Administration, ({ filters }, call, adm
       if (!isAllowed || isUnknownFilter(filter)) return { ...(isAllowed ? unknownFilter : notAdministrator), matchingAcls: [] }
       yield* charge(call, rules.length)
       const matching: Array<BoundRule> = []
-      yield* visitInSteps(rules, (rule) => {
+      yield* visitInSteps("kafka.delete-acls", rules, (rule) => {
         if (matchesBinding(filter, rule.binding)) matching.push(rule)
       })
       const deletions = yield* forEachInTurns(call, matching, ({ id }) => remove(filter, id), 64)

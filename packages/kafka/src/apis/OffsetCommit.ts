@@ -2,7 +2,7 @@
  * OffsetCommit: how far a group has read, answered when it is durable.
  */
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
-import { inSteps, nextTurn } from "@effectmq/schemas/Ticks"
+import { inSteps, nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
@@ -166,9 +166,9 @@ function* checkAndEncode({ groupId, topics }: Request, call: Call): Generator<vo
 }
 
 const checkInSteps = Effect.fnUntraced(function* (request: Request, call: Call) {
-  yield* nextTurn
-  const checked = yield* inSteps(() => checkAndEncode(request, call))
-  yield* nextTurn
+  yield* nextTurnOf("kafka.offset-commit")
+  const checked = yield* inSteps("kafka.offset-commit", () => checkAndEncode(request, call))
+  yield* nextTurnOf("kafka.offset-commit")
   return checked
 })
 
@@ -205,7 +205,7 @@ const commitInSteps = Effect.fnUntraced(function* (
 ) {
   const { checked, stored } = yield* storeInSteps(request, call, auditCommit, metadata)
   const errorCode = (yield* stored.effect) as number
-  yield* nextTurn
+  yield* nextTurnOf("kafka.offset-commit")
   return { topics: yield* encodeInSteps(call, table, ["topics"], checked.answerWith(errorCode).topics) }
 })
 

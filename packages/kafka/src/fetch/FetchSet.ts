@@ -162,7 +162,7 @@ export class FetchSet {
   }
 
   close(): void {
-    runInSteps(dropAll([...this.entriesByKey.values()]))
+    runInSteps("kafka.fetch-set", dropAll([...this.entriesByKey.values()]))
     this.entriesByKey.clear()
     this.ready.clear()
     this.memory.give(this.heldBytes)

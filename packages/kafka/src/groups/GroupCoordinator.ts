@@ -128,7 +128,9 @@ export class GroupCoordinator {
   ): Effect.Effect<GroupCoordinator, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
       const coordinator = new GroupCoordinator(shard, time, limits, topics)
-      const restore = visitInSteps(yield* replayGroups(shard), ([groupId, group]) => coordinator.restore(groupId, group))
+      const restore = visitInSteps("kafka.group-coordinator", yield* replayGroups(shard), ([groupId, group]) =>
+        coordinator.restore(groupId, group)
+      )
       yield* Effect.onInterrupt(restore, () => Effect.sync(() => coordinator.close()))
       return coordinator
     })
@@ -340,7 +342,7 @@ export class GroupCoordinator {
     const nowMs = this.time.nowMs()
     if (Math.abs(nowMs - this.sweptMs) < sweepIntervalMs) return
     this.sweptMs = nowMs
-    runInSteps(this.sweep())
+    runInSteps("kafka.group-coordinator", this.sweep())
   }
 
   private *sweep(): Generator<void> {

@@ -44,7 +44,7 @@ const highestLags = (tenants: Iterable<readonly [tenant: string, GroupOperations
           least = lags[toldMax - 1].value
         }
       }
-      const slices = yield* inSteps(() => lagSlices([...operations.coordinator.groups()]))
+      const slices = yield* inSteps("kafka.group-lag", () => lagSlices([...operations.coordinator.groups()]))
       for (const [at, { groups, names }] of slices.entries()) {
         const restMs = at === 0 ? 0 : Math.min(sliceRestMsMax, (passRestMsMax - restedMs) / (slices.length - at))
         if (restMs > 0) yield* Effect.sleep(restMs)

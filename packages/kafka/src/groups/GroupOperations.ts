@@ -157,7 +157,7 @@ export class GroupOperations {
       if (group?.classic.isDeserted === false || (group?.modern?.size ?? 0) > 0) return yield* Effect.fail(inUse(groupId))
       const names = topicName === undefined ? [...(group?.offsets.topics().keys() ?? [])] : [topicName]
       const commits: Array<OffsetCommit> = []
-      const pause = makePause()
+      const pause = makePause("kafka.group-operations")
       for (const name of names) {
         const topic = this.topics.get(name)
         if (topic === undefined) {

@@ -77,12 +77,12 @@ const activate = (group: ActiveGroup, options: Live<GroupsOptions>, tenants: Rea
       }
       const look = (one: Group) =>
         Effect.map(
-          inSteps(() => goneTopicsOf(one)),
+          inSteps("kafka.groups", () => goneTopicsOf(one)),
           (names) => {
             if (names.size > 0) coordinator.forgetTopics((name, committed) => names.has(name) && isGone(name, committed), [one])
           }
         )
-      return forEachInSteps(groups, look)
+      return forEachInSteps("kafka.groups", groups, look)
     }
 
     const close = (tenant: string) => {

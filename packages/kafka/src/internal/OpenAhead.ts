@@ -47,7 +47,7 @@ export class OpenAhead {
 
   /** An outage, a deletion or the end of the node makes an opening fail. The others are then left to requests, which report their errors. */
   private readonly work = Effect.gen(this, function* () {
-    const pause = makePause()
+    const pause = makePause("kafka.open-ahead")
     for (const [key, [topic, index]] of this.waitingByKey) {
       this.waitingByKey.delete(key)
       this.runningKeys.add(key)

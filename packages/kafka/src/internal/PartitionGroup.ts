@@ -32,7 +32,7 @@ const producerIdsPerGroup = 2 ** 32
 /** Runs a job of a `ProducerStore`. A job of one step does not pause. */
 export const runSteps = (steps: Iterable<void>): Effect.Effect<void> =>
   Effect.gen(function* () {
-    const pause = makePause()
+    const pause = makePause("kafka.partition-group")
     for (const _ of steps) yield* pause
   })
 

@@ -64,7 +64,7 @@ export const innerList = <A extends object>(
   const writer = new WireWriter().begin(call.version, call.version >= flexibleSince)
   const struct = field.wire.struct as Struct
   return Effect.map(
-    visitInSteps(elements, (element) => struct.write(writer, element as Record<string, unknown>)),
+    visitInSteps("kafka.answer-list", elements, (element) => struct.write(writer, element as Record<string, unknown>)),
     () => new EncodedArray(elements.length, writer.takePieces()) as unknown as ReadonlyArray<A>
   )
 }

@@ -86,7 +86,7 @@ const restoreSequences = ({ isVolatile, limits, shard, snapshot }: Recovery, fro
     sequences.restore({ ...producer, batches, firstSequence: hasGap ? -1 : producer.firstSequence })
   }
   const producers = hasGap && (isVolatile || from > shard.startOffset()) ? [] : snapshot.producers
-  return Effect.as(visitInSteps(producers, restore), sequences)
+  return Effect.as(visitInSteps("kafka.recover-producers", producers, restore), sequences)
 }
 
 /** The index as of `from`. Where it does not reach, readers look ahead in the log. */

@@ -86,7 +86,7 @@ interface Kept extends SavedTable {
 const keyOf = (topic: string, partition: number): string => `${topic}/${partition}`
 
 const decode = (stored: Uint8Array | undefined) =>
-  stored === undefined ? Effect.succeed(undefined) : inSteps(() => readProducerSnapshotInSteps(stored))
+  stored === undefined ? Effect.succeed(undefined) : inSteps("kafka.producer-store", () => readProducerSnapshotInSteps(stored))
 
 export class ProducerStore implements ProducerTableHost {
   /** As the topic has them, until their partition is opened. */

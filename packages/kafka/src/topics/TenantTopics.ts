@@ -272,7 +272,7 @@ export class TenantTopics {
       const { elsewhere } = this
       const ends = new Array<PartitionEnds>(wanted.length)
       const [remote, others]: Array<Array<number>> = [[], []]
-      const pause = makePause()
+      const pause = makePause("kafka.tenant-topics")
       let last:
         | { readonly topic: Topic; readonly group: PartitionGroup; readonly used?: ReadonlySet<number> | undefined }
         | undefined
@@ -340,7 +340,7 @@ export class TenantTopics {
         .all()
         .flatMap(({ engines }) => engines.all)
         .filter(({ name }) => used.has(name))) {
-        yield* visitInSteps(yield* engine.list, ({ partition, tenant, topic: name }) => {
+        yield* visitInSteps("kafka.tenant-topics", yield* engine.list, ({ partition, tenant, topic: name }) => {
           const topic = tenant === this.tenant ? this.get(name) : undefined
           if (topic === undefined || partition >= topic.partitions || !this.leads(topic, partition)) return
           if (enginesOf(topic).includes(engine.name))
@@ -412,7 +412,7 @@ export class TenantTopics {
       this.closeDeparted(names)
       const partitions = names.flatMap((name) => this.partitionsByTopic.get(name) ?? []).filter((one) => one !== undefined)
       const errors: Array<StorageError> = []
-      yield* forEachInSteps(partitions, (partition) =>
+      yield* forEachInSteps("kafka.tenant-topics", partitions, (partition) =>
         Effect.catchAll(this.update(partition), (error) => Effect.succeed(errors.push(error)))
       )
       if (errors.length > 0) yield* Effect.fail(errors[0])

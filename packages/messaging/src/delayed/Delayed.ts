@@ -156,7 +156,7 @@ export class Delayed {
     return Effect.gen(function* () {
       const delayed = new Delayed(shard, time, limits, check)
       yield* delayed.table.replay()
-      yield* visitInSteps(delayed.entries(), ({ dueMs, id }) => delayed.queue.push(dueMs, id))
+      yield* visitInSteps("messaging.delayed", delayed.entries(), ({ dueMs, id }) => delayed.queue.push(dueMs, id))
       return delayed
     })
   }

@@ -116,7 +116,7 @@ export class HeldRecords {
     return Effect.gen(function* () {
       const delayed = yield* Delayed.open(shard, systemTime, limitsOf(ports), targetOf)
       const held = new HeldRecords(tenant, delayed, ports)
-      yield* visitInSteps(delayed.entries(), ({ id, message, scheduling }) =>
+      yield* visitInSteps("messaging.held-records", delayed.entries(), ({ id, message, scheduling }) =>
         held.expect(id, targetOf(message), scheduling?.receivedAtMs ?? 0)
       )
       delayed.start((message, acknowledger) => held.fire(message, acknowledger), new Set())

@@ -38,7 +38,7 @@ export class SessionHolds {
       if (last.lowest >= limit || isBlocked()) return Effect.succeed(Math.min(limit, last.lowest))
     }
     const scan: Scan = { start, lowest: limit, blocker: undefined }
-    const visited = visitInSteps(this.sessions(), (session) => {
+    const visited = visitInSteps("messaging.session-holds", this.sessions(), (session) => {
       const held = session.lowestHeld(source)
       if (held < start) overtaken(session)
       if (held >= scan.lowest) return

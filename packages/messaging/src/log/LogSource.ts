@@ -15,7 +15,7 @@ import { withinReserve } from "@effectmq/storage/disk/withinReserve"
 import type * as Effect from "effect/Effect"
 import { isLogged } from "../core/Match.js"
 import type { Route } from "../core/RouteTable.js"
-import { makeSlices } from "../makeSlices.js"
+import { makeSlicesOf } from "../makeSlices.js"
 import type { Crowd } from "../internal/Crowd.js"
 import { CrowdPass, crowdStepsPerTurn, deliverIfDue } from "../internal/CrowdPass.js"
 import { appendMessage, appendReceived, readMessages } from "../MessageRecord.js"
@@ -89,7 +89,7 @@ export class LogSource {
     run: (effect: Effect.Effect<void>) => void,
     private readonly reader: LogSourceReader,
     private readonly forwarded: ForwardedAppends = { pending: 0 },
-    private readonly slices = makeSlices(time, crowdStepsPerTurn)
+    private readonly slices = makeSlicesOf("messaging.log-source", time, crowdStepsPerTurn)
   ) {
     this.writer = new ShardWriter<PendingPublish>(
       withinReserve(shard),

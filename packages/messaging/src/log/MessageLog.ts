@@ -6,13 +6,13 @@
  *   rest. `dispatched(source)` is one past the last offset that was told.
  * - Nothing at or past the lowest offset that a holder needs is trimmed.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Slices } from "../core/Slices.js"
-import { makeSlices } from "../makeSlices.js"
+import { makeSlicesOf } from "../makeSlices.js"
 import type { Route } from "../core/RouteTable.js"
 import { crowdStepsPerTurn } from "../internal/CrowdPass.js"
 import { SessionHolds } from "../internal/SessionHolds.js"
@@ -115,7 +115,7 @@ export class MessageLog {
     readonly arrivals = new Arrivals(time),
     readonly forwarded: ForwardedAppends = { pending: 0 }
   ) {
-    this.crowdSlices = makeSlices(time, crowdStepsPerTurn)
+    this.crowdSlices = makeSlicesOf("messaging.message-log", time, crowdStepsPerTurn)
     const reader = {
       published: (publish: PendingPublish) => this.published(publish),
       appendedElsewhere: (entry: LogEntry, route?: Route) => this.readers.appendedElsewhere(entry, route),
@@ -223,7 +223,9 @@ export class MessageLog {
       const start = Math.max(from, shard.startOffset())
       const options = isSearched ? { bytesMax, keyFilter: (key: Uint8Array) => wants(keyToTopic(key)) } : { bytesMax }
       return shard.read(start, options).pipe(
-        Effect.tap((piece) => (mustWait(piece, start, this.dispatched(source)) ? nextTurn : Effect.void)),
+        Effect.tap((piece) =>
+          mustWait(piece, start, this.dispatched(source)) ? nextTurnOf("messaging.message-log") : Effect.void
+        ),
         Effect.andThen(({ batches, nextOffset }) => {
           const entries: Array<LogEntry> = []
           for (const batch of batches) {

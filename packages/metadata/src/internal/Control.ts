@@ -2,7 +2,7 @@
  * `ClusterControl` on any node: passes on to the leader what only the leader can do. A change that is tried again, because the leader
  * was lost or did not answer, is made once: the leader answers at once where it is made already.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import type { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
@@ -191,7 +191,7 @@ const exportOf = (content: SnapshotContent): Stream.Stream<Uint8Array> =>
     const next: Effect.Effect<Uint8Array | undefined> = Effect.suspend(() => {
       const { value, done } = writing.next()
       if (done === true) return Effect.succeed(undefined)
-      return value === undefined ? Effect.zipRight(nextTurn, next) : Effect.succeed(value)
+      return value === undefined ? Effect.zipRight(nextTurnOf("metadata.control"), next) : Effect.succeed(value)
     })
     return Stream.takeWhile(Stream.repeatEffect(next), (chunk) => chunk !== undefined) as Stream.Stream<Uint8Array>
   })

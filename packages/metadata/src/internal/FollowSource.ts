@@ -5,7 +5,7 @@
  * Invariant: a follower that keeps up gets a `Position` every second, however often the metadata change. It has no other way to learn
  * whether this node knows a leader.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
@@ -64,7 +64,7 @@ export const follow = (parts: FollowSourceParts, from: FollowFrom): Stream.Strea
     const chunk = (writing: Generator<Uint8Array | undefined>): Effect.Effect<Followed> =>
       Effect.suspend(() => {
         const { value, done } = writing.next()
-        if (done !== true && value === undefined) return Effect.zipRight(nextTurn, chunk(writing))
+        if (done !== true && value === undefined) return Effect.zipRight(nextTurnOf("metadata.follow-source"), chunk(writing))
         const data = pending
         pending = done === true ? undefined : (value as Uint8Array)
         if (data === undefined) return chunk(writing)

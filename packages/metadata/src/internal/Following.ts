@@ -6,7 +6,7 @@
  * - Only what is committed is sent by members, so that whoever is followed, the replica is a prefix of the same log.
  * - An entry that cannot be applied, or a chain that is another than the one followed, stops the replica for good, loudly.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Effect from "effect/Effect"
@@ -137,7 +137,7 @@ export class Following {
   ): Effect.Effect<void, FollowRefused> {
     const { replica, view } = this.parts
     return Effect.gen(this, function* () {
-      for (const _ of reader.read(data)) yield* nextTurn
+      for (const _ of reader.read(data)) yield* nextTurnOf("metadata.following")
       if (!last && reader.problem === undefined) return
       if (this.failed) return yield* Effect.fail(over)
       const content = reader.end()

@@ -7,7 +7,7 @@
  */
 import type { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { type Delta, deltaOf, snapshotDeltaInSteps } from "../core/Delta.js"
@@ -47,7 +47,7 @@ export class ImageView {
       if (this.listeners.size === 0) return change
       const steps = snapshotDeltaInSteps(before, after)
       let step = steps.next()
-      for (; step.done !== true; step = steps.next()) yield* nextTurn
+      for (; step.done !== true; step = steps.next()) yield* nextTurnOf("metadata.image-view")
       return { ...change, delta: step.value }
     })
   }

@@ -4,7 +4,7 @@
  *
  * A large image has no hash, because a node would not answer a request for its report in time. The hash chain still compares the nodes.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { createHash } from "node:crypto"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import * as Effect from "effect/Effect"
@@ -32,7 +32,7 @@ const hashOf = (image: Image): Effect.Effect<string> =>
     let events = 0
     for (const event of imageEvents(image)) {
       digest.update(metadataEventCodec.encode(event)).update("\n")
-      if (++events % eventsPerSlice === 0) yield* nextTurn
+      if (++events % eventsPerSlice === 0) yield* nextTurnOf("metadata.image-hash")
     }
     return digest.digest("hex")
   })

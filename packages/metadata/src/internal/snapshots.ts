@@ -1,7 +1,7 @@
 /**
  * Writing and reading the image as chunks in slices, so that everything else goes on meanwhile.
  */
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import { type SnapshotContent, SnapshotReader, writeSnapshot } from "../core/SnapshotFormat.js"
@@ -11,7 +11,7 @@ export const writeContent = (content: SnapshotContent, bytesMax: number): Effect
   Effect.gen(function* () {
     const chunks: Array<Uint8Array> = []
     for (const chunk of writeSnapshot(content, bytesMax)) {
-      if (chunk === undefined) yield* nextTurn
+      if (chunk === undefined) yield* nextTurnOf("metadata.snapshots")
       else chunks.push(chunk)
     }
     return chunks
@@ -21,7 +21,7 @@ export const readContent = (chunks: ReadonlyArray<Uint8Array>): Effect.Effect<Ei
   Effect.gen(function* () {
     const reader = new SnapshotReader()
     for (const chunk of chunks) {
-      for (const _ of reader.read(chunk)) yield* nextTurn
+      for (const _ of reader.read(chunk)) yield* nextTurnOf("metadata.snapshots")
     }
     return reader.end()
   })

@@ -112,7 +112,7 @@ export class ClientDirectory {
         frames.push({ requests, arrivedAtMs: nowMs })
         if (job === undefined || frames.size === 1) {
           job = handleFrames()
-          return runInSteps(job)
+          return runInSteps("mqtt.client-directory", job)
         }
         if (nowMs - (frames.peek()?.arrivedAtMs ?? nowMs) <= waitMsMax) return
         for (let left = 2 * requests.filter(([kind]) => kind === "claim").length; left > 0; left--) job.next()

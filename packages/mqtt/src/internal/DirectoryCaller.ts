@@ -4,7 +4,7 @@
  * Invariant: the messages to one owner arrive in order. A claim leaves in its tick; the others wait briefly to share a frame with one.
  */
 import type { Slices } from "@effectmq/messaging/core/Slices"
-import { makeSlices } from "@effectmq/messaging/makeSlices"
+import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
 import type { Time } from "@effectmq/messaging/Time"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
@@ -40,7 +40,7 @@ export class DirectoryCaller {
   private readonly urgent = new Set<Owner>()
 
   constructor(private readonly parts: CallerParts) {
-    this.slices = makeSlices(parts.time)
+    this.slices = makeSlicesOf("mqtt.directory-caller", parts.time)
   }
 
   connected(groupId: number, link: NodeLink): NodeLinkHandler {

@@ -63,7 +63,7 @@ export class DormantSessions implements Dormant<Session> {
   wakeAll(done: () => void): void {
     const { log, time } = this.context.space
     let slot = 0
-    const steps = new Steps()
+    const steps = new Steps("mqtt.dormant-sessions")
     const wakeSome = (): void => {
       if (this.isStopped) return
       while (slot < this.index.slotCount) {

@@ -23,7 +23,7 @@ export class Outages {
 
   add(outage: Outage, done: () => void): void {
     this.pending.add(outage)
-    runInSteps(this.followUp(outage, done))
+    runInSteps("mqtt.outages", this.followUp(outage, done))
   }
 
   isWillPublished({ clientId, connectedAtMs, connection }: Session): boolean {

@@ -106,7 +106,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
       })
     const endLost = Effect.zipRight(
       awaitArrivals(lostGapMs),
-      visitInSteps(parking.clients, (parked) => active.isDeparting || parked.end())
+      visitInSteps("mqtt.session-group", parking.clients, (parked) => active.isDeparting || parked.end())
     )
     group.onLeave(() => tenants.close())
     yield* Effect.addFinalizer(() =>
@@ -126,11 +126,11 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
         if (messaging.join !== undefined) yield* messaging.join
         // Before clients are let in: a late "offline" would overwrite their "online".
         yield* tenants.willsPublished
-        const pause = makePause()
+        const pause = makePause("mqtt.session-group")
         endRestore()
         active.isServing = true
         if (hasParked) {
-          yield* visitInSteps(clientsOf(tenants), (client) => client.undefer())
+          yield* visitInSteps("mqtt.session-group", clientsOf(tenants), (client) => client.undefer())
           yield* Effect.forkScoped(Effect.interruptible(endLost))
         }
         // The expiry of many sessions begins with a long step, to which the rest of the node's start must not add.

@@ -64,13 +64,14 @@ export class FoundShards {
       const all: Array<FoundShard> = []
       for (const engine of new Set([usual, ...engines])) {
         const listed = yield* Effect.either(engine.list)
-        if (listed._tag === "Right") yield* visitInSteps(listed.right, (id) => isOfQueue(id) && all.push({ engine, id }))
+        if (listed._tag === "Right")
+          yield* visitInSteps("queues.found-shards", listed.right, (id) => isOfQueue(id) && all.push({ engine, id }))
         else if (engine === usual) return yield* listed.left
         else this.unlisted.add(engine)
       }
       const dead: Array<FoundShard> = []
       const ofDeletedHosts: Array<FoundShard> = []
-      yield* visitInSteps(all, (shard) => {
+      yield* visitInSteps("queues.found-shards", all, (shard) => {
         const { id } = shard
         journal.markFound(shardIdToString(id))
         if (!this.isRemoved(id) && wasDeleted?.(id.tenant, createdAtMsOf(id)) === true) return void ofDeletedHosts.push(shard)
@@ -189,7 +190,7 @@ export class FoundShards {
   /** Nobody waits for another engine than the usual one. What fails there is done at the next start. */
   private erase(shards: ReadonlyArray<FoundShard>, queues: ReadonlyArray<string>, lanes: ReadonlyArray<ShardLane>) {
     const erased = Effect.zipRight(
-      forEachInSteps(shards, ({ engine, id }) => engine.remove(id)),
+      forEachInSteps("queues.found-shards", shards, ({ engine, id }) => engine.remove(id)),
       Effect.forEach(queues, (queue) => this.journal.forget(queue, lanes), { discard: true })
     )
     if (shards.every(({ engine }) => engine === this.usual)) return erased

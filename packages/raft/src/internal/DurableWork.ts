@@ -85,7 +85,7 @@ export const restore = (
 ): Effect.Effect<void, string | RaftStoreError> =>
   Effect.gen(function* () {
     const chunks: Array<Uint8Array> = []
-    const pause = makePause()
+    const pause = makePause("raft.durable-work")
     for (let chunk = 0; chunk < snapshot.chunks; chunk++) {
       if (chunk > 0) yield* pause
       chunks.push(yield* store.readSnapshotChunk(snapshot.index, chunk))

@@ -14,7 +14,7 @@ import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
 import { clusterMirrors, mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
 import { filterRulesId, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
 import { TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
@@ -118,6 +118,6 @@ export const finishHandover = (rule: RunningRule, given: Topic, partition: numbe
       if (batch.records.length > 0) yield* deliverBatch(job, sink, batch, { admitted, isLost, pass: () => {} })
       from = read.nextOffset > from ? Math.min(read.nextOffset, handover.until) : handover.until
       yield* positions.store(topicId, partition, from, key)
-      yield* nextTurn
+      yield* nextTurnOf("rules.filter-handover")
     }
   }).pipe(Effect.mapError(outageOf))

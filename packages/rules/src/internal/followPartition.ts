@@ -4,7 +4,7 @@
  * Invariant: the position passes a record only after the sink has taken it, or its dead letter is stored. It is kept in the partition's
  * own shard group, so the two fail over together. A crash goes back to the last position that was written.
  */
-import { nextTurn, repeatEvery } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, repeatEvery } from "@effectmq/schemas/Ticks"
 import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { streamKeyOf } from "@effectmq/messaging/bound/StreamRecord"
@@ -204,7 +204,7 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
         const { turns } = sink
         isBehind = yield* turns === undefined ? deliver : job.retried(() => turns.run(deliver, job))
         yield* commit
-        yield* nextTurn
+        yield* nextTurnOf("rules.follow-partition")
       }
     }).pipe(Effect.scoped)
   )

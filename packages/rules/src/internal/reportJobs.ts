@@ -128,13 +128,13 @@ export const reportJobs = (image: Image, works: ReadonlyArray<Work>, spaces: Rea
   Effect.gen(function* () {
     const reports: Array<JobReport> = []
     const outputsByRule = new Map<RunningRule, ReadonlyArray<string>>()
-    yield* visitInSteps(works, (work) => {
+    yield* visitInSteps("rules.report-jobs", works, (work) => {
       const outputs = work.rule === undefined ? [] : outputsOf(image, work)
       if (work.rule !== undefined) outputsByRule.set(work.rule, outputs)
       reports.push(...reportReader(image, work, outputs), ...reportInbound(image, work))
     })
     const reportsMax = reports.length + boundTopicsMax
-    yield* visitInSteps(outputsByRule.size === 0 ? [] : topicsWithFilter(image), (topic) => {
+    yield* visitInSteps("rules.report-jobs", outputsByRule.size === 0 ? [] : topicsWithFilter(image), (topic) => {
       // A connector's own topic is trimmed as it is sent.
       if (hasConnectorMark(topic) || reports.length >= reportsMax) return
       const readers = [...outputsByRule.keys()].filter((rule) => mayReadBound(rule, topic))

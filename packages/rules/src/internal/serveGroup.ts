@@ -99,7 +99,7 @@ const lazyPositions = (topic: string, engineName: string) =>
       if (positions === undefined) return
       const { topicsByName, version } = metadata.image()
       const topicIds = new Set<number>()
-      yield* visitInSteps(topicsByName.values(), ({ topicId }) => topicIds.add(topicId))
+      yield* visitInSteps("rules.serve-group", topicsByName.values(), ({ topicId }) => topicIds.add(topicId))
       positions.keepOnly(topicIds, version)
     })
     const open = Effect.gen(function* () {

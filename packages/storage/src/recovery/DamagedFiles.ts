@@ -89,7 +89,7 @@ const namesLater = (disk: DiskService, directory: string): Promise<ReadonlyArray
 /** Deletes the files of an earlier incident. After a crash in the middle they still count as present, and another call finishes the work. */
 export const discardDamagedFiles = async (disk: DiskService, directory: string): Promise<void> => {
   const target = damagedFolder(directory)
-  const steps = new Steps()
+  const steps = new Steps("storage.damaged-files")
   for (const folder of folders.map((name) => join(target, name))) {
     const names = await namesLater(disk, folder)
     for (const name of names) {
@@ -130,7 +130,7 @@ export const setAside = async (disk: DiskService, { directory, reason, witnessPa
       )
     for (const folder of ["", ...folders]) disk.makeDirectory(join(target, folder))
     if (namesIn(disk, directory).includes("catalog")) disk.rename(join(directory, "catalog"), join(target, "catalog"))
-    const steps = new Steps()
+    const steps = new Steps("storage.damaged-files")
     for (const folder of folders) {
       for (const name of await namesLater(disk, join(directory, folder))) {
         disk.rename(join(directory, folder, name), join(target, folder, name))

@@ -4,7 +4,7 @@
  */
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 
 interface Converted<A> {
@@ -47,7 +47,7 @@ export const shardListing = <A>(
       const id = convert(item)
       if (id !== undefined) ids.push(id)
     }
-    return Effect.as(visitInSteps(source.slice(known.source.length), add), { source, ids })
+    return Effect.as(visitInSteps("storage.shard-listing", source.slice(known.source.length), add), { source, ids })
   }
   const shared = (source: ReadonlyArray<A>) =>
     Effect.suspend(() => {
@@ -55,7 +55,7 @@ export const shardListing = <A>(
       return Effect.flatMap(extend(start, source), (converted) => {
         last = new WeakRef(converted)
         // Each caller searches the whole listing, so each gets a turn of its own.
-        return Effect.as(nextTurn, converted.ids)
+        return Effect.as(nextTurnOf("storage.shard-listing"), converted.ids)
       })
     })
   return (source) => (source.length < sharedLengthMin ? Effect.sync(() => atOnce(source)) : oneAtATime(shared(source)))

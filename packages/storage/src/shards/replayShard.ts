@@ -19,7 +19,7 @@ export const replayShard = (
   unpausedBytes = 256 * 1024
 ): Effect.Effect<void, StorageError | OffsetOutOfRange> =>
   Effect.gen(function* () {
-    const pause = makePause()
+    const pause = makePause("storage.replay-shard")
     let position = fromOffset
     let bytes = 0
     while (position < shard.committedOffset()) {
@@ -42,7 +42,7 @@ export const replayRecords = Effect.fnUntraced(function* (
   shard: Pick<Shard, "read" | "startOffset" | "committedOffset">,
   visit: (record: RecordCursor) => void
 ) {
-  const pause = makePause()
+  const pause = makePause("storage.replay-shard")
   let bytes = 0
   for (let position = shard.startOffset(); position < shard.committedOffset(); ) {
     const { batches, nextOffset } = yield* shard.read(position, options)

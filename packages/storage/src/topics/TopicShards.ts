@@ -62,9 +62,10 @@ export const has = (engines: ShardEnginesService, topic: StoredTopic, partition:
 export const remove = (engines: ShardEnginesService, topic: StoredTopic): Effect.Effect<void, StorageError> =>
   engines.removeDeleted?.(topic.tenant, topic.name) ??
   forEachInSteps(
+    "storage.topic-shards",
     enginesOf(engines, topic).filter(({ isShared }) => isShared !== true),
     (engine) =>
       Effect.flatMap(partitionsIn(engines, engine, topic), (partitions) =>
-        forEachInSteps(partitions, (partition) => engine.remove(idOf(topic, partition)))
+        forEachInSteps("storage.topic-shards", partitions, (partition) => engine.remove(idOf(topic, partition)))
       )
   )

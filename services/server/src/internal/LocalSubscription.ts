@@ -146,7 +146,7 @@ export class LocalSubscription implements Subscription {
   }
 
   private async *read(retained: RetainedCursor | RemoteCursor): AsyncGenerator<ReceivedMessage, void> {
-    const steps = new Steps()
+    const steps = new Steps("server.local-subscription")
     while (!retained.done && this.state !== "closed") {
       if ("wait" in retained && this.state !== "open") break
       if ("wait" in retained && retained.wait(() => this.wake?.())) {

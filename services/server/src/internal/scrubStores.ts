@@ -59,7 +59,7 @@ export const scrubStores = (passesByStore: ReadonlyMap<string, Pass>, live: Live
       Effect.race(Effect.as(Effect.sleep(1000 * live.current["storage.scrub.intervalSeconds"]), true), settingsChange)
     )
     for (const [store, pass] of passesByStore) {
-      yield* run(store, pass, makeRatePause()).pipe(
+      yield* run(store, pass, makeRatePause("server.scrub-stores")).pipe(
         Effect.when(() => rate() > 0),
         Effect.whenEffect(pause),
         Effect.forever,

@@ -27,6 +27,6 @@ export const granteesOfRole = (tenant: string, role: string): Effect.Effect<Set<
       ),
       (stop) => Effect.sync(stop)
     )
-    yield* visitInSteps(Definitions.each(metadata.image(), roleGrants, tenant), note)
+    yield* visitInSteps("admin.grantees-of-role", Definitions.each(metadata.image(), roleGrants, tenant), note)
     return grantees
   })

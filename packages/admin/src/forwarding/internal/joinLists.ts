@@ -23,6 +23,6 @@ export const joinLongLists = (bodies: ReadonlyArray<Fragment>): Effect.Effect<Po
   const lists = bodies.map((body) => bytesOf({ body }))
   if (lists.some(([first]) => first !== openingBracket)) return undefined
   const fragments = [...fragmentsOf(lists.filter(({ length }) => length > "[]".length))]
-  const pause = makePause()
+  const pause = makePause("admin.join-lists")
   return firstPortionOf(Stream.mapEffect(Stream.fromIterable(fragments), (fragment) => Effect.as(pause, handOver(fragment))))
 }

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { hasProperty, isRecord } from "effect/Predicate"
 import * as Stream from "effect/Stream"
-import { makePause, nextTurn } from "@effectmq/schemas/Ticks"
+import { makePause, nextTurnOf } from "@effectmq/schemas/Ticks"
 import { type Fragment, handOver, joined, type LazyFragment } from "../../watches/internal/Portion.js"
 
 const scannedPerTurn = 256 * 1024
@@ -27,7 +27,7 @@ export const parseInSlices = (
   Effect.gen(function* () {
     const parsed = (part: string) => Effect.try({ try: () => parse(part), catch: () => notJson })
     const scan = new JsonScan(text, limits)
-    while (scan.advance(scannedPerTurn)) yield* nextTurn
+    while (scan.advance(scannedPerTurn)) yield* nextTurnOf("admin.sliced-json")
     if (scan.exceeded !== undefined) return yield* Effect.fail(scan.exceeded)
     if (scan.longLists.length === 0) return yield* parsed(text)
 
@@ -40,7 +40,7 @@ export const parseInSlices = (
         const slice = (yield* parsed(`[${text.slice(bounds[at - 1] + 1, bounds[at])}]`)) as ReadonlyArray<unknown>
         if (slice.length === 0) return yield* Effect.fail(notJson)
         for (const item of slice) items.push(item)
-        yield* nextTurn
+        yield* nextTurnOf("admin.sliced-json")
       }
       const name = randomUUID()
       listsByName.set(name, items)
@@ -65,7 +65,7 @@ export const stringifyInSlices = (value: unknown): Effect.Effect<string> =>
       const slices: Array<string> = []
       for (let start = 0; isLongList(member) && start < member.length; start += writtenItemsPerTurn) {
         slices.push(stringifyWithBigInts(member.slice(start, start + writtenItemsPerTurn)).slice(1, -1))
-        yield* nextTurn
+        yield* nextTurnOf("admin.sliced-json")
       }
       const text = isLongList(member) ? `[${slices.join()}]` : stringifyWithBigInts(member)
       if (member !== undefined) members.push(`${JSON.stringify(key)}:${text}`)
@@ -103,7 +103,7 @@ export const encodeList = <A, E>(
   weightOf?: (item: A) => number
 ): Stream.Stream<LazyFragment, E> =>
   Stream.suspend(() => {
-    const pause = makePause()
+    const pause = makePause("admin.sliced-json")
     let isFirst = true
     const lineOf = (slice: ReadonlyArray<A>) => stringifyWithBigInts(slice.map((item) => convert(item))).slice(1, -1)
     const encode = (slices: Chunk.Chunk<ReadonlyArray<A>>) => {
@@ -131,7 +131,7 @@ const isDeepList = (member: unknown): member is ReadonlyArray<object> =>
 
 const encodeDeepList = (items: ReadonlyArray<object>): Stream.Stream<LazyFragment, unknown> =>
   Stream.suspend(() => {
-    const pause = makePause()
+    const pause = makePause("admin.sliced-json")
     const encodeItem = ([at, item]: readonly [number, object]) =>
       Stream.concat(Stream.fromEffect(Effect.as(pause, () => (at === 0 ? "[" : ","))), encodeObject(item))
     return Stream.concat(
@@ -179,7 +179,7 @@ const splitAtLineBreaks = (fragment: Fragment): ReadonlyArray<Fragment> => {
 /** The items of a JSON array of this API, parsed a line at a time. The fragments may be cut anywhere. */
 export const parseList = <E>(fragments: Stream.Stream<LazyFragment, E>): Stream.Stream<unknown, E> =>
   Stream.suspend(() => {
-    const pause = makePause()
+    const pause = makePause("admin.sliced-json")
     let pending: Line = []
     const linesEndingIn = (take: LazyFragment): ReadonlyArray<Line> => {
       const [first, ...others] = splitAtLineBreaks(take()).map(handOver)

@@ -15,7 +15,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { SignedIn } from "@effectmq/schemas/admin/SignIn"
 import { sameData } from "@effectmq/schemas/config/Live"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -53,7 +53,7 @@ const askAs =
       const request = source.modify({ url: `/api/v1${path}`, remoteAddress: addressOf(client) })
       // A request to a view may need thousands of reads that wait for nothing, and each route is slow when it first runs.
       // Other requests do not wait, because Node discards an unread body when its client closes.
-      if (client.method === "GET") yield* nextTurn
+      if (client.method === "GET") yield* nextTurnOf("admin.serve-view")
       const response = yield* withErrors(api).pipe(
         Effect.provideService(HttpServerRequest.HttpServerRequest, request),
         Effect.provideService(IsViewCall, true),

@@ -79,11 +79,14 @@ const measure = (topics: ReadonlyArray<Topic>) =>
     }
     const step = (some: ReadonlyArray<TopicPartition>) =>
       service.sizesOf === undefined
-        ? forEachInSteps(some, (one) => Effect.map(endsOfLocal(one), (ends) => add(one, ends)))
+        ? forEachInSteps("admin.list-topic-details", some, (one) => Effect.map(endsOfLocal(one), (ends) => add(one, ends)))
         : Effect.map(service.sizesOf(some), (found) => {
             for (const [at, ends] of found.entries()) add(some[at], ends)
           })
-    yield* Timeouts.timeoutOption(forEachInSteps(slicesOf(wanted, partitionsPerStep), step), measureMsMax)
+    yield* Timeouts.timeoutOption(
+      forEachInSteps("admin.list-topic-details", slicesOf(wanted, partitionsPerStep), step),
+      measureMsMax
+    )
     return figuresByTopic
   })
 

@@ -119,7 +119,7 @@ export const whole = <A extends Portion>(first: A): Effect.Effect<A> =>
   Effect.gen(function* () {
     if (first.next === undefined) return first
     const parts = yield* Stream.runCollect(Stream.map(streamOf(first), takeBytes))
-    return { ...first, body: yield* inSteps(() => concat([...parts])), next: undefined }
+    return { ...first, body: yield* inSteps("admin.portion", () => concat([...parts])), next: undefined }
   })
 
 /** The same for a response. */

@@ -36,7 +36,9 @@ function* areEqual(left: Buffer, right: Buffer): Generator<void, boolean> {
 }
 
 export const isSameAnswer = (left: JsonAnswer, right: JsonAnswer): Effect.Effect<boolean> =>
-  left.status === right.status ? inSteps(() => areEqual(bytesOfAnswer(left), bytesOfAnswer(right))) : Effect.succeed(false)
+  left.status === right.status
+    ? inSteps("admin.answer-bytes", () => areEqual(bytesOfAnswer(left), bytesOfAnswer(right)))
+    : Effect.succeed(false)
 
 /** Yields the bytes without their line breaks, in slices of at most `portionBytes`. A slice may end within a character. */
 export function* unbrokenSlicesOf(bytes: Buffer): Generator<Buffer> {

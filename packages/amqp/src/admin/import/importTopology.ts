@@ -67,10 +67,14 @@ const forEachGroup = <A, R>(
 ) =>
   Effect.gen(function* () {
     const groupsByKey = new Map<string, Array<A>>()
-    yield* visitInSteps(items, (item) => groupsByKey.get(keyOf(item))?.push(item) ?? groupsByKey.set(keyOf(item), [item]))
+    yield* visitInSteps(
+      "amqp.import-topology",
+      items,
+      (item) => groupsByKey.get(keyOf(item))?.push(item) ?? groupsByKey.set(keyOf(item), [item])
+    )
     const groups = groupsByKey.values()
     // The workers share one pause, so that together they keep to one step. Items that exist already need no commit to wait for.
-    const pause = makePause()
+    const pause = makePause("amqp.import-topology")
     const worker = Effect.gen(function* () {
       for (let next = groups.next(); next.done !== true; next = groups.next()) {
         yield* pause
@@ -149,7 +153,7 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
           yield* make("bindings", `${body.source} to ${body.destination}`, vhost, (host) => bind(host, body, knownBinders))
       })
     const bindings = given.bindings.filter(({ source }) => source !== "")
-    const pause = makePause()
+    const pause = makePause("amqp.import-topology")
     yield* forEachGroup(
       bindings,
       ({ destination, vhost }) => JSON.stringify([vhost, destination]),

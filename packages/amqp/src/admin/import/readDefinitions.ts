@@ -2,8 +2,8 @@
  * Validates a definitions file. Its lists may have a hundred thousand items, so they are read in slices, with other work between them.
  */
 import { badRequest, decoded } from "@effectmq/admin/http/AdminRequest"
-import { nextTurn } from "@effectmq/admin/http/NamePages"
 import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
 import { unreadKeys } from "./unreadKeys.js"
@@ -29,7 +29,7 @@ export const readDefinitions = (file: unknown) =>
         )
         items.push(...(read[key as keyof RabbitDefinitions] as ReadonlyArray<unknown>))
         for (const path of unreadKeys(slice, read)) unread.add(path)
-        yield* nextTurn
+        yield* nextTurnOf("amqp.read-definitions")
       }
       Object.assign(definitions, { [key]: items })
     }

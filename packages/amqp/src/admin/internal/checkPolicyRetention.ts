@@ -41,7 +41,7 @@ export const checkPolicyRetention = (
     const added = policy === undefined ? [] : [policy]
     const after = [...before.filter((one) => !isSamePolicy(one, replaced)), ...added]
     const affected: Array<Topic> = []
-    yield* inSteps(function* () {
+    yield* inSteps("amqp.check-policy-retention", function* () {
       // Adding or deleting any policy can change which other policy applies.
       for (const { definition } of host.topology.queuesByName.values()) {
         const foreign = host.foreignTopic(definition)
@@ -62,7 +62,7 @@ export const checkPolicyRetention = (
       return yield* forbidden(
         `policy '${replaced.name}' could change the retention of a topic that was not created as a stream, which requires the role operator: narrow its pattern or its apply-to`
       )
-    const pause = makePause()
+    const pause = makePause("amqp.check-policy-retention")
     for (let at = 0; at < affected.length; at += namesPerCheck) {
       if (at > 0) yield* pause
       yield* checkNotDenied(

@@ -43,7 +43,7 @@ export const checkPolicyTargets = (
     const isChanged = (object: QueueDefinition | ExchangeDeclaration) =>
       !hasSameEffect(policyFor(before, object), policyFor(after, object))
     const changed: Array<{ readonly name: string; readonly ownTopic?: string | undefined }> = []
-    yield* inSteps(function* () {
+    yield* inSteps("amqp.check-policy-targets", function* () {
       for (const { definition, queue } of host.topology.queuesByName.values()) {
         if (isChanged(definition)) changed.push({ name: definition.name, ownTopic: queue.ownTopic })
         yield
@@ -54,7 +54,7 @@ export const checkPolicyTargets = (
         yield
       }
     })
-    const pause = makePause()
+    const pause = makePause("amqp.check-policy-targets")
     for (let at = 0; at < changed.length; at += namesPerCheck) {
       if (at > 0) yield* pause
       const names = changed.slice(at, at + namesPerCheck)

@@ -5,7 +5,7 @@
 import { ClusterLook, type Look } from "@effectmq/admin/watches/Watches"
 import type { AmqpExchangeSummary, AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import { sortInSteps } from "@effectmq/schemas/sortInSteps"
-import { inSteps, nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { inSteps, nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { attempt, isDetached } from "../AmqpHost.js"
 import { AmqpServer } from "../../AmqpServer.js"
@@ -37,7 +37,9 @@ const readTransient = <A extends Listed>(look: Look, path: string, tenant: strin
   Effect.gen(function* () {
     const transientByName = new Map<string, A>()
     let after = ""
-    for (const name of yield* inSteps(() => sortInSteps(names, (left, right) => (left < right ? -1 : left > right ? 1 : 0)))) {
+    for (const name of yield* inSteps("amqp.transient-names", () =>
+      sortInSteps(names, (left, right) => (left < right ? -1 : left > right ? 1 : 0))
+    )) {
       while (after < name) {
         if (after < textBefore(name)) after = textBefore(name)
         const { status, text } = yield* look(
@@ -49,7 +51,7 @@ const readTransient = <A extends Listed>(look: Look, path: string, tenant: strin
         const last = page[pageSize - 1]
         if (last === undefined) return transientByName
         after = last.name
-        yield* nextTurn
+        yield* nextTurnOf("amqp.transient-names")
       }
     }
     return transientByName
@@ -64,7 +66,7 @@ const makeCheck =
       const look = yield* Effect.serviceOption(ClusterLook)
       const server = yield* AmqpServer
       const namesByTenant = new Map<string, Array<string>>()
-      yield* visitInSteps(entries, (entry) => {
+      yield* visitInSteps("amqp.transient-names", entries, (entry) => {
         const tenant = tenantOf(entry)
         if (entry.durable && namesByTenant.get(tenant)?.push(entry.name) === undefined) namesByTenant.set(tenant, [entry.name])
       })

@@ -125,7 +125,7 @@ export class GroupHosts extends VirtualHosts {
   protected override adopt(tenant: string, host: VirtualHost): Effect.Effect<void> {
     const held = this.heldByTenant.get(tenant)
     this.heldByTenant.delete(tenant)
-    return held === undefined ? Effect.void : inSteps(() => (host as HomeHost).adopt(held))
+    return held === undefined ? Effect.void : inSteps("amqp.group-hosts", () => (host as HomeHost).adopt(held))
   }
 
   override *visitStoredQueues(visit: (queue: Queue, tenant: string) => void): Generator<void> {

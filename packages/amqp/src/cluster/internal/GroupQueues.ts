@@ -73,7 +73,7 @@ export class GroupQueues extends QueueLinks {
       }
       const stop = (yield* Definitions).onChange(
         (_, changes) => changes.forEach(follow),
-        ({ deletedQueues }) => run(Effect.flatMap(deletedQueues, (changes) => visitInSteps(changes, follow)))
+        ({ deletedQueues }) => run(Effect.flatMap(deletedQueues, (changes) => visitInSteps("amqp.group-queues", changes, follow)))
       )
       yield* Effect.addFinalizer(() => Effect.sync(stop))
       return new GroupQueues({ origin, metadata, transport, pressure: queues.pressure, time, run, dropped }, server)

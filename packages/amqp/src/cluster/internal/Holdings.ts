@@ -67,7 +67,7 @@ export const serveHoldings =
       }
       wire.control({ is: "end" })
     }
-    const handler = { control: (request: HoldingsRequest) => runInSteps(send(request)), closed: () => {} }
+    const handler = { control: (request: HoldingsRequest) => runInSteps("amqp.holdings", send(request)), closed: () => {} }
     const wire: Wire<Holding, HoldingsRequest> = new Wire(stream, time, handler, HoldingsRequest)
     return wire
   }
@@ -127,7 +127,7 @@ export const gatherHoldings = (group: QueueLinks, nodes: NodeTransportService, o
     const mirrors = (yield* Effect.forEach(others, (node) => ask(group, nodes, node, request), {
       concurrency: "unbounded"
     })).flat()
-    yield* visitInSteps(own(request), (holding) => add(mirrors, nodes.nodeId, holding))
+    yield* visitInSteps("amqp.holdings", own(request), (holding) => add(mirrors, nodes.nodeId, holding))
     const mirrorsByTenant = new Map<string, ReadonlyArray<HeldMirror>>()
     for (const mirror of mirrors) mirrorsByTenant.set(mirror.tenant, [...(mirrorsByTenant.get(mirror.tenant) ?? []), mirror])
     return mirrorsByTenant

@@ -143,7 +143,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
     this.router.gate.stop()
     this.mirror.ended()
     this.calls.end()
-    runInSteps(this.closeQueues())
+    runInSteps("amqp.mirror-host", this.closeQueues())
   }
 
   override declareExchange(exchange: ExchangeDeclaration, done: Done): void {
@@ -229,7 +229,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
         link.phase = "sweeping"
         link.takesWants = received.takesWants === true
         this.version = received.version ?? { epoch: -1, changes: 0 }
-        return runInSteps(this.becomeCurrent(link))
+        return runInSteps("amqp.mirror-host", this.becomeCurrent(link))
       case "behind":
         link.isBehind = received.isBehind
         return link.isBehind || link.phase === "current" ? this.router.gate.setBehind(link.isBehind) : undefined

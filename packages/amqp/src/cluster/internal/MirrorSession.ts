@@ -223,7 +223,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     for (const [origin, { countsByUser }] of host.mirrorsByGroup)
       for (const counts of countsByUser?.values() ?? []) this.notify({ is: "counts", origin, ...counts })
     if (host.router.gate.isBehind) this.setBehind(true)
-    const [messages, steps] = [this.firstMessages(host, this.later), new Steps()]
+    const [messages, steps] = [this.firstMessages(host, this.later), new Steps("amqp.mirror-session")]
     const sendMore = (): void => {
       while (!this.wire.isClosed) {
         const next = messages.next()

@@ -86,7 +86,7 @@ export class MirrorTopics implements TopicsWay {
   private retryLater(): void {
     if (this.isRetryDue || this.waiting.length === 0) return
     this.isRetryDue = true
-    this.ports.time.after(retryMs, () => runInSteps(this.sendWaiting()))
+    this.ports.time.after(retryMs, () => runInSteps("amqp.mirror-topics", this.sendWaiting()))
   }
 
   /** Returns false while messages are in flight on another way. */

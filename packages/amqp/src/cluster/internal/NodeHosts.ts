@@ -77,6 +77,7 @@ const activate = (
     const openOwn = Effect.suspend(() => {
       const closed = definitions.tenants().filter((tenant) => hosts.get(tenant) === undefined && isOwn(tenant))
       return forEachInSteps(
+        "amqp.node-hosts",
         closed.filter((tenant) => (countOf(definitions, tenant) ?? 0) > 0),
         (tenant) => hosts.open(tenant)
       )

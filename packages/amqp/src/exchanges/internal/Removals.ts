@@ -143,7 +143,7 @@ export class Removals {
   }
 
   private schedule(): void {
-    if (!this.isScheduled) inTurnWithRoom(() => this.step())
+    if (!this.isScheduled) inTurnWithRoom("amqp.removals", () => this.step())
     this.isScheduled = true
   }
 

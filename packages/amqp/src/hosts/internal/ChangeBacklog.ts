@@ -2,7 +2,7 @@
  * The committed changes that open virtual hosts have yet to apply. A host is behind from a large change until it has applied that change
  * and all later ones, in their order. A small change counts as large if the host has long work to do before it.
  */
-import { inSteps, makePause, nextTurn, visitInSteps } from "@effectmq/schemas/Ticks"
+import { inSteps, makePause, nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { DefinitionsService } from "../../Definitions.js"
 import type { Binding } from "../../exchanges/Binding.js"
@@ -69,7 +69,9 @@ export class ChangeBacklog<Host extends ChangedHost> {
       const changes = yield* read
       if (changes === undefined) return
       const openings = new Set<Effect.Latch>()
-      yield* this.largeChanges.withPermits(1)(Effect.zipRight(nextTurn, this.applyInSteps(host, changes, openings)))
+      yield* this.largeChanges.withPermits(1)(
+        Effect.zipRight(nextTurnOf("amqp.change-backlog"), this.applyInSteps(host, changes, openings))
+      )
       for (const opened of openings) yield* opened.await
     })
     this.addJob(host, job)
@@ -82,7 +84,7 @@ export class ChangeBacklog<Host extends ChangedHost> {
     this.onBehindChange(host)
     this.run(
       Effect.gen(this, function* () {
-        const pause = makePause()
+        const pause = makePause("amqp.change-backlog")
         for (let next = jobs.shift(); next !== undefined; next = jobs.shift()) {
           yield* Effect.catchAllDefect(next, (defect) => Effect.logError("a virtual host cannot apply a change", defect))
           yield* pause
@@ -131,7 +133,7 @@ export class ChangeBacklog<Host extends ChangedHost> {
       if (definitions.find !== undefined && definitions.find(tenant, object) === undefined) return changes
       const all = [...changes]
       const stored = definitions.read === undefined ? (definitions.of(tenant) ?? []) : yield* definitions.read(tenant)
-      yield* visitInSteps(stored, (definition) => {
+      yield* visitInSteps("amqp.change-backlog", stored, (definition) => {
         if (definition.kind === "binding" && isBoundTo(definition.binding, object)) all.push({ change: "deleted", definition })
       })
       return all
@@ -145,7 +147,7 @@ export class ChangeBacklog<Host extends ChangedHost> {
 
   /** `openings` has a latch for each new queue that is still opening. The bindings of such a queue take effect when it is open. */
   private applyInSteps(host: Host, changes: Changes, openings?: Set<Effect.Latch>): Effect.Effect<void> {
-    return inSteps(() => this.applyEach(host, changes, openings))
+    return inSteps("amqp.change-backlog", () => this.applyEach(host, changes, openings))
   }
 
   private *applyEach(host: Host, changes: Changes, openings: Set<Effect.Latch> | undefined): Generator<void, void> {

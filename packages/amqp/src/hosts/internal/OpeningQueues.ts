@@ -48,7 +48,7 @@ export class OpeningQueues {
     if (hadFailed && hosted !== undefined) {
       const job = this.bindAndAnswer(name, hosted)
       this.jobsByName.set(name, job)
-      return runInSteps(job)
+      return runInSteps("amqp.opening-queues", job)
     }
     if (isStored && !hadFailed && hosted === undefined) this.bindingsByFailedQueue.set(name, new LargeMap())
     this.answer(name, hosted)

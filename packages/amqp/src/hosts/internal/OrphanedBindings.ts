@@ -99,7 +99,8 @@ export class OrphanedBindings {
       else if (name === `${destinationKind}/${destination}`) this.note(definition, this.missing(destinationKind, destination))
     }
     return Effect.gen(this, function* () {
-      if (this.definitions.read !== undefined) yield* visitInSteps(yield* this.definitions.read(this.tenant), visit)
+      if (this.definitions.read !== undefined)
+        yield* visitInSteps("amqp.orphaned-bindings", yield* this.definitions.read(this.tenant), visit)
       this.doubtedNames.delete(name)
     })
   }
@@ -108,7 +109,7 @@ export class OrphanedBindings {
     const { definitions, tenant } = this
     return Effect.suspend(() => {
       if (definitions.assignsIds?.() !== true) return Effect.void
-      return forEachInSteps(batchesOf(groups), (batch) => {
+      return forEachInSteps("amqp.orphaned-bindings", batchesOf(groups), (batch) => {
         const changes = batch.map(({ definition }) => ({ change: "deleted", definition }) as const)
         const expected = [...new Map(batch.map(({ missing }) => [definitionKey(missing), missing])).values()]
         return Effect.map(definitions.submit(tenant, changes, expected), () => this.forgetRemoved(batch))

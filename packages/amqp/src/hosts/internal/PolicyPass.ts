@@ -40,7 +40,7 @@ export class PolicyPass {
     this.isOutdated = true
     if (this.waiting !== undefined) return void this.waiting.push(done)
     this.waiting = [done]
-    runInSteps(this.passes())
+    runInSteps("amqp.policy-pass", this.passes())
   }
 
   /** A pass is never cut short, so that frequent changes cannot keep the last objects from getting any. */

@@ -30,7 +30,7 @@ export class RoutingGate {
   setBehind(isBehind: boolean): void {
     if (this.isStopped) return
     this.isBehind = isBehind
-    if (this.isOpen) runInSteps(this.drain())
+    if (this.isOpen) runInSteps("amqp.routing-gate", this.drain())
   }
 
   /** The virtual host gets no more changes. If it is behind, it stays so, and the waiting messages are never confirmed. */

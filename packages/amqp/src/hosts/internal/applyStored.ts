@@ -2,7 +2,7 @@
  * Gives a virtual host its stored definitions in order, with pauses. Each is applied completely before the next begins.
  * Nearly all are applied at once, and those run no effect, because the effects would cost more than the definition.
  */
-import { nextTurn, Steps, untilShortTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, pauseOf, Steps, untilShortTurnOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Definition, Policy } from "../Definitions.js"
 import { patternOf } from "../Policies.js"
@@ -15,15 +15,15 @@ interface RestoredHost {
 const compileAlone = Effect.fnUntraced(function* (policy: Policy) {
   const pattern = patternOf(policy)
   if (pattern?.loadsLibraries !== true) return
-  yield* Effect.promise(untilShortTurn)
+  yield* Effect.promise(() => untilShortTurnOf("amqp.apply-stored"))
   pattern.test("")
-  yield* nextTurn
+  yield* nextTurnOf("amqp.apply-stored")
 })
 
 export const applyStored = Effect.fnUntraced(function* (host: RestoredHost, definitions: Iterable<Definition>) {
-  const steps = new Steps()
+  const steps = new Steps("amqp.apply-stored")
   for (const definition of definitions) {
-    if (steps.isDue()) yield* Effect.async<void>((resume) => steps.resume(() => resume(Effect.void)))
+    if (steps.isDue()) yield* pauseOf(steps)
     if (definition.kind === "policy") yield* compileAlone(definition.policy)
     let isApplied = false
     let wake: (() => void) | undefined

@@ -86,7 +86,7 @@ const tenantsIn = (events: ReadonlyArray<MetadataEvent>): ReadonlySet<string> =>
 const makeLargeChange = ({ amqp, events, tenants }: Delta, decode: Decode): LargeChange => {
   let changedTenants: ReadonlySet<string> | undefined
   let sorting: Promise<Map<string, ListsByPhase>> | undefined
-  const sorted = Effect.promise(() => (sorting ??= finishInSteps(sortByTenant(amqp, decode))))
+  const sorted = Effect.promise(() => (sorting ??= finishInSteps("amqp.large-change", sortByTenant(amqp, decode))))
   return {
     wasTenantDeleted: (tenant) => tenants.removed.has(tenant),
     // A delta of events was computed in this turn, so one more pass adds little. It spares the other tenants of a healthy node any wait.

@@ -4,7 +4,7 @@
  */
 import type { Queue } from "@effectmq/queues/Queue"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
-import { makePause, nextTurn } from "@effectmq/schemas/Ticks"
+import { makePause, nextTurnOf } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Topology } from "../../exchanges/Topology.js"
 
@@ -34,14 +34,14 @@ export function* wakeQueues({ queuesByName }: Topology): Generator<Queue> {
 /** Runs a pass of `wakeQueues` with pauses. */
 export const wakeInSteps = (woken: Iterable<Queue>): Effect.Effect<void> =>
   Effect.gen(function* () {
-    const pause = makePause()
+    const pause = makePause("amqp.wake-queues")
     let cost = 0
     let count = 0
     for (const queue of woken) {
       cost += costOf(queue)
       if (cost >= costPerTurnMax) {
         cost = 0
-        yield* nextTurn
+        yield* nextTurnOf("amqp.wake-queues")
       } else if (++count % queuesPerLook === 0) yield* pause
     }
   })

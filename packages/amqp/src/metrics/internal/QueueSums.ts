@@ -25,7 +25,7 @@ export class QueueSums {
 
   constructor(
     private readonly visitQueues: (visit: (queue: CountedQueue) => void) => Iterable<void>,
-    private readonly makeSteps: () => Pick<Steps, "isDue" | "resume"> = () => new Steps()
+    private readonly makeSteps: () => Pick<Steps, "isDue" | "resume"> = () => new Steps("amqp.queue-sums")
   ) {}
 
   read(): Readonly<ReturnType<typeof noSums>> {

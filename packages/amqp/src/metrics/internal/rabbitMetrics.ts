@@ -2,13 +2,12 @@
  * One process's metrics under the names and labels of RabbitMQ's Prometheus plugin, in the text format. Only what the broker measures is
  * reported. Each node reports the queues that it stores, so a sum over the nodes counts every queue once.
  */
-import { nextTurn } from "@effectmq/admin/http/NamePages"
 import { processStep } from "@effectmq/admin/cluster/ProcessLayout"
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { Queue, QueueCounts } from "@effectmq/queues/Queue"
 import type { AmqpNodeSummary } from "@effectmq/schemas/admin/AmqpCluster"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { inSteps, nextTurnOf } from "@effectmq/schemas/Ticks"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import * as Effect from "effect/Effect"
 import type { AmqpServerService } from "../../AmqpServer.js"
@@ -151,11 +150,13 @@ export const rabbitMetrics = (sources: MetricSources, wanted: MetricsWanted): Ef
     const vhosts = isDetailed && wanted.vhosts !== undefined ? new Set(wanted.vhosts) : undefined
     const queues: Array<{ readonly queue: Queue; readonly tenant: string }> = []
     if (metrics.length > 0)
-      yield* inSteps(() => sources.server.hosts.visitStoredQueues((queue, tenant) => queues.push({ queue, tenant })))
+      yield* inSteps("amqp.rabbit-metrics", () =>
+        sources.server.hosts.visitStoredQueues((queue, tenant) => queues.push({ queue, tenant }))
+      )
     const isPartial = sources.server.meters !== undefined && isLoading(sources.server.meters)
     const sums = new Map(metrics.map(([name, , , read]) => [name, isPartial ? (read(unknownCounts) ?? 0) : 0]))
     for (const [at, { queue, tenant }] of queues.entries()) {
-      if (at % queuesPerTurn === queuesPerTurn - 1) yield* nextTurn
+      if (at % queuesPerTurn === queuesPerTurn - 1) yield* nextTurnOf("amqp.rabbit-metrics")
       const names = { vhost: hostOfTenant(tenant, sources.settings["amqp.tenant"]), queue: queue.name }
       if (vhosts?.has(names.vhost) === false) continue
       const counts = knownCounts(queue)

@@ -28,7 +28,7 @@ export class QueueExpiry {
   /** Gives each queue its whole time again. */
   restart({ queuesByName }: Topology): Effect.Effect<void> {
     return Effect.suspend(() =>
-      visitInSteps(queuesByName.values(), ({ queue }) => {
+      visitInSteps("amqp.queue-expiry", queuesByName.values(), ({ queue }) => {
         // A queue of another shard group begins its time when it is attached. A touch would move it ahead of the link's backlog.
         if (expires(queue) && !(queue instanceof RemoteQueue && !queue.isAttached)) queue.touch()
       })

@@ -12,7 +12,7 @@ const closedMsMax = 2000
 
 export const stopClients = (connections: ReadonlySet<ServedConnection>): Effect.Effect<void> =>
   Effect.gen(function* () {
-    yield* visitInSteps(connections, ({ output }) => {
+    yield* visitInSteps("amqp.stop-clients", connections, ({ output }) => {
       output.handleWaitingInput?.()
       output.pause(waitsFor.stop)
     })
@@ -25,13 +25,13 @@ export const stopClients = (connections: ReadonlySet<ServedConnection>): Effect.
       return true
     }
     yield* waitUntil(areAnswered, answeredMsMax)
-    yield* visitInSteps(connections, (connection) => {
+    yield* visitInSteps("amqp.stop-clients", connections, (connection) => {
       connection.closeForStop()
       connection.output.resume(waitsFor.stop)
     })
     // A client that only publishes may never read the close.
     yield* waitUntil(() => connections.size === 0, closedMsMax)
-    yield* visitInSteps(connections, (connection) => {
+    yield* visitInSteps("amqp.stop-clients", connections, (connection) => {
       connection.end(false)
       connection.intake.discard()
       connection.output.close("drain")

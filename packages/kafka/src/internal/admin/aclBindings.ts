@@ -226,7 +226,7 @@ export interface BoundRule {
 
 /** Visits the rules that Kafka can express, in steps. */
 export const visitBoundRules = (rules: ReadonlyArray<AclRule>, visit: (rule: BoundRule) => void): Effect.Effect<void> =>
-  visitInSteps(rules, (rule) => {
+  visitInSteps("kafka.acl-bindings", rules, (rule) => {
     const binding = bindingOf(rule)
     if (binding !== undefined) visit({ id: rule.id, binding })
   })

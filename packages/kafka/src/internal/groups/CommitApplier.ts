@@ -37,7 +37,7 @@ export class CommitApplier {
       if (error !== undefined) return done(error)
       const job = this.apply(group, commits, topicIds, done)
       this.jobsByGroup.set(group, job)
-      runInSteps(job)
+      runInSteps("kafka.commit-applier", job)
     }
   }
 

@@ -63,7 +63,7 @@ export class DeletedTopicOffsets {
 
   private beginPass(): void {
     this.isBusy = this.exemptByTopic.size > 0
-    if (this.isBusy) runInSteps(this.pass())
+    if (this.isBusy) runInSteps("kafka.deleted-topic-offsets", this.pass())
   }
 
   private *pass(): Generator<void> {

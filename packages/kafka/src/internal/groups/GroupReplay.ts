@@ -80,7 +80,7 @@ class GroupReplay {
 export const replayGroups = Effect.fnUntraced(function* (shard: Shard) {
   const replay = new GroupReplay()
   yield* replayState(shard, (record) => replay.take(record))
-  for (const cause of yield* inSteps(() => replay.finish())) {
+  for (const cause of yield* inSteps("kafka.group-replay", () => replay.finish())) {
     const warning = Effect.logWarning(`a large record of ${shard.id.topic} cannot be read, and is skipped`)
     yield* Effect.annotateLogs(warning, { tenant: shard.id.tenant, cause })
   }

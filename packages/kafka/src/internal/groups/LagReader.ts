@@ -4,7 +4,7 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { sortInSteps } from "@effectmq/schemas/sortInSteps"
-import { inSteps, nextTurn } from "@effectmq/schemas/Ticks"
+import { inSteps, nextTurnOf } from "@effectmq/schemas/Ticks"
 import type { PartitionEnds, TopicPartition } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import type { CommittedOffset } from "../../groups/core/GroupRecords.js"
@@ -91,10 +91,10 @@ export class LagReader {
           })
           if (topicLag !== undefined && unavailable.length === unavailableBefore) lagByTopic.push([topic, topicLag])
           lag += topicLag ?? 0
-          if (this.spend(unitsPerTopic + committedByPartition.size)) yield* nextTurn
+          if (this.spend(unitsPerTopic + committedByPartition.size)) yield* nextTurnOf("kafka.lag-reader")
         }
         visit(group, { lag, lagByTopic, unavailable: unavailable.sort(byPlace) })
-        if (this.spend(unitsPerTopic)) yield* nextTurn
+        if (this.spend(unitsPerTopic)) yield* nextTurnOf("kafka.lag-reader")
       }
     })
   }
@@ -107,7 +107,9 @@ export class LagReader {
       const unavailable: Array<Unavailable> = []
       let totalLag = 0
       const names = [...group.offsets.topics().keys()]
-      for (const topic of yield* inSteps(() => sortInSteps(names, (left, right) => (left < right ? -1 : 1)))) {
+      for (const topic of yield* inSteps("kafka.lag-reader", () =>
+        sortInSteps(names, (left, right) => (left < right ? -1 : 1))
+      )) {
         const ends = this.endsOf(topic)
         for (const [partition, found] of ends.entries()) {
           const committed = group.offsets.get(topic, partition)
@@ -120,7 +122,7 @@ export class LagReader {
             totalLag += lag
           }
         }
-        if (this.spend(unitsPerTopic + 4 * ends.length)) yield* nextTurn
+        if (this.spend(unitsPerTopic + 4 * ends.length)) yield* nextTurnOf("kafka.lag-reader")
       }
       return { lag: totalLag, partitions, unavailable }
     })
@@ -159,7 +161,7 @@ export class LagReader {
       let topicCount = 0
       for (const group of groups) {
         for (const [name, committedByPartition] of offsetsIn(group, names)) {
-          if (++topicCount % topicsPerTurn === 0) yield* nextTurn
+          if (++topicCount % topicsPerTurn === 0) yield* nextTurnOf("kafka.lag-reader")
           const seen = this.seen(name)
           if (seen === undefined || seen.unseenCount === 0) continue
           for (const partition of committedByPartition.keys()) {
@@ -170,9 +172,10 @@ export class LagReader {
             targets.push(seen)
           }
           if (wanted.length >= looksPerStep) yield* ask
-          if (this.spend(committedByPartition.size)) yield* nextTurn
+          if (this.spend(committedByPartition.size)) yield* nextTurnOf("kafka.lag-reader")
         }
-        if (this.spend(1 + Math.min(group.offsets.topics().size, names?.size ?? Number.POSITIVE_INFINITY))) yield* nextTurn
+        if (this.spend(1 + Math.min(group.offsets.topics().size, names?.size ?? Number.POSITIVE_INFINITY)))
+          yield* nextTurnOf("kafka.lag-reader")
       }
       if (wanted.length > 0) yield* ask
     })

@@ -26,7 +26,7 @@ export class OffsetTombstones {
   start(): void {
     if (this.isRunning) return
     this.isRunning = true
-    runInSteps(this.writeAll())
+    runInSteps("kafka.offset-tombstones", this.writeAll())
   }
 
   stop(): void {

@@ -31,7 +31,7 @@ export const predatesTenant = (shard: Shard, image: Image) =>
 export const hasLiveOffsets = (shard: Shard, image: Image) =>
   Effect.gen(function* () {
     const groupsById = yield* replayGroups(shard)
-    return yield* inSteps(function* () {
+    return yield* inSteps("kafka.deleted-tenants", function* () {
       for (const { offsets } of groupsById.values()) {
         for (const [topic, partitions] of offsets.topics()) {
           for (const committed of partitions.values()) {

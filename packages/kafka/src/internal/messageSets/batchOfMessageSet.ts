@@ -19,7 +19,7 @@ const tooLarge = {
 }
 
 const convert = async (set: Buffer): Promise<Buffer | BatchProblem> => {
-  const [builder, pace] = [new RecordBatchBuilder(), new Steps()]
+  const [builder, pace] = [new RecordBatchBuilder(), new Steps("kafka.batch-of-message-set")]
   let codec: Compression = "none"
   let leftBytes = unpackedBytesMax - set.length
   for (const outer of messagesOf(set)) {

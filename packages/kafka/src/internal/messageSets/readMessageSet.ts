@@ -23,7 +23,7 @@ const alone = inTurns(1)
 
 /** Only the first message may exceed `bytesMax`. */
 const convert = async (batches: ReadonlyArray<Uint8Array>, from: number, bytesMax: number, magic: number) => {
-  const [writer, pace] = [new ByteWriter({ sizeBytes: 1024 }), new Steps()]
+  const [writer, pace] = [new ByteWriter({ sizeBytes: 1024 }), new Steps("kafka.read-message-set")]
   let [messageCount, unpackedBytes] = [0, 0]
   for (const batch of batches) {
     if (batchIsControl(batch)) continue

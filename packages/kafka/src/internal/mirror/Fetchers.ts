@@ -132,7 +132,7 @@ export class Fetchers {
     const { context, copiesByKey } = this
     for (const [key, { partition }] of copiesByKey) if (partition.isClosed) copiesByKey.delete(key)
     let failure: unknown
-    const steps = new Steps()
+    const steps = new Steps("kafka.mirror-fetchers")
     for (const { topic } of context.copiedTopics().values()) {
       for (let index = 0; index < topic.partitions && context.isCopying; index++) {
         if (steps.isDue()) await steps.pause()
@@ -151,7 +151,7 @@ export class Fetchers {
   /** Gives each partition to the loop of its leader. The loops keep their old partitions until all are assigned. */
   async assign(source: SourceMetadata): Promise<void> {
     const copied = this.context.copiedTopics()
-    const [assignmentsByBroker, steps] = [new Map<string, Array<Assignment>>(), new Steps()]
+    const [assignmentsByBroker, steps] = [new Map<string, Array<Assignment>>(), new Steps("kafka.mirror-fetchers")]
     for (const copy of this.copiesByKey.values()) {
       if (steps.isDue()) await steps.pause()
       const local = copied.get(copy.partition.topic.name)

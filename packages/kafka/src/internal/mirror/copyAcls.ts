@@ -47,7 +47,7 @@ export const copyAcls = async (context: MirrorContext): Promise<Findings> => {
 
   const prefix = `mirror.${identity.name}.`
   const [problems, warnings]: Array<Array<string>> = [[], []]
-  const pace = new Steps()
+  const pace = new Steps("kafka.mirror-copy-acls")
   const grantedPrefixes: Array<string> = []
   for (const { acls, patternType, resourceName, resourceType } of resources) {
     if (pace.isDue()) await pace.pause()

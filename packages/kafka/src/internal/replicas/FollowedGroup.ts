@@ -83,7 +83,7 @@ export class FollowedGroup {
       yield* this.due.size > 0 ? this.call : Timeouts.timeoutOption(this.hasDue.await, Math.ceil(leftMs))
     }
     const open: Array<FollowedPartition> = []
-    yield* visitInSteps(this.partitionsByKey, ([key, partition]) => {
+    yield* visitInSteps("kafka.followed-group", this.partitionsByKey, ([key, partition]) => {
       const isWatched = partition.watchers.size > 0 && !partition.isClosed
       if (!this.host.isCurrent(partition) || (!isWatched && performance.now() - partition.usedAtMs > unusedMsMax)) {
         partition.close()
@@ -109,14 +109,14 @@ export class FollowedGroup {
     // A shard that is not opened in time has no copy, which closes its partition.
     const unopened = asked.filter(({ source }) => source === undefined)
     const open = ({ id, topic }: FollowedPartition) => Effect.ignore(host.replica.open(topic.engine, id))
-    if (unopened.length > 0) yield* Timeouts.timeoutOption(forEachInSteps(unopened, open), lagMsMax)
+    if (unopened.length > 0) yield* Timeouts.timeoutOption(forEachInSteps("kafka.followed-group", unopened, open), lagMsMax)
     const callNumber = ++this.callCount
     const answer = yield* host.askOwner(
       asked.map(({ index, leaderEpoch, topic }) => [topic.tenant, topic.topicId, index, leaderEpoch])
     )
     if (answer !== null && this.keepsUpWith(answer.appliedIndex))
       for (const [at, partition] of asked.entries()) partition.take(answer.partitions[at] ?? null, callNumber)
-    else yield* visitInSteps(this.partitionsByKey.values(), (partition) => partition.close())
+    else yield* visitInSteps("kafka.followed-group", this.partitionsByKey.values(), (partition) => partition.close())
     if (taken.length < watermarksPerCallMax) yield* Effect.sleep(callPauseMs)
   })
 

@@ -41,5 +41,8 @@ export const answerWatermarks = (
       onSuccess: (found) => partitions.push(found),
       onFailure: () => partitions.push(null)
     })
-  return Effect.map(forEachInSteps(call.partitions, add), () => ({ appliedIndex: replica.appliedIndex(), partitions }))
+  return Effect.map(forEachInSteps("kafka.answer-watermarks", call.partitions, add), () => ({
+    appliedIndex: replica.appliedIndex(),
+    partitions
+  }))
 }

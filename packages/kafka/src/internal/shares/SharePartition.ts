@@ -237,7 +237,11 @@ export class SharePartition {
     const latest = partition.shard.committedOffset()
     if (start === "latest") return Effect.succeed(latest)
     if (start === "earliest") return Effect.succeed(partition.shard.startOffset())
-    const search = timestamps.firstSince(partition.shard, Math.max(0, systemTime.nowMs() - start.agoMs), makePause())
+    const search = timestamps.firstSince(
+      partition.shard,
+      Math.max(0, systemTime.nowMs() - start.agoMs),
+      makePause("kafka.share-partition")
+    )
     return Effect.map(search, (found) => found?.offset ?? latest)
   }
 

@@ -129,7 +129,7 @@ export class ShareSession {
     this.chargedBytes = 0
     const entered = this.entered.valueArray()
     this.entered.clear()
-    runInSteps(this.leaveAll(entered, done))
+    runInSteps("kafka.share-session", this.leaveAll(entered, done))
   }
 
   /** Closes it, and waits until other members can acquire its records. */

@@ -2,7 +2,7 @@
  * Share groups on this node: the share partitions that it leads, and the calls between those and the coordinators of their groups.
  */
 import { LargeMap } from "@effectmq/schemas/LargeMap"
-import { makeSlices } from "@effectmq/messaging/makeSlices"
+import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
 import { systemTime } from "@effectmq/messaging/Time"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -65,7 +65,7 @@ const make = Effect.gen(function* () {
   /** Tenants that use the same group id share an entry. Their partitions differ. */
   const sharesByGroup = new Map<string, Map<Partition, SharePartition>>()
   const queuesByShardGroup = new Map<number | undefined, ShareCallQueue>()
-  const expiries = makeSlices(systemTime, expiriesPerTurnMax)
+  const expiries = makeSlicesOf("kafka.shares", systemTime, expiriesPerTurnMax)
   const expireSoon = (expire: () => void): void => {
     const step = (): boolean => {
       expire()

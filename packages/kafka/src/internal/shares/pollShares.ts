@@ -149,5 +149,5 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
         yield* Effect.yieldNow()
       }
       return polled
-    }).pipe(Effect.ensuring(visitInSteps(watched, (share) => share.unwatch(watcher))))
+    }).pipe(Effect.ensuring(visitInSteps("kafka.poll-shares", watched, (share) => share.unwatch(watcher))))
   })

@@ -102,7 +102,7 @@ export class TransactionCoordinator {
 
   /** Goes on with what the log left unfinished. */
   start(): void {
-    runInSteps(this.sweep())
+    runInSteps("kafka.transaction-coordinator", this.sweep())
   }
 
   /** Those who wait are sent to the next coordinator. */
@@ -128,7 +128,7 @@ export class TransactionCoordinator {
   forgetIdle(): void {
     const entries = [...this.entriesById.values()]
     const states = entries.map(({ newest }) => newest)
-    runInSteps(this.forget(entries, states))
+    runInSteps("kafka.transaction-coordinator", this.forget(entries, states))
   }
 
   submit(id: string, command: Command, connectionId: number, reply: (reply: Reply) => void): void {
@@ -244,7 +244,7 @@ export class TransactionCoordinator {
       this.expiredMs = time.nowMs()
       yield* this.expireIds()
     }
-    if (!this.isClosed) this.stopSweeping = time.after(sweepMs, () => runInSteps(this.sweep()))
+    if (!this.isClosed) this.stopSweeping = time.after(sweepMs, () => runInSteps("kafka.transaction-coordinator", this.sweep()))
   }
 
   private timeOutIfOverdue({ id, newest: { state } }: Entry): void {

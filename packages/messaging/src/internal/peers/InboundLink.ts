@@ -85,7 +85,7 @@ export class InboundLink implements NodeLinkHandler {
     if (this.feed === undefined || this.isWelcomeBegun || this.isClosed) return
     this.isWelcomeBegun = true
     const begunAtMs = peers.uptimeMs()
-    const handBack = () => runInSteps(this.handBackWills(begunAtMs))
+    const handBack = () => runInSteps("messaging.inbound-link", this.handBackWills(begunAtMs))
     let openCount = 1
     for (const { wills } of peers.tenants()) {
       openCount++

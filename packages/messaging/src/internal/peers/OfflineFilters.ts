@@ -50,7 +50,7 @@ export class OfflineFilters {
     const needsRoutes = !isSynced && !filters.has(everything)
     if (!needsRoutes || !this.stored.sourcesByGroup.has(groupId)) {
       this.forget(groupId)
-      if (needsRoutes) runInSteps(this.load(groupId))
+      if (needsRoutes) runInSteps("messaging.offline-filters", this.load(groupId))
       else if (!isSynced) this.unknown.add(groupId)
     }
     if (!isOffline) this.run(groupId, this.removeAllBut(groupId, everything))

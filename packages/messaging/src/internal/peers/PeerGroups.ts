@@ -9,7 +9,7 @@ import { runInSteps } from "@effectmq/schemas/Ticks"
 import { keeperAmong, type Peer } from "../../BrokerNodes.js"
 import { Barrier } from "../../core/Barrier.js"
 import { RouteBatches } from "../../core/RouteBatches.js"
-import { makeSlices } from "../../makeSlices.js"
+import { makeSlicesOf } from "../../makeSlices.js"
 import type { Message } from "../../Message.js"
 import type { Acknowledger } from "../../Publish.js"
 import type { RetainedOwners } from "../../SpacePeers.js"
@@ -62,7 +62,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   private readonly feedsByRouter = new Map<string, RouteFeed>()
   private readonly changedRoutes = new Set<TenantPeers>()
   private readonly changedWills = new Set<TenantPeers>()
-  private readonly slices: ReturnType<typeof makeSlices>
+  private readonly slices: ReturnType<typeof makeSlicesOf>
   private willKeepers: ReadonlyArray<Pick<Peer, "nodeId">> = []
   private isMarked = false
   private readonly batches: RouteBatches
@@ -79,7 +79,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.start = parts.start
     this.carried = parts.carried
     this.router = parts.router
-    this.slices = makeSlices(time)
+    this.slices = makeSlicesOf("messaging.peer-groups", time)
     const processCount = () => this.feedsByRouter.size
     this.batches = new RouteBatches({ time, processCount, send: () => this.sendRoutes(), wake: () => this.mark() })
     this.outage = new OwnOutage(time, () => this.tenants())
@@ -147,7 +147,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     for (const group of lost) group.areWillsPublished = isMixed && isLowest && group.hasBeenSynced
     const jobsOf = ({ groupId }: PeerGroup) =>
       Array.from(this.tenants(), ({ wills }) => wills.publish(groupId, isLowest, isMixed))
-    runInSteps(oneAfterAnother(lost.flatMap(jobsOf)))
+    runInSteps("messaging.peer-groups", oneAfterAnother(lost.flatMap(jobsOf)))
     this.placeWills(known, isMixed !== wasMixed)
     this.confirmed()
     this.look()

@@ -50,8 +50,8 @@ export class PeerStore {
       yield* store.table.replay()
       // A restored log may be shorter than what the others have read. Under a new name they count anew.
       const isRestored = (store.found.get("history") ?? history) !== history
-      yield* inSteps(() => store.wills.open(isRestored))
-      yield* inSteps(() => store.storedFilters.open(store.filters()))
+      yield* inSteps("messaging.peer-store", () => store.wills.open(isRestored))
+      yield* inSteps("messaging.peer-store", () => store.storedFilters.open(store.filters()))
       store.replace("history", history)
       if (store.log === undefined || isRestored) store.table.set("log", newName())
       return store

@@ -228,7 +228,7 @@ export class PeerWills {
     this.absencesByGroup.delete(groupId)
     if (absence !== undefined) {
       absence.isOver = true
-      runInSteps(this.dropHandedBack())
+      runInSteps("messaging.peer-wills", this.dropHandedBack())
     }
     const handled = this.handledByGroup.get(groupId)
     if (handled === undefined) settled()
@@ -265,7 +265,7 @@ export class PeerWills {
   handedBack(groupId: number): void {
     const handled = this.handledByGroup.get(groupId)
     this.handledByGroup.delete(groupId)
-    if (handled !== undefined) runInSteps(handled.close())
+    if (handled !== undefined) runInSteps("messaging.peer-wills", handled.close())
   }
 
   /** Drops the handled wills of groups that left the cluster while this group was down. */

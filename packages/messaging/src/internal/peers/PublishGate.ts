@@ -98,7 +98,7 @@ export class PublishGate implements OwnershipWaiter {
 
   /** Publishes the held messages in steps, apart from wills that another group has published, and messages that would overtake a retry. */
   release(): void {
-    if (!this.isStepScheduled) this.releaseSome(new Steps())
+    if (!this.isStepScheduled) this.releaseSome(new Steps("messaging.publish-gate"))
   }
 
   private releaseSome(steps: Steps): void {

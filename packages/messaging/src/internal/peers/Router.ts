@@ -9,7 +9,7 @@ import type { RouteChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { msUntilTick } from "@effectmq/schemas/Ticks"
 import { PeerTable, RouteSource } from "../../core/PeerTable.js"
 import type { Slices } from "../../core/Slices.js"
-import { makeSlices } from "../../makeSlices.js"
+import { makeSlicesOf } from "../../makeSlices.js"
 import type { Time } from "../../Time.js"
 import { RemovalBudget } from "../Removals.js"
 
@@ -59,7 +59,7 @@ export class Router {
     random: () => number
   ) {
     this.id = Math.floor(random() * 2 ** 52).toString(36)
-    this.slices = makeSlices(time)
+    this.slices = makeSlicesOf("messaging.router", time)
   }
 
   join(member: RouterMember): void {

@@ -8,7 +8,7 @@
  */
 import type { WhenOwned } from "@effectmq/cluster/Ownership"
 import type { Slices } from "../../core/Slices.js"
-import { makeSlices } from "../../makeSlices.js"
+import { makeSlicesOf } from "../../makeSlices.js"
 import { hasWildcard, isNodeFigure } from "../../core/TopicFilter.js"
 import type { Message } from "../../Message.js"
 import type { Retained } from "../../retained/Retained.js"
@@ -67,7 +67,7 @@ export class RetainedPages {
     private readonly whenOwned: WhenOwned = (callback) => callback()
   ) {
     this.searches = new RetainedSearches(time, (name) => this.serveWaiting(name), resultBytesMax)
-    this.shortSearches = makeSlices(time, shortSearchesPerTurn)
+    this.shortSearches = makeSlicesOf("messaging.retained-pages", time, shortSearchesPerTurn)
   }
 
   /** `isLocal`: the reader is a client of this group, and gets this node's figures below `$SYS/` too. */

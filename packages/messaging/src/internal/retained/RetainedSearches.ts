@@ -8,7 +8,7 @@
  * - A queued search is cancelled when its readers stop asking for it.
  */
 import type { Slices } from "../../core/Slices.js"
-import { makeSlices } from "../../makeSlices.js"
+import { makeSlicesOf } from "../../makeSlices.js"
 import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "../../Time.js"
 import { OrderedTopics } from "./OrderedTopics.js"
@@ -53,7 +53,7 @@ export class RetainedSearches {
     private readonly resultBytesMax = 64 * 1024 * 1024
   ) {
     // The first turn of a search is limited only by this count, and all shard groups of a node begin a search in the same turn.
-    this.slices = makeSlices(time, 2000)
+    this.slices = makeSlicesOf("messaging.retained-searches", time, 2000)
   }
 
   has(name: string): boolean {

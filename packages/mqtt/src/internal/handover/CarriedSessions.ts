@@ -66,7 +66,7 @@ export const saveParked = (parking: Parking, departure: Departure): Effect.Effec
     const builder = new RecordBatchBuilder()
     const dropped = { clients: 0, messages: 0 }
     let roomBytes = waitingBytesMax
-    yield* visitInSteps(parking.clients, (parked) => {
+    yield* visitInSteps("mqtt.carried-sessions", parking.clients, (parked) => {
       const { context, outbound } = parked.session
       const waiting = [...parked.waiting, ...outbound.takeFromQueue(({ source }) => source === notStored)]
       const bytes = waiting.reduce((sum, { sizeBytes }) => sum + sizeBytes + waitingOverheadBytes, 0)
@@ -110,7 +110,7 @@ const sessionOf = ({ clean, clientId, connection }: CarriedSession, ...[context,
 export const restoreParked =
   (parking: Parking, handover: Handover): RestoreParked =>
   (context, registry, wills) =>
-    visitInSteps(handover.take(nameOf(context.space.tenant)), (record) => {
+    visitInSteps("mqtt.carried-sessions", handover.take(nameOf(context.space.tenant)), (record) => {
       const carried = parseChecked(CarriedSession, record)
       const session = sessionOf(carried, context, registry, wills)
       if (session === undefined) return

@@ -78,7 +78,7 @@ export class WaitingConnections {
   private lookAfter(delayMs: number): void {
     if (this.isLooking) return
     this.isLooking = true
-    this.context.after(delayMs, () => runInSteps(this.look()))
+    this.context.after(delayMs, () => runInSteps("mqtt.waiting-connections", this.look()))
   }
 
   private *look(): Generator<void> {

@@ -70,7 +70,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
       return unanswered.length === 0 && [...tenants.values()].every(({ registry }) => registry.publishingCount === 0)
     }
     const settle = messaging.settle?.(departure, isAnswered) ?? departure.until(isAnswered)
-    yield* visitInSteps(clientsOf(tenants), (client) => {
+    yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) => {
       if (mayStay(client)) client.parser.defer()
       else disconnect(client)
       if (!hasAnswers(client)) unanswered.push(client)
@@ -105,7 +105,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     const releaseIdle = Effect.gen(function* () {
       let inflightCount = 0
       let isStoring = false
-      yield* visitInSteps(busy, (client) => {
+      yield* visitInSteps("mqtt.release-clients", busy, (client) => {
         const outbound = client.session?.outbound
         if (outbound === undefined) return busy.delete(client)
         client.parser.defer()
@@ -128,7 +128,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
       return recalled.length === 0
     })
     yield* lookUntil(context, limited(recallMsMax), areBack)
-    yield* visitInSteps(clientsOf(tenants), (client) => {
+    yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) => {
       const { admission, clientId } = client
       context.log(
         "info",

@@ -70,7 +70,7 @@ const readWrites = (database: Database, start: number) =>
     if (typeof head === "string") return yield* refuse("damaged", `write ${newest.slot}, the last one, ${head}`)
 
     const writes: Array<WriteRecord & { readonly slot: number; readonly checksum: number }> = []
-    const pause = makePause()
+    const pause = makePause("raft.store-content")
     let next = head.firstSlot
     while (next <= newest.slot) {
       if (next > head.firstSlot) yield* pause
@@ -122,7 +122,7 @@ const readSnapshot = (database: Database, start: number, id: number): Effect.Eff
     const snapshot = decodeSnapshotMeta(rows[0].content, start)
     if (typeof snapshot === "string") return yield* refuse("damaged", `its snapshot ${snapshot}`)
     let bytes = 0
-    const pause = makePause()
+    const pause = makePause("raft.store-content")
     for (let chunk = 0; chunk < snapshot.chunks; chunk++) {
       if (chunk > 0) yield* pause
       bytes += (yield* readChunk(database, start, id, chunk)).length

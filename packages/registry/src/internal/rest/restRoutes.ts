@@ -2,11 +2,11 @@
  * The routes of Confluent's Schema Registry API. A `*` stands for one part of the path.
  */
 import { audited } from "@effectmq/admin/http/AdminRequest"
-import { nextTurn } from "@effectmq/admin/http/NamePages"
 import type { Controller } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import { Compatibility, RegistryMode, SchemaType, SubjectConfig } from "@effectmq/schemas/metadata/Registry"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { version } from "@effectmq/schemas/Version"
 import type { Audit } from "@effectmq/security/Audit"
 import * as Effect from "effect/Effect"
@@ -40,7 +40,7 @@ const descriptorOf = (codecs: SchemaCodecs, tenant: string, id: number) => {
   return lengthOf(source) > quickSchemaLengthMax
     ? inThread("serialize", source)
     : Effect.zipRight(
-        nextTurn,
+        nextTurnOf("registry.rest-routes"),
         decided(() => codecs.parsed(tenant, id).serialized?.())
       )
 }

@@ -5,7 +5,7 @@
  * Invariant: the ranges of a shard are in order, do not overlap, and cut no batch. Compaction only removes keys, so an index never misses one.
  */
 import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
@@ -78,7 +78,7 @@ export class KeySearch {
         const result = yield* search(this.indexing(Effect.suspend(() => search(scan))))
         if (result.batches.length > 0 || result.nextOffset >= stored.committedOffset()) return result
         offset = Math.max(result.nextOffset, stored.startOffset())
-        yield* nextTurn
+        yield* nextTurnOf("storage.key-search")
       }
     })
   }

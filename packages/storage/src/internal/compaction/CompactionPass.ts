@@ -15,7 +15,7 @@
  *   They stay for a day after they were emptied. That time is the broker's and is stored in the header, so it holds for any timestamps.
  * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
  */
-import { untilNextTurn } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import { digestOf } from "@effectmq/schemas/digestOf"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { type BatchHeader, batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
@@ -307,7 +307,7 @@ export class CompactionPass {
 
   private nextTurn(): Promise<void> {
     this.work = 0
-    return untilNextTurn()
+    return untilNextTurnOf("storage.compaction-pass")
   }
 
   /** False where the records cannot be read. */

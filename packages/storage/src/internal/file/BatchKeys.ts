@@ -2,7 +2,7 @@
  * The keys of a chunk, batch by batch. A reader's filter is asked only about the batches that its read gets to, and about each key once: a
  * chunk may hold tens of thousands of keys.
  */
-import { untilNextTurn } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import type { KeyFilter } from "../../shards/internal/BatchTail.js"
 import { type ChunkBatch, type ChunkDetails, keysPerTurn } from "./SegmentIndex.js"
 
@@ -33,7 +33,7 @@ export const matchingBatches = async (
   filter: KeyFilter
 ): Promise<Array<ChunkBatch>> => {
   const { batches, keys } = details
-  if (keys.length > keysPerTurn) await untilNextTurn()
+  if (keys.length > keysPerTurn) await untilNextTurnOf("storage.batch-keys")
   const keysOf = keysOfBatches(details)
   const verdicts = new Uint8Array(keys.length)
   let seen = 0
@@ -50,7 +50,7 @@ export const matchingBatches = async (
     if (matching.length > 0 && bytes + batch.sizeBytes > bytesMax) break
     if (seen >= keysPerTurn) {
       seen = 0
-      await untilNextTurn()
+      await untilNextTurnOf("storage.batch-keys")
     }
     if (keysOf[ordinal]?.some(passes) === false) continue
     matching.push(batch)

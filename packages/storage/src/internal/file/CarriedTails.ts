@@ -110,7 +110,7 @@ export class CarriedTails {
       if (isNew) this.log.discard([target])
       throw error
     }
-    await finishInSteps(markCarried(choice))
+    await finishInSteps("storage.carried-tails", markCarried(choice))
     if (!isNew) return
     // The chosen shards may have been removed meanwhile.
     if (target.sizeBytes === 0) this.log.discard([target])
@@ -137,7 +137,7 @@ export class CarriedTails {
 
   /** Writes the batches that the file lacks and syncs them. Returns the new size of the file. */
   async #write(file: DiskFile, start: number, { carried, endOffsets }: TailChoice): Promise<number> {
-    const steps = new Steps()
+    const steps = new Steps("storage.carried-tails")
     const firstIndexOf = (shard: FileShard) => (start === 0 ? 0 : shard.tail.indexOf(shard.carried))
     const endIndexOf = (at: number) => (carried[at].removed ? 0 : carried[at].tail.indexOf(endOffsets[at]))
     let position = start

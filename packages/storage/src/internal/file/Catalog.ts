@@ -141,7 +141,7 @@ function* encode({ cuts, format, nextShardNumber, shards, tails, walSequence }: 
 export const encodeCatalog = (catalog: AnyCatalog): Buffer => finishAtOnce(encode(catalog))
 
 /** The catalog is read in steps, so it must not change. */
-export const encodeCatalogInSteps = (catalog: AnyCatalog): Promise<Buffer> => finishInSteps(encode(catalog))
+export const encodeCatalogInSteps = (catalog: AnyCatalog): Promise<Buffer> => finishInSteps("storage.catalog", encode(catalog))
 
 const toHex = (checksum: number): string => checksum.toString(16).padStart(8, "0")
 
@@ -192,7 +192,7 @@ export const decodeCatalog = (bytes: Buffer, path = "the catalog"): Catalog => f
 export const loadCatalog = async (disk: DiskService, directory: string): Promise<Catalog | undefined> => {
   const path = join(directory, "catalog")
   const bytes = await readWhole(disk, path)
-  return bytes === undefined ? undefined : finishInSteps(decode(bytes, path))
+  return bytes === undefined ? undefined : finishInSteps("storage.catalog", decode(bytes, path))
 }
 
 /** Returns whether there is a catalog, and throws `corrupt` if it fails its checksum. */

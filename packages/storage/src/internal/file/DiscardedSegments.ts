@@ -14,7 +14,7 @@ const turnBytesMax = 32 * 1024 * 1024
 const fileCostBytes = 512 * 1024
 
 class RemovalPacing {
-  readonly #steps = new Steps()
+  readonly #steps = new Steps("storage.discarded-segments")
   #turnBytes = 0
 
   isDueAfter({ sizeBytes }: Segment): boolean {

@@ -323,7 +323,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
 
   async #storeTails(flushesAll: boolean): Promise<void> {
     const mayCarry = (shard: FileShard) => !flushesAll && shard.options.syncsAlone !== true && !this.large.hasFiles(shard)
-    const choice = await finishInSteps(chooseCarried([...this.writeBehind.dirty], mayCarry, this.options))
+    const choice = await finishInSteps("storage.file-log", chooseCarried([...this.writeBehind.dirty], mayCarry, this.options))
     await this.writeBehind.flushAll(choice.flushed)
     if (this.#goOn()) await this.carried.store(choice)
   }

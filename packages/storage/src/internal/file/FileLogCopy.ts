@@ -178,7 +178,7 @@ const captureFiles = async (log: FileLog, catalog: Catalog<ShardsSnapshot>, open
   const walCopies = await copyWal(log, catalog.walSequence, open)
 
   const encoded = await encodeCatalogInSteps(catalog)
-  const steps = new Steps()
+  const steps = new Steps("storage.file-log-copy")
   const segments: Array<SnapshotSegment> = []
   for (const noted of catalog.shards.segments()) {
     segments.push(noted)

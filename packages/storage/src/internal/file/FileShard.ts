@@ -10,7 +10,7 @@
 import * as Effect from "effect/Effect"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
-import { untilNextTurn } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import { withChecked } from "../../batches/CheckedBatch.js"
 import type { Reserve } from "../../disk/DiskReserve.js"
 import { withKeyTest } from "../../KeyPatterns.js"
@@ -210,7 +210,7 @@ export class FileShard extends BaseShard implements Shard {
       }
       if (result.batches.length > 0 || result.nextOffset >= this.committed) return result
       offset = result.nextOffset
-      await untilNextTurn()
+      await untilNextTurnOf("storage.file-shard")
     }
   }
 

@@ -203,7 +203,7 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
     await withCatalog(log, (empty) => saveCatalog(disk, options.directory, empty))
     return log.recovered([])
   }
-  await finishInSteps(restore(log, catalog))
+  await finishInSteps("storage.recovery", restore(log, catalog))
   if (synced !== undefined && synced.sequence >= catalog.walSequence) checkWitnessedPart(log, found, synced)
   const sequence = sequenceOf(found, catalog.walSequence, files.options.directory)
   await disk.syncDirectory(join(options.directory, "wal"))
@@ -216,7 +216,7 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
   const replay = new Replay(log, catalog, lastSequence)
   const ends: Array<number> = []
   for (const [index, one] of sequence.entries()) ends.push(await replayFile(one, sequence[index + 1]?.header, replay, synced))
-  const steps = new Steps()
+  const steps = new Steps("storage.recovery")
   for (const shard of log.shardsByNumber.values()) {
     if (steps.isDue()) await steps.pause()
     shard.replayed()

@@ -81,7 +81,7 @@ async function* scrubWalFile(log: FileLog, file: DiskFile, sequence: number, end
     const run = runsByPosition.get(position)
     if (run !== undefined && run.sizeBytes <= bytes.length && crc32c(bytes, 0, run.sizeBytes) === run.checksum)
       return run.sizeBytes
-    const sizeBytes = await finishInSteps(intactFramesEnd(bytes, header.salt))
+    const sizeBytes = await finishInSteps("storage.scrub", intactFramesEnd(bytes, header.salt))
     // The last run of a file may still grow.
     if (sizeBytes > 0 && position + sizeBytes < end)
       runsByPosition.set(position, { sizeBytes, checksum: crc32c(bytes, 0, sizeBytes) })

@@ -98,7 +98,7 @@ export class SegmentAudit {
 
   async #checkSizes(which: "all" | "state"): Promise<void> {
     if (this.#areAllChecked) return
-    const steps = new Steps()
+    const steps = new Steps("storage.segment-audit")
     for (const segments of which === "all" ? this.#segmentsByShard.values() : this.#stateSegments) {
       for (const segment of segments) {
         if (steps.isDue()) await steps.pause()
@@ -121,7 +121,7 @@ export class SegmentAudit {
     if (!this.isPending) return
     const { disk, segmentsDirectory } = this.log
     const names = await (disk.listLater?.(segmentsDirectory) ?? disk.list(segmentsDirectory))
-    const steps = new Steps()
+    const steps = new Steps("storage.segment-audit")
     let failure: unknown
     for (const name of names) {
       if (steps.isDue()) await steps.pause()

@@ -13,7 +13,7 @@ import {
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { finishInSteps, untilNextTurn } from "@effectmq/schemas/Ticks"
+import { finishInSteps, untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import { readFully } from "../../disk/Disk.js"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { batchPasses, type KeyFilter, offsetInBatch } from "../../shards/internal/BatchTail.js"
@@ -88,8 +88,8 @@ export class SegmentReader {
     const count = await this.tables.handles
       .use(path, "read", (file) => readFully(this.tables.disk, file, bytes, place.position))
       .catch(() => 0)
-    if (count > shortDetailsBytesMax) await untilNextTurn()
-    const details = await finishInSteps(decodeDetailsInSteps(chunk, bytes.subarray(0, count)))
+    if (count > shortDetailsBytesMax) await untilNextTurnOf("storage.segment-reader")
+    const details = await finishInSteps("storage.segment-reader", decodeDetailsInSteps(chunk, bytes.subarray(0, count)))
     if (details === undefined) return undefined
     this.#detailsByChunk.set(chunk, details, count)
     return details

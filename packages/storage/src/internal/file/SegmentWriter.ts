@@ -4,7 +4,7 @@
 import { isReadByKey } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
-import { finishInSteps, untilNextTurn } from "@effectmq/schemas/Ticks"
+import { finishInSteps, untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import { type DiskFile, type DiskService, writeFully, writevFully } from "../../disk/Disk.js"
 import { baseOffsetOf } from "./BatchReference.js"
 import type { FileHandles } from "./FileHandles.js"
@@ -67,9 +67,10 @@ export class SegmentWriter {
       builder.add(batch, 0, batch.length, keys)
       if (builder.keyCount - keysBefore < keysPerTurn) continue
       keysBefore = builder.keyCount
-      await untilNextTurn()
+      await untilNextTurnOf("storage.segment-writer")
     }
-    const block = builder.keyCount > keysPerTurn ? await finishInSteps(builder.encodeInSteps()) : builder.encode()
+    const block =
+      builder.keyCount > keysPerTurn ? await finishInSteps("storage.segment-writer", builder.encodeInSteps()) : builder.encode()
     const chunk = builder.chunk(growth.indexBytes, block)
     this.#freeBuilders.push(builder)
     const { segment } = growth

@@ -194,7 +194,7 @@ export const scanWal = async (
   visit: (frame: ScannedFrame) => Promise<void> | undefined
 ): Promise<WalScan> => {
   const limit = end ?? bytes.length
-  const steps = new Steps()
+  const steps = new Steps("storage.wal-frame")
   let at = walHeaderSizeBytes
   let lookAt = at
   while (at < limit) {

@@ -55,7 +55,7 @@ export class WriteBehind {
   async flushAll(shards: ReadonlyArray<FileShard>): Promise<void> {
     const [short, long]: [Array<FileShard>, Array<FileShard>] = [[], []]
     const journalEnds = new Map<FileShard, number>()
-    const steps = new Steps()
+    const steps = new Steps("storage.write-behind")
     for (const shard of shards) {
       if (steps.isDue()) await steps.pause()
       if (shard.options.syncsAlone === true) journalEnds.set(shard, shard.committed)
@@ -78,7 +78,7 @@ export class WriteBehind {
   /** Ends only when no flush runs any more, also where one fails. */
   async #flushEach(shards: ReadonlyArray<FileShard>, atOnce: number, limits?: ReadonlyMap<FileShard, number>): Promise<void> {
     const failures: Array<unknown> = []
-    const steps = new Steps()
+    const steps = new Steps("storage.write-behind")
     let next = 0
     const work = async () => {
       while (next < shards.length && failures.length === 0 && this.goOn()) {

@@ -66,7 +66,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
     if (log.audit.isPending) yield* Effect.forkScoped(Effect.interruptible(auditLater(log)))
 
     const rate = () => options.current.scrubBytesPerSecond ?? 2 * 1024 * 1024
-    const pauseAfter = makeRatePause()
+    const pauseAfter = makeRatePause("storage.watch-damage")
     const pass = Effect.gen(function* () {
       const steps = scrub(log, reports)
       // The engine's files must not be closed under a read.

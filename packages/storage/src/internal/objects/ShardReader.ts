@@ -1,7 +1,7 @@
 /**
  * Reads a shard's batches out of its runs. Whoever reads on where his last read ended finds the next blocks on their way.
  */
-import { untilNextTurn } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -88,7 +88,7 @@ export class ShardReader {
         nextOffset = Math.max(nextOffset, block.endOffset)
         if (seenBytes < turnBytes) continue
         seenBytes = 0
-        await untilNextTurn()
+        await untilNextTurnOf("storage.shard-reader")
       }
     }
     return { batches, nextOffset: Math.max(nextOffset, limitOffset) }

@@ -5,7 +5,7 @@
  * - New segments are stored before a manifest names them, and the old are removed after. A crash in between leaves objects to sweep.
  * - One shard is rewritten at a time, in the order of the requests. Merges of other shards and of newer runs do not wait for that.
  */
-import { Steps, untilNextTurn } from "@effectmq/schemas/Ticks"
+import { Steps, untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import type { Rewrite } from "../../encryption/Rewrite.js"
 import { retains } from "../../Shard.js"
 import type { StorageError } from "../../StorageError.js"
@@ -76,7 +76,7 @@ export class Upkeep {
     const { log, merger } = this
     log.endedLogs.forgetUnused()
     const shards = () => (only === undefined ? log.shardsByName.values() : [only])
-    const steps = new Steps()
+    const steps = new Steps("storage.upkeep")
     await this.retain(shards(), steps)
     const mayCompact = (shard: ObjectShard, nowMs: number) =>
       (which === "all" ? shard.compacts() : runsMayNeedCompaction(shard, runBytes, nowMs) && this.mayCompact(shard)) &&
@@ -263,7 +263,7 @@ export class Upkeep {
         const waiting = visit(tail.at(at))
         if (waiting !== undefined) await waiting
       }
-      await untilNextTurn()
+      await untilNextTurnOf("storage.upkeep")
     }
   }
 }

@@ -3,7 +3,7 @@
  *
  * A shared object has the format of a log object: an index of its runs, followed by the runs in the order of the jobs.
  */
-import { untilNextTurn } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { BatchTail } from "../../shards/internal/BatchTail.js"
 import { inParallel } from "./inParallel.js"
@@ -122,7 +122,7 @@ export const mergeStep = async (log: ObjectLog, planned: ReadonlyArray<Job>, lev
   await inParallel(jobsFor("segment"), shardsAtOnce, async (job) => {
     const batches: BatchSource = async (visit) => {
       // Indexing the keys takes time, so clients get a turn before each segment.
-      await untilNextTurn()
+      await untilNextTurnOf("storage.merge-step")
       for (const batch of batchesOf(job)) {
         const uploading = visit(batch)
         if (uploading !== undefined) await uploading

@@ -5,7 +5,7 @@
  * - tailStart and startOffset <= committedOffset <= endOffset. The tail holds exactly the batches from tailStart on.
  * - `runs` say what is committed, in offset order; they change only between two writes of the database.
  */
-import { untilNextTurn } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
@@ -129,7 +129,7 @@ export class RocksShard extends BaseShard implements Shard {
           : await this.host.readStored(this, offset, this.tailStart, options)
       if (result.batches.length > 0 || result.nextOffset >= this.committed) return result
       offset = result.nextOffset
-      await untilNextTurn()
+      await untilNextTurnOf("storage.rocks-shard")
     }
   }
 

@@ -21,7 +21,7 @@ export async function* dueInSteps<A>(
   items: Iterable<A>,
   isDue: (item: A, nowMs: number) => boolean,
   now: () => number,
-  steps = new Steps()
+  steps = new Steps("storage.cleaning-passes")
 ): AsyncGenerator<A> {
   const all = [...items]
   let nowMs = now()

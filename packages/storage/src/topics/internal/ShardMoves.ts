@@ -145,7 +145,9 @@ export class ShardMoves {
     const known = this.storedByEngine.get(engine)
     if (known?.isWhole === true) return Effect.succeed(known.shards)
     const fill = (shards: StoredPartitions) =>
-      Effect.flatMap(engine.list, (ids) => visitInSteps(ids, (id) => (isMarker(id) || !isOwn(id)) && shards.add(id)))
+      Effect.flatMap(engine.list, (ids) =>
+        visitInSteps("storage.shard-moves", ids, (id) => (isMarker(id) || !isOwn(id)) && shards.add(id))
+      )
     if (engine.isShared === true)
       return Effect.tap(
         Effect.sync(() => new StoredPartitions()),

@@ -3,7 +3,7 @@
  */
 import process from "node:process"
 import { PassThrough } from "node:stream"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { version } from "@effectmq/server/Version"
 import { type CallToolResult, ProtocolError, ProtocolErrorCode, Server } from "@modelcontextprotocol/server"
 import { StdioServerTransport, serveStdio } from "@modelcontextprotocol/server/stdio"
@@ -90,9 +90,9 @@ export const serve = ({ allowPublish, ...options }: ServeOptions): Effect.Effect
         resume(failed("stopped after a protocol error"))
       }
       process.stdin.once("error", () => void transport.close())
-      process.stdin.once("end", () => resume(nextTurn))
+      process.stdin.once("end", () => resume(nextTurnOf("cli.mcp")))
     })
     // Calls that are still running get their answers.
     yield* calls.take(concurrentCallsMax)
-    yield* nextTurn
+    yield* nextTurnOf("cli.mcp")
   }).pipe(Effect.scoped)

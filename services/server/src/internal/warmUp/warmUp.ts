@@ -56,7 +56,7 @@ const converse = (script: Script, port: number, password: string) =>
 
 /** The temporary broker waits for no I/O while it starts and stops, so its fibers must give way to the event loop by themselves. */
 const schedulerWithPauses = (): Scheduler.Scheduler => {
-  const steps = new Steps()
+  const steps = new Steps("server.warm-up")
   return Scheduler.make(
     (task, priority, fiber) =>
       steps.isDue() ? steps.resume(task) : Scheduler.defaultScheduler.scheduleTask(task, priority, fiber),

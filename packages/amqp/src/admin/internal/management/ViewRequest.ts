@@ -44,7 +44,7 @@ export const converted = <A, B>(items: ReadonlyArray<A>, convert: (item: A) => B
       const result = convert(item)
       if (result !== undefined) results.push(result)
     }
-    return Effect.as(visitInSteps(items, add), results)
+    return Effect.as(visitInSteps("amqp.view-request", items, add), results)
   })
 
 export const isItems = (value: unknown): value is Items<unknown> => hasProperty(value, Stream.StreamTypeId)
@@ -179,7 +179,7 @@ export class ViewRequest {
       const hosts = (yield* this.tenants).map(({ tenant }) => new Host(this.vhostOf(tenant), tenant, this.call, this.list))
       hosts.sort((left, right) => (left.vhost < right.vhost ? -1 : 1))
       // A short list of this node is read without a turn of the event loop, and there may be thousands of them.
-      const pause = makePause()
+      const pause = makePause("amqp.view-request")
       const ofHost = (host: Host) => Effect.map(Effect.zipRight(pause, unlessMissing(list(host))), (items) => items ?? [])
       return joined(yield* Effect.forEach(hosts, ofHost, { concurrency: hostsAtOnce }))
     })

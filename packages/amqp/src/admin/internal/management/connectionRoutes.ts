@@ -104,7 +104,7 @@ function* consumersIn(one: Connected) {
 
 /** The items of all connections, which may be very many, and may each have very many. */
 const itemsIn = <A>(all: ReadonlyArray<Connected>, itemsOf: (one: Connected) => Iterable<A>): Effect.Effect<ReadonlyArray<A>> =>
-  inSteps(function* () {
+  inSteps("amqp.connection-routes", function* () {
     const items: Array<A> = []
     for (const one of all) {
       for (const item of itemsOf(one)) yield items.push(item)

@@ -41,7 +41,7 @@ const sorted = (items: ReadonlyArray<unknown>, query: URLSearchParams): Effect.E
     let inOrder = items
     if (path !== undefined) {
       const keyed = yield* converted(items, (item) => ({ item, key: (valueAt(item, path) ?? 0) as string | number }))
-      const byKey = yield* inSteps(() =>
+      const byKey = yield* inSteps("amqp.list-response", () =>
         sortInSteps(keyed, (left, right) => (left.key < right.key ? -1 : left.key > right.key ? 1 : 0))
       )
       inOrder = yield* converted(byKey, ({ item }) => item)

@@ -137,7 +137,7 @@ const pageOf = (request: ViewRequest, hosts: ReadonlyArray<Host>) =>
       const reverse = request.isSet("sort_reverse")
       const filter = `name=${escaped(request.query.get("name") ?? "")}&regex=${request.isSet("use_regex")}&reverse=${reverse}`
       const page = { total: 0, matching: 0, shown: [] as Array<unknown> }
-      const pause = makePause()
+      const pause = makePause("amqp.queue-routes")
       for (const host of reverse ? [...hosts].reverse() : hosts) {
         yield* pause
         const range = `skip=${Math.max(0, skip - page.matching)}&limit=${size - page.shown.length}`

@@ -329,7 +329,7 @@ class Managing {
       }
       end()
     }
-    runInSteps(search())
+    runInSteps("amqp.manage", search())
   }
 
   private listBindings(query: URLSearchParams): void {

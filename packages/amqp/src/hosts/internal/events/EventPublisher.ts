@@ -3,9 +3,9 @@
  *
  * Events wait for a later turn, because they arise in the middle of changes to connections and virtual hosts.
  */
-import { nextTurn } from "@effectmq/admin/http/NamePages"
 import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import { type AmqpMessage, framedMessage } from "../../../messages/AmqpMessage.js"
@@ -76,7 +76,7 @@ export class EventPublisher implements EventSink {
   private drain(): Effect.Effect<void> {
     return Effect.gen(this, function* () {
       while (this.waiting.length > 0) {
-        yield* nextTurn
+        yield* nextTurnOf("amqp.event-publisher")
         const host = yield* this.ports.host
         yield* Effect.async<void>((resume) => this.routeBatch(host, () => resume(Effect.void)))
       }

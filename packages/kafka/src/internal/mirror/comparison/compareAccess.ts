@@ -38,13 +38,17 @@ const mayReachCopies = (context: MirrorContext, rule: AclRule): boolean => {
 const compareRules = async (context: MirrorContext, acls: ReadonlyArray<Binding>, otherRules: ReadonlyArray<string>) => {
   const { host, identity, options } = context
   const ownByKey = new Map<string, AclRule>()
-  await host.run(visitInSteps(aclRulesOf(host.metadata.image(), identity.tenant), (rule) => ownByKey.set(ruleKeyOf(rule), rule)))
+  await host.run(
+    visitInSteps("kafka.mirror-compare-access", aclRulesOf(host.metadata.image(), identity.tenant), (rule) =>
+      ownByKey.set(ruleKeyOf(rule), rule)
+    )
+  )
   const sourceKeys = new Set(otherRules)
   const [missing, added] = [0, 1].map(() => ({ allow: new Set<string>(), deny: new Set<string>() }))
   for (const key of otherRules)
     if (!ownByKey.has(key)) missing[key.startsWith("deny") ? "deny" : "allow"].add("rules that are not ACLs of Kafka")
   await host.run(
-    visitInSteps(acls, (acl) => {
+    visitInSteps("kafka.mirror-compare-access", acls, (acl) => {
       const rule = ruleOf(acl)
       const keys = [
         bindingKeyOf(acl),
@@ -57,6 +61,7 @@ const compareRules = async (context: MirrorContext, acls: ReadonlyArray<Binding>
   )
   await host.run(
     visitInSteps(
+      "kafka.mirror-compare-access",
       ownByKey,
       ([key, rule]) => !sourceKeys.has(key) && mayReachCopies(context, rule) && added[rule.effect].add(rule.id)
     )

@@ -229,7 +229,11 @@ export class JobCopy {
     const mirrorIds = new Set(Definitions.list(image, clusterMirrors, identity.tenant).map(({ value }) => value.id))
     const all = [...image.definitions.setOf(sourceJobs.kind, identity.tenant).byName.values()]
     if (all.some(({ name }) => !mirrorIds.has(name.split("/")[0])))
-      await host.run(visitInSteps(topics.list(), (topic) => mirrorIds.add(mirrorStateOf(image, topic)?.mirrorId ?? "")))
+      await host.run(
+        visitInSteps("kafka.mirror-job-copy", topics.list(), (topic) =>
+          mirrorIds.add(mirrorStateOf(image, topic)?.mirrorId ?? "")
+        )
+      )
     const stale = all.filter(({ name, revision }) => {
       const [mirrorId, id, topic] = name.split("/")
       if (mirrorId !== identity.id || current === undefined) return !mirrorIds.has(mirrorId)

@@ -26,7 +26,7 @@ const accessOf = (site: Site, { client, mayDescribe }: SiteQuestion) =>
     const { tenant } = client.principal
     const otherRules: Array<string> = []
     let hasDenials = false
-    yield* visitInSteps(aclRulesOf(site.metadata.image(), tenant), (rule) => {
+    yield* visitInSteps("kafka.mirror-answer-site", aclRulesOf(site.metadata.image(), tenant), (rule) => {
       hasDenials ||= rule.effect === "deny"
       if (mayDescribe && bindingOf(rule) === undefined) otherRules.push(ruleKeyOf(rule))
     })
@@ -58,7 +58,7 @@ const subjectsOf = (image: Image, client: Client) => {
   const names: Array<string> = []
   const all = image.definitions.setOf(subjects.kind, client.principal.tenant).byName.values()
   return Effect.as(
-    visitInSteps(all, ({ name }) => mayReadSubject(client, name) && names.push(name)),
+    visitInSteps("kafka.mirror-answer-site", all, ({ name }) => mayReadSubject(client, name) && names.push(name)),
     names
   )
 }

@@ -146,7 +146,7 @@ export class SourceCluster {
       throw new Error(`the source's cluster id has more than ${clusterIdLengthMax} characters`)
     if (answer.brokers.length > brokersMax) throw new Error(`the source names more than ${brokersMax} brokers`)
     const brokersById = new Map(answer.brokers.map(({ host, nodeId, port }) => [nodeId, { host, port }]))
-    const { lacksLeader, topicsByName } = await finishInSteps(topicsOf(answer.topics, brokersById))
+    const { lacksLeader, topicsByName } = await finishInSteps("kafka.mirror-source-cluster", topicsOf(answer.topics, brokersById))
     this.knownBrokers = [...brokersById.values()]
     this.forgetFormerBrokers()
     // A broker that is cut off from its cluster keeps answering with the leaders that it knew last.

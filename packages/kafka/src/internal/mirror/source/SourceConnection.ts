@@ -110,7 +110,11 @@ export class SourceConnection {
       const reader = new WireReader(frame, 4).begin(version, isFlexible)
       reader.elementsMax = 10_000_000
       if (isFlexible) reader.skipTags()
-      return (inSteps ? await finishInSteps(table.response.readInSteps(reader)) : table.response.read(reader)) as Received<Res>
+      return (
+        inSteps
+          ? await finishInSteps("kafka.mirror-source-connection", table.response.readInSteps(reader))
+          : table.response.read(reader)
+      ) as Received<Res>
     } catch (error) {
       this.close(`the answer to ${table.name} is malformed: ${messageOf(error)}`)
       throw this.failure

@@ -3,7 +3,7 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { recordOf } from "@effectmq/topics/LogRecord"
@@ -66,7 +66,7 @@ class Search {
         let turnEnd = this.readBytes
         for (const batch of batches) {
           if (this.readBytes >= turnEnd) {
-            yield* nextTurn
+            yield* nextTurnOf("rocketmq.admin-messages")
             turnEnd = this.readBytes + readBytes
           }
           if (!this.isOver) this.visit(batch, { place, from: next, to })

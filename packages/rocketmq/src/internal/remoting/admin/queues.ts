@@ -2,7 +2,7 @@
  * What the admin requests read of a topic's queues.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { nextTurn } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/schemas/Ticks"
 import { visitRecords } from "@effectmq/topics/LogRecord"
 import * as Effect from "effect/Effect"
 import { placeOf } from "../../../consumers/ConsumerPorts.js"
@@ -19,21 +19,24 @@ export type Place = ReturnType<typeof placeOf>
 export const storeTimeAt = ({ consumers }: Broker, place: Place, from: number) =>
   from < 0
     ? Effect.succeed(0)
-    : Effect.map(Effect.zipRight(nextTurn, consumers.Read({ ...place, from, bytesMax: 1, waitMs: 0 })), ({ batches }) => {
-        let timeMs = 0
-        visitRecords(batches, from, ({ timestampMs }) => {
-          timeMs = timestampMs
-          return false
-        })
-        return timeMs
-      })
+    : Effect.map(
+        Effect.zipRight(nextTurnOf("rocketmq.admin-queues"), consumers.Read({ ...place, from, bytesMax: 1, waitMs: 0 })),
+        ({ batches }) => {
+          let timeMs = 0
+          visitRecords(batches, from, ({ timestampMs }) => {
+            timeMs = timestampMs
+            return false
+          })
+          return timeMs
+        }
+      )
 
 /** Filters a long list in several turns of the event loop. */
 export const filterInTurns = <A>(items: ReadonlyArray<A>, isWanted: (item: A) => boolean): Effect.Effect<ReadonlyArray<A>> =>
   Effect.gen(function* () {
     const wanted: Array<A> = []
     for (const [at, item] of items.entries()) {
-      if (at % 1000 === 999) yield* nextTurn
+      if (at % 1000 === 999) yield* nextTurnOf("rocketmq.admin-queues")
       if (isWanted(item)) wanted.push(item)
     }
     return wanted

@@ -147,7 +147,7 @@ export class CatalogWriter {
   }
 
   /** Gives up the objects that no shard needs. No upload of this epoch may be running. */
-  async markUnused(steps = new Steps()): Promise<void> {
+  async markUnused(steps = new Steps("storage.catalog-writer")): Promise<void> {
     // The journal has the catalog without options if it began after the catalog did.
     await this.turns.take(() => this.openShard())
     const names: Array<string> = []

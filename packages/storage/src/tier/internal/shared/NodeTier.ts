@@ -151,7 +151,7 @@ export class NodeTier implements SharedTier<ShardEngineService> {
   }
 
   private readonly trimAll = async (problems: Array<unknown>): Promise<boolean> => {
-    const [limits, steps] = [this.node.limits(), new Steps()]
+    const [limits, steps] = [this.node.limits(), new Steps("storage.node-tier")]
     for (const replica of this.replicas) {
       const isDue = (shard: SharedShard, nowMs: number) => replica.mayNeedTrim(shard, limits, nowMs)
       for await (const shard of dueInSteps(replica.shardsByName.values(), isDue, this.node.now, steps)) {
@@ -164,7 +164,7 @@ export class NodeTier implements SharedTier<ShardEngineService> {
 
   private readonly stepAll = async (problems: Array<unknown>): Promise<boolean> => {
     let isDue = false
-    const steps = new Steps()
+    const steps = new Steps("storage.node-tier")
     for (const primary of [...this.primaries]) {
       const { errors, hasCopied } = await this.uploads
         .take(() => primary.step(steps))

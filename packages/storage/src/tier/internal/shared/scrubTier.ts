@@ -36,7 +36,7 @@ export const scrubTier = async (primaries: Iterable<TierPrimary>, node: TierNode
   if (pace().bytesPerSecond === 0) return false
   const nowMs = node.now()
   const due: Array<Candidate> = []
-  const steps = new Steps()
+  const steps = new Steps("storage.scrub-tier")
   for (const primary of [...primaries]) {
     const { catalog, damage, shardsByName } = primary.replica
     const isDue = (row: ObjectRow) =>
