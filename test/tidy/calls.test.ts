@@ -212,6 +212,19 @@ describe("calls", () => {
     expect(callsOf(among, pattern, "use layerStrict or registration")).toEqual([])
   })
 
+  it("admin routes are declared in the tables of schemas, and served and called by their names", () => {
+    const servers = product.filter(
+      ({ path }) => !/^packages\/admin\/src\/(http\/handle|monitoring\/(Health|Scrape))\.ts$/.test(path)
+    )
+    const callers = product.filter(({ path }) => /^services\/cli\/(?!src\/AdminClient\.ts)/.test(path))
+    const outsideTables = product.filter(({ path }) => !path.startsWith("schemas/src/admin/routes/"))
+    expect([
+      ...callsOf(outsideTables, /": (anybody|viewer|operator|administrator)\(/g, "declare it in schemas/src/admin/routes"),
+      ...callsOf(servers, /\bHttpRouter\.(get|put|post|patch|del|all|route)\(/g, "use handle of @effectmq/admin/http/handle"),
+      ...callsOf(callers, /\bpath: \[|\bfetch\(/g, "use call of AdminClient with the name of the route")
+    ]).toEqual([])
+  })
+
   it("nothing evaluates text as code", () => {
     expect(callsOf(product, /(?<![.\w$])eval\s*\(|\bnew Function\s*\(/g, "write the function")).toEqual([])
   })

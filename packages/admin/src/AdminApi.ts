@@ -112,16 +112,7 @@ const ownRouter = HttpRouter.concatAll(
 
 /** Every route there is with these resources of protocols, and its description. */
 export const withResources = (resources: ReadonlyArray<Resources>) => {
-  const routes: Routes = Object.assign(
-    {},
-    ownRoutes,
-    EncryptionResource.routes,
-    AuditResource.routes,
-    SealedResource.routes,
-    RecordsResource.routes,
-    RoutingResource.routes,
-    ...resources.map((one) => one.routes)
-  )
+  const routes: Routes = Object.assign({}, ownRoutes, ...resources.map((one) => one.routes))
   const ofProtocols = HttpRouter.concatAll(...resources.map((one) => one.router))
   return { routes, router: HttpRouter.concatAll(ownRouter, OpenApi.router(routes), ofProtocols) }
 }

@@ -5,45 +5,23 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { disconnect } from "@effectmq/admin/callers/AdminGuard"
-import { AdminError, audited, badRequest, notFound, ok, pathPart, query } from "@effectmq/admin/http/AdminRequest"
+import { AdminError, audited, badRequest, notFound, ok, pathPart } from "@effectmq/admin/http/AdminRequest"
 import { checkMayReadTopic } from "@effectmq/admin/callers/CallerRights"
+import { handle, type RouteRequest } from "@effectmq/admin/http/handle"
 import { checkStillIn } from "@effectmq/admin/watches/EventsResource"
 import type { Resources } from "@effectmq/admin/Protocol"
-import { TenantQuery } from "@effectmq/admin/http/Queries"
-import { viewer } from "@effectmq/admin/Routes"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { ExportFormat, ExportPlan } from "@effectmq/schemas/admin/Export"
+import type { ExportPlan } from "@effectmq/schemas/admin/Export"
+import { exportRoutes, type PlanQuery } from "@effectmq/schemas/admin/routes/exportRoutes"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { Downloads } from "./internal/Downloads.js"
 import type { PartitionRange } from "./TopicExport.js"
-
-const whole = Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.nonNegative()))
-
-const PlanQuery = Schema.Struct({
-  ...TenantQuery.fields,
-  partition: whole,
-  from: whole,
-  to: whole,
-  sinceMs: whole,
-  untilMs: whole,
-  range: Schema.optional(
-    Schema.String.pipe(Schema.pattern(/^\d+:\d+-\d+(,\d+:\d+-\d+)*$/, { message: () => "expected 0:0-100,1:0-80" }))
-  ),
-  subject: Schema.optional(Schema.String),
-  version: whole
-})
-
-const ExportQuery = Schema.Struct({
-  ...PlanQuery.fields,
-  format: Schema.optionalWith(ExportFormat, { default: () => "parquet" as const })
-})
 
 const contentTypes = {
   parquet: "application/vnd.apache.parquet",
@@ -102,14 +80,15 @@ export const exportResourcesUpTo = (runningMax?: number): Effect.Effect<Resource
         effect,
         (own: Context.Context<Exclude<R, ShardEngines>>) => Context.merge(context, own) as Context.Context<R>
       )
-    const showPlan = Effect.map(Effect.flatMap(query(PlanQuery), planOf), ({ plan }) => ok(plan))
-    const download = Effect.gen(function* () {
-      const { format, ...wished } = yield* query(ExportQuery)
+    const showPlan = (request: RouteRequest<"GET /topics/:name/export/plan">) =>
+      Effect.map(Effect.flatMap(request.query(), planOf), ({ plan }) => ok(plan))
+    const download = Effect.fnUntraced(function* (request: RouteRequest<"GET /topics/:name/export">) {
+      const { format, ...wished } = yield* request.query()
       const { plan, ranges, topic } = yield* planOf(wished)
       yield* checkMayReadTopic(topic)
       const watched = yield* downloads.begin(topic.tenant)
       yield* audited(topic.tenant, "topic-export", topic.name, plan.range.slice(0, 1000))
-      const request = yield* HttpServerRequest.HttpServerRequest
+      const httpRequest = yield* HttpServerRequest.HttpServerRequest
       const stillIn = yield* checkStillIn
       const admitted = Effect.provide(Effect.zipRight(stillIn, checkMayReadTopic(topic)), yield* Effect.context<Metadata>())
       const file = Stream.provideContext((yield* loaded).stream(topic, ranges, { ...plan, format }), context)
@@ -119,25 +98,16 @@ export const exportResourcesUpTo = (runningMax?: number): Effect.Effect<Resource
           Effect.annotateLogs(Effect.logError("an export failed"), { topic: topic.name, problem: message })
         ),
         // The HTTP server would end a failed response as if it were complete.
-        Stream.tapErrorCause(() => Effect.sync(() => disconnect(request)))
+        Stream.tapErrorCause(() => Effect.sync(() => disconnect(httpRequest)))
       )
       const headers = { "content-disposition": `attachment; filename="${topic.name}.${format}"` }
       return HttpServerResponse.stream(content, { contentType: contentTypes[format], headers })
     })
     return {
-      routes: {
-        "GET /topics/:name/export": viewer("A range of a topic as Parquet, Arrow or JSON Lines", {
-          query: ExportQuery,
-          contentType: "application/octet-stream"
-        }),
-        "GET /topics/:name/export/plan": viewer("The offsets and the schema that an export would have now", {
-          query: PlanQuery,
-          answer: ExportPlan
-        })
-      },
-      router: HttpRouter.empty.pipe(
-        HttpRouter.get("/topics/:name/export", inNode(download)),
-        HttpRouter.get("/topics/:name/export/plan", inNode(showPlan))
+      routes: exportRoutes,
+      router: HttpRouter.concatAll(
+        handle(exportRoutes, "GET /topics/:name/export", (request) => inNode(download(request))),
+        handle(exportRoutes, "GET /topics/:name/export/plan", (request) => inNode(showPlan(request)))
       )
     }
   })

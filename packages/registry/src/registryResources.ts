@@ -5,7 +5,6 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import {
   AdminError,
   audited,
-  body,
   created,
   decoded,
   done,
@@ -13,20 +12,18 @@ import {
   ofMetadata,
   ok,
   pathPart,
-  query,
   tenant
 } from "@effectmq/admin/http/AdminRequest"
 import { callerMay, callerPermissions, checkNotDenied, forbidden, principalIn } from "@effectmq/admin/callers/CallerRights"
 import { namesOf } from "@effectmq/admin/http/NamePages"
 import type { Resources } from "@effectmq/admin/Protocol"
-import { NamesQuery, TenantQuery } from "@effectmq/admin/http/Queries"
-import { operator, type Routes, viewer } from "@effectmq/admin/Routes"
+import { handle, type RouteRequest } from "@effectmq/admin/http/handle"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as Registry from "@effectmq/schemas/admin/Registry"
+import type * as Registry from "@effectmq/schemas/admin/Registry"
+import { registryRoutes } from "@effectmq/schemas/admin/routes/registryRoutes"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
-import { BindingTarget, SchemaBinding, type StoredSchemaBinding, SubjectConfig } from "@effectmq/schemas/metadata/Registry"
+import { BindingTarget, type SchemaBinding, type StoredSchemaBinding } from "@effectmq/schemas/metadata/Registry"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import { SubjectCatalog, type Registered } from "./internal/SubjectCatalog.js"
 import { deniesTarget, mayDivert, mayReadTarget } from "./internal/bindingRights.js"
 import { decided } from "./internal/decided.js"
@@ -34,45 +31,6 @@ import { isLive } from "./internal/storedSchemas.js"
 import type { RegistryError } from "./RegistryError.js"
 import * as SchemaRegistry from "./SchemaRegistry.js"
 import type { SchemaValidationService } from "./SchemaValidation.js"
-
-const DeleteQuery = Schema.Struct({ ...TenantQuery.fields, permanent: Schema.optional(Schema.Literal("true", "false")) })
-
-const routes: Routes = {
-  "GET /schemas": viewer("The subjects of the schema registry", { query: NamesQuery, answer: Registry.SubjectList }),
-  "GET /schemas/:subject": viewer("One subject", { query: TenantQuery, answer: Registry.SubjectSummary }),
-  "GET /schemas/:subject/versions/:version": viewer("One version, or `latest`", {
-    query: TenantQuery,
-    answer: Registry.SchemaVersion
-  }),
-  "POST /schemas/:subject/versions": operator("Registers a schema", {
-    query: TenantQuery,
-    body: Registry.SchemaBody,
-    answer: Registry.SchemaVersion
-  }),
-  "POST /schemas/:subject/check": viewer("Whether a schema could be the next version; changes nothing", {
-    query: TenantQuery,
-    body: Registry.SchemaBody,
-    answer: Registry.SchemaProblems
-  }),
-  "DELETE /schemas/:subject": operator("Soft-deletes a subject, or deletes a soft-deleted one", { query: DeleteQuery }),
-  "DELETE /schemas/:subject/versions/:version": operator("The same for one version", { query: DeleteQuery }),
-  "PATCH /schema-config": operator("Sets the compatibility or the mode of a subject or a tenant", {
-    query: TenantQuery,
-    body: Registry.SchemaConfigBody,
-    answer: SubjectConfig
-  }),
-  "GET /schema-bindings": viewer("Where a subject is enforced", { query: TenantQuery, answer: Registry.SchemaBindingList }),
-  "PUT /schema-bindings/:target/:name": operator("Binds a subject to a topic, filter or exchange", {
-    query: TenantQuery,
-    body: Registry.PutSchemaBindingBody,
-    answer: SchemaBinding
-  }),
-  "DELETE /schema-bindings/:target/:name": operator("Unbinds it", { query: TenantQuery }),
-  "GET /schema-checks": viewer("What each node has counted for each binding", {
-    query: TenantQuery,
-    answer: Registry.SchemaCheckCounts
-  })
-}
 
 const asAdmin = <A, R>(
   effect: Effect.Effect<A, AdminError | RegistryError | MetadataError, R>
@@ -108,8 +66,8 @@ const versionOf = (catalog: SubjectCatalog, { id, subject, version }: Registered
 
 const subject = pathPart("subject")
 
-const listSubjects = Effect.gen(function* () {
-  const wished = yield* query(NamesQuery)
+const listSubjects = Effect.fnUntraced(function* (request: RouteRequest<"GET /schemas">) {
+  const wished = yield* request.query()
   const catalog = yield* reading(yield* knownTenant(wished.tenant), (whole) => whole)
   const names = yield* namesOf(
     catalog.subjects(true),
@@ -125,34 +83,33 @@ const showSubject = Effect.gen(function* () {
   return ok(yield* reading(yield* tenant, (catalog) => summaryOf(catalog, name)))
 })
 
-const showVersion = Effect.gen(function* () {
-  const [name, version] = [yield* subject, yield* pathPart("version")]
+const showVersion = Effect.fnUntraced(function* (request: RouteRequest<"GET /schemas/:subject/versions/:version">) {
+  const [name, version] = [yield* subject, request.params.version]
   return ok(yield* reading(yield* tenant, (catalog) => versionOf(catalog, catalog.version(name, version, version !== "latest"))))
 })
 
-const register = Effect.gen(function* () {
+const register = Effect.fnUntraced(function* (request: RouteRequest<"POST /schemas/:subject/versions">) {
   const tenantId = yield* tenant
-  const found = yield* SchemaRegistry.register(tenantId, yield* subject, yield* body(Registry.SchemaBody))
+  const found = yield* SchemaRegistry.register(tenantId, yield* subject, yield* request.body())
   if (found.isNew) yield* audited(tenantId, "schema-register", found.subject, `version ${found.version}`)
   return (found.isNew ? created : ok)(yield* reading(tenantId, (catalog) => versionOf(catalog, found)))
 })
 
-const check = Effect.gen(function* () {
-  return ok({ problems: yield* SchemaRegistry.check(yield* tenant, yield* subject, yield* body(Registry.SchemaBody)) })
+const check = Effect.fnUntraced(function* (request: RouteRequest<"POST /schemas/:subject/check">) {
+  return ok({ problems: yield* SchemaRegistry.check(yield* tenant, yield* subject, yield* request.body()) })
 })
 
-const remove = Effect.gen(function* () {
-  const wished = yield* query(DeleteQuery)
+const remove = Effect.fnUntraced(function* (request: RouteRequest<"DELETE /schemas/:subject">, version?: string) {
+  const wished = yield* request.query()
   const [tenantId, name] = [yield* knownTenant(wished.tenant), yield* subject]
-  const version = (yield* pathPart("version")) || undefined
   const versions = yield* SchemaRegistry.remove(tenantId, name, { version, isPermanent: wished.permanent === "true" })
   yield* audited(tenantId, "schema-delete", name, `version ${versions.join(", ")}`)
   return done
 })
 
-const configure = Effect.gen(function* () {
+const configure = Effect.fnUntraced(function* (request: RouteRequest<"PATCH /schema-config">) {
   const tenantId = yield* tenant
-  const { subject: name, ...changes } = yield* body(Registry.SchemaConfigBody)
+  const { subject: name, ...changes } = yield* request.body()
   if (Object.keys(changes).length > 0) {
     const config = yield* SchemaRegistry.configure(tenantId, name, changes, true)
     yield* audited(tenantId, "schema-configure", name ?? "the defaults", JSON.stringify(config))
@@ -202,9 +159,9 @@ const listBindings = Effect.gen(function* () {
   return ok(yield* reading(yield* tenant, (catalog) => catalog.bindings().map(withoutOwner)))
 })
 
-const bind = Effect.gen(function* () {
+const bind = Effect.fnUntraced(function* (request: RouteRequest<"PUT /schema-bindings/:target/:name">) {
   const tenantId = yield* tenant
-  const binding = { ...(yield* bindingTarget), ...(yield* body(Registry.PutSchemaBindingBody)) }
+  const binding = { ...(yield* bindingTarget), ...(yield* request.body()) }
   yield* checkTarget(tenantId, binding)
   const stored: StoredSchemaBinding = { ...binding, owner: yield* ownerOf(tenantId, binding) }
   yield* SchemaRegistry.bind(tenantId, stored)
@@ -221,20 +178,22 @@ const unbind = Effect.gen(function* () {
 })
 
 export const registryResources = (validation: Pick<SchemaValidationService, "counts">): Resources => ({
-  routes,
+  routes: registryRoutes,
   lists: { "schema-checks": { limit: Number.MAX_SAFE_INTEGER } },
-  router: HttpRouter.empty.pipe(
-    HttpRouter.get("/schemas", asAdmin(listSubjects)),
-    HttpRouter.get("/schemas/:subject", asAdmin(showSubject)),
-    HttpRouter.get("/schemas/:subject/versions/:version", asAdmin(showVersion)),
-    HttpRouter.post("/schemas/:subject/versions", asAdmin(register)),
-    HttpRouter.post("/schemas/:subject/check", asAdmin(check)),
-    HttpRouter.del("/schemas/:subject", asAdmin(remove)),
-    HttpRouter.del("/schemas/:subject/versions/:version", asAdmin(remove)),
-    HttpRouter.patch("/schema-config", asAdmin(configure)),
-    HttpRouter.get("/schema-bindings", asAdmin(listBindings)),
-    HttpRouter.put("/schema-bindings/:target/:name", asAdmin(bind)),
-    HttpRouter.del("/schema-bindings/:target/:name", asAdmin(unbind)),
-    HttpRouter.get("/schema-checks", listChecks(validation))
+  router: HttpRouter.concatAll(
+    handle(registryRoutes, "GET /schemas", (request) => asAdmin(listSubjects(request))),
+    handle(registryRoutes, "GET /schemas/:subject", () => asAdmin(showSubject)),
+    handle(registryRoutes, "GET /schemas/:subject/versions/:version", (request) => asAdmin(showVersion(request))),
+    handle(registryRoutes, "POST /schemas/:subject/versions", (request) => asAdmin(register(request))),
+    handle(registryRoutes, "POST /schemas/:subject/check", (request) => asAdmin(check(request))),
+    handle(registryRoutes, "DELETE /schemas/:subject", (request) => asAdmin(remove(request))),
+    handle(registryRoutes, "DELETE /schemas/:subject/versions/:version", (request) =>
+      asAdmin(remove(request, request.params.version || undefined))
+    ),
+    handle(registryRoutes, "PATCH /schema-config", (request) => asAdmin(configure(request))),
+    handle(registryRoutes, "GET /schema-bindings", () => asAdmin(listBindings)),
+    handle(registryRoutes, "PUT /schema-bindings/:target/:name", (request) => asAdmin(bind(request))),
+    handle(registryRoutes, "DELETE /schema-bindings/:target/:name", () => asAdmin(unbind)),
+    handle(registryRoutes, "GET /schema-checks", () => listChecks(validation))
   )
 })

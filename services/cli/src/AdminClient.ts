@@ -1,10 +1,13 @@
 /**
- * The admin API as a command sees it: one call, whose refusals are `CliFailure`s.
+ * The admin API as a command sees it: calls of its declared routes, whose refusals are `CliFailure`s.
  */
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import process from "node:process"
 import { AdminErrorBody, staleHeader } from "@effectmq/schemas/admin/AdminError"
 import * as Options from "@effect/cli/Options"
+import type { RouteName } from "@effectmq/schemas/admin/AdminRoutes"
+import type { Routes } from "@effectmq/schemas/admin/Route"
+import { type AnswerOf, type AnyInput, type BodyOf, requestLineOf, type RouteInput } from "@effectmq/schemas/admin/RouteCall"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
@@ -59,12 +62,7 @@ export const adminUrl = (target: Pick<AdminTarget, "admin">): string =>
     .replace(/\/+$/, "")
     .replace(/^(?![a-z]+:\/\/)/i, "http://")
 
-export interface AdminCall {
-  readonly method?: "GET" | "PUT" | "POST" | "PATCH" | "DELETE"
-  /** Parts below `/api/v1`; each is encoded. */
-  readonly path: ReadonlyArray<string>
-  readonly query?: Readonly<Record<string, string | number | undefined>>
-  readonly body?: unknown
+interface CallOptions {
   /** Refused where what is put is there already. */
   readonly mustBeNew?: boolean
   /** Refused unless the object has this `ETag`. With `*`, refused unless it exists. */
@@ -74,6 +72,16 @@ export interface AdminCall {
   /** How long the answer may take; default 30 s. */
   readonly answerMsMax?: number
 }
+
+export type CallInput<Name extends RouteName> = RouteInput<Name> & CallOptions
+
+/** The input may be left out if the route requires none. */
+type InputArguments<Name extends RouteName> = [input: CallInput<Name>] | ({} extends RouteInput<Name> ? [] : never)
+
+type Input = AnyInput & CallOptions
+
+/** Lets JSON that the user wrote pass as a body, or as a part of one. The broker validates it. */
+export const unchecked = (value: unknown) => value as never
 
 const causeToString = (error: unknown): string => {
   const cause = error instanceof Error ? (error.cause ?? error) : error
@@ -97,7 +105,8 @@ const refusal = (status: number, text: string): CliFailure => {
 /** Calls; what `read` makes of the answer, or why it was refused. Where `answerMsMax` is 0 the answer may take as long as it comes. */
 const request = <A>(
   target: AdminTarget,
-  { method, path, query, body, mustBeNew, ifMatch, prefer, answerMsMax }: AdminCall,
+  route: RouteName,
+  { params = {}, query = {}, body, mustBeNew, ifMatch, prefer, answerMsMax }: Input,
   read: (response: Response) => Promise<A>
 ): Effect.Effect<A, CliFailure> =>
   Effect.gen(function* () {
@@ -107,23 +116,21 @@ const request = <A>(
     // `fetch` refuses both with an error that quotes the secret, and the MCP server passes errors on to its agent.
     if (/^[a-z]+:\/\/[^/]*@/i.test(base)) return yield* Effect.fail(usage("the admin URL must not contain a user or a password"))
     if (/[\r\n]/.test(token?.trimEnd() ?? "")) return yield* Effect.fail(usage("the token must not contain a line break"))
-    const parameters = new URLSearchParams()
     const { onStale = printStale, tenant = "default" } = target
-    if (tenant !== "default") parameters.set("tenant", tenant)
-    if (path.includes("")) return yield* Effect.fail(usage("the name must not be empty"))
+    const names = Object.values(params)
+    if (names.includes("")) return yield* Effect.fail(usage("the name must not be empty"))
     // A URL resolves these two segments even if they are encoded, so the request would reach another route.
-    if (path.includes(".") || path.includes("..")) return yield* Effect.fail(usage('the name must not be "." or ".."'))
-    for (const [name, value] of Object.entries(query ?? {})) if (value !== undefined) parameters.set(name, String(value))
-    const below = path.map(encodeURIComponent).join("/")
+    if (names.includes(".") || names.includes("..")) return yield* Effect.fail(usage('the name must not be "." or ".."'))
+    const { method, path } = requestLineOf(route, { params, query: tenant === "default" ? query : { tenant, ...query } })
     const url = yield* Effect.try({
-      try: () => new URL(`${base}/api/v1/${below}${parameters.size === 0 ? "" : `?${parameters}`}`),
+      try: () => new URL(`${base}/api/v1${path}`),
       catch: () => usage(`invalid URL: ${base}`)
     })
     let hasBegun = false
     const answer = yield* Effect.tryPromise({
       try: async (signal) => {
         const response = await fetch(url, {
-          method: method ?? "GET",
+          method,
           headers: {
             ...(body === undefined ? {} : { "content-type": "application/json" }),
             ...(mustBeNew === true ? { "if-none-match": "*" } : {}),
@@ -163,31 +170,64 @@ const decoded = <A, I>(bytes: Buffer, answer: Schema.Schema<A, I>): Effect.Effec
     catch: (error) => failed(`unexpected response from the admin API: ${causeToString(error)}`)
   })
 
-/** Calls and decodes the answer; an answer without a body is undefined. */
-export const call = <A, I>(target: AdminTarget, wish: AdminCall, answer: Schema.Schema<A, I>): Effect.Effect<A, CliFailure> =>
-  Effect.flatMap(request(target, wish, bytesOf), (bytes) => decoded(bytes, answer))
+/** The tables are loaded by the first call, so the help and the commands without calls do not build their schemas. */
+const answerSchemaOf = <Name extends RouteName>(route: Name) =>
+  Effect.promise(async () => {
+    const routes: Routes = (await import("@effectmq/schemas/admin/AdminRoutes")).adminRoutes
+    return (routes[route].answer ?? Schema.Undefined) as Schema.Schema<AnswerOf<Name>, unknown>
+  })
+
+/** Calls a route, and decodes the answer with the caller's own schema, for instance to read only some fields. */
+export const callAs = <Name extends RouteName, A, I>(
+  target: AdminTarget,
+  route: Name,
+  input: CallInput<Name>,
+  answer: Schema.Schema<A, I>
+): Effect.Effect<A, CliFailure> =>
+  Effect.flatMap(request(target, route, input as Input, bytesOf), (bytes) => decoded(bytes, answer))
+
+/** Calls a route, and decodes the answer as the route declares it. An answer without a body is undefined. */
+export const call = <Name extends RouteName>(
+  target: AdminTarget,
+  route: Name,
+  ...[input]: InputArguments<Name>
+): Effect.Effect<AnswerOf<Name>, CliFailure> =>
+  Effect.flatMap(answerSchemaOf(route), (answer) => callAs(target, route, (input ?? {}) as CallInput<Name>, answer))
 
 const updateRetries = Schedule.intersect(Schedule.jittered(Schedule.linear("10 millis")), Schedule.recurs(20))
 
+/** The route that reads the object which another route changes. */
+type ReaderOf<Name> = Name extends `${string} ${infer Path}` ? Extract<RouteName, `GET ${Path}`> : never
+
 /** Reads an object and sends the change that `bodyOf` computes from it. Begins again if somebody else has changed the object in between. */
-export const update = <A, I>(
+export const update = <Name extends RouteName>(
   target: AdminTarget,
-  { method, path }: Required<Pick<AdminCall, "method" | "path">>,
-  schema: Schema.Schema<A, I>,
-  bodyOf: (before: A) => unknown
-): Effect.Effect<A, CliFailure> =>
+  route: Name,
+  input: Omit<RouteInput<Name>, "body">,
+  bodyOf: (before: AnswerOf<ReaderOf<Name>>) => BodyOf<Name>
+): Effect.Effect<AnswerOf<Name>, CliFailure> =>
   Effect.gen(function* () {
     const read = async (response: Response) => [await bytesOf(response), response.headers.get("etag") ?? undefined] as const
-    const [bytes, ifMatch] = yield* request(target, { path }, read)
-    return yield* call(target, { method, path, body: bodyOf(yield* decoded(bytes, schema)), ifMatch }, schema)
+    const reader = route.replace(/^\w+/, "GET") as ReaderOf<Name>
+    const schema = yield* answerSchemaOf(reader)
+    const [bytes, ifMatch] = yield* request(target, reader, input as Input, read)
+    const change: object = { ...input, body: bodyOf(yield* decoded(bytes, schema)), ifMatch }
+    return yield* call(target, route, change as CallInput<Name>)
   }).pipe(Effect.retry({ schedule: updateRetries, while: (failure) => failure instanceof Outdated }))
 
-/** What lies below a path, as it is. */
-export const download = (target: AdminTarget, path: ReadonlyArray<string>): Effect.Effect<Buffer, CliFailure> =>
-  request(target, { path }, bytesOf)
+/** The bytes of an answer that is a file. */
+export const download = <Name extends RouteName>(
+  target: AdminTarget,
+  route: Name,
+  ...[input]: InputArguments<Name>
+): Effect.Effect<Buffer, CliFailure> => request(target, route, (input ?? {}) as Input, bytesOf)
 
 /** The same as it comes, for what is large. */
-export const receive = (target: AdminTarget, wish: AdminCall): Effect.Effect<ReadableStream<Uint8Array>, CliFailure> =>
-  request(target, { ...wish, answerMsMax: 0 }, ({ body }) =>
+export const receive = <Name extends RouteName>(
+  target: AdminTarget,
+  route: Name,
+  input: CallInput<Name>
+): Effect.Effect<ReadableStream<Uint8Array>, CliFailure> =>
+  request(target, route, { ...(input as Input), answerMsMax: 0 }, ({ body }) =>
     body === null ? Promise.reject(new Error("empty response")) : Promise.resolve(body)
   )

@@ -4,12 +4,13 @@
  * `effectmq --completions SHELL` prints a script that the shell loads. The script asks `effectmq __complete -- WORD...` for each Tab; the last
  * word is the one that is being typed. A broker that does not answer soon offers no names.
  */
+import type { RouteName } from "@effectmq/schemas/admin/AdminRoutes"
 import { keyNames } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import * as Schema from "effect/Schema"
-import { type AdminTarget, call } from "./AdminClient.js"
+import { type AdminTarget, callAs } from "./AdminClient.js"
 import { type CommandInfo, findCommand, findOption, nameOf as commandNameOf } from "./CommandTree.js"
 
 const bash = `_effectmq() {
@@ -35,45 +36,47 @@ const scriptByShell: Readonly<Record<string, string>> = { bash, sh: bash, zsh, f
 export const script = (shell: string): string | undefined =>
   Object.hasOwn(scriptByShell, shell) ? scriptByShell[shell] : undefined
 
+type ListRoute = Exclude<Extract<RouteName, `GET ${string}`>, `${string}:${string}`>
+
 /** Where the admin API lists what a command takes as its first argument. */
-const listedAt: Readonly<Record<string, string>> = {
-  "user passwd": "users",
-  "user delete": "users",
-  "user role": "users",
-  "tenant alter": "tenants",
-  "tenant delete": "tenants",
-  "topic show": "topics",
-  "topic read": "topics",
-  "topic alter": "topics",
-  "topic delete": "topics",
-  "group show": "groups",
-  "group reset": "groups",
-  "group delete": "groups",
-  "session show": "sessions",
-  "session kick": "sessions",
-  "session delete": "sessions",
-  "retained show": "retained",
-  "retained delete": "retained",
-  "delayed cancel": "delayed",
-  "acl delete": "acl",
-  "queue show": "amqp/queues",
-  "queue purge": "amqp/queues",
-  "queue delete": "amqp/queues",
-  "exchange delete": "amqp/exchanges",
-  "policy delete": "amqp/policies",
-  "cluster promote": "cluster",
-  "cluster remove": "cluster",
-  "cluster replace": "cluster",
-  "cluster transfer": "cluster"
+const listedAt: Readonly<Record<string, ListRoute>> = {
+  "user passwd": "GET /users",
+  "user delete": "GET /users",
+  "user role": "GET /users",
+  "tenant alter": "GET /tenants",
+  "tenant delete": "GET /tenants",
+  "topic show": "GET /topics",
+  "topic read": "GET /topics",
+  "topic alter": "GET /topics",
+  "topic delete": "GET /topics",
+  "group show": "GET /groups",
+  "group reset": "GET /groups",
+  "group delete": "GET /groups",
+  "session show": "GET /sessions",
+  "session kick": "GET /sessions",
+  "session delete": "GET /sessions",
+  "retained show": "GET /retained",
+  "retained delete": "GET /retained",
+  "delayed cancel": "GET /delayed",
+  "acl delete": "GET /acl",
+  "queue show": "GET /amqp/queues",
+  "queue purge": "GET /amqp/queues",
+  "queue delete": "GET /amqp/queues",
+  "exchange delete": "GET /amqp/exchanges",
+  "policy delete": "GET /amqp/policies",
+  "cluster promote": "GET /cluster",
+  "cluster remove": "GET /cluster",
+  "cluster replace": "GET /cluster",
+  "cluster transfer": "GET /cluster"
 }
 
 const takesKey = new Set(["config show", "config set", "config unset"])
 
 /** The same for values of options. */
-const listedForOption: Readonly<Record<string, string>> = {
-  "--tenant": "tenants",
-  "--user": "users",
-  "--client-id": "sessions"
+const listedForOption: Readonly<Record<string, ListRoute>> = {
+  "--tenant": "GET /tenants",
+  "--user": "GET /users",
+  "--client-id": "GET /sessions"
 }
 
 const answerMsMax = 2000
@@ -95,8 +98,8 @@ const nameOf = (item: unknown): string => {
   )
 }
 
-const namesAt = (path: string, words: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<string>> =>
-  call(targetOf(words), { path: path.split("/"), answerMsMax }, Schema.Unknown).pipe(
+const namesAt = (route: ListRoute, words: ReadonlyArray<string>): Effect.Effect<ReadonlyArray<string>> =>
+  callAs(targetOf(words), route, { answerMsMax }, Schema.Unknown).pipe(
     Effect.map((answer) => (Array.isArray(answer) ? answer : (Object.values(answer as object).find(Array.isArray) ?? []))),
     Effect.map((items: ReadonlyArray<unknown>) => items.map(nameOf)),
     Effect.orElseSucceed(() => [])
@@ -113,7 +116,7 @@ export const candidates = (root: CommandInfo, words: ReadonlyArray<string>): Eff
     const last = before.at(-1) ?? ""
     const ofWords = function* () {
       if (last === "--set") return keyNames.map((name) => `${name}=`)
-      if (last in listedForOption) return yield* namesAt(listedForOption[last] as string, before)
+      if (last in listedForOption) return yield* namesAt(listedForOption[last], before)
       if (takesValue(last)) return findOption(found, last)?.choices ?? []
       if (typed.startsWith("-")) return found.options.map(({ name }) => name)
       if (before.length === found.path.length && found.subcommands.length > 0) return found.subcommands.map(commandNameOf)

@@ -1,5 +1,5 @@
 /**
- * What a command says of an admin API that does not answer.
+ * What a command sends to the admin API, and what it says if that does not answer.
  */
 import { createServer, type RequestListener } from "node:http"
 import type { AddressInfo } from "node:net"
@@ -7,7 +7,6 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
-import * as Schema from "effect/Schema"
 import { call } from "../src/AdminClient.js"
 
 const serving = (listener: RequestListener) =>
@@ -31,8 +30,9 @@ const silent = serving(() => {})
 it.scoped("a call waits as long as its command says, and tells what that may mean", () =>
   Effect.gen(function* () {
     const { url } = yield* silent
-    const wish = { path: ["cluster", "nodes"], answerMsMax: 50 }
-    const failure = yield* Effect.flip(call({ admin: Option.some(url), token: Option.none() }, wish, Schema.Undefined))
+    const failure = yield* Effect.flip(
+      call({ admin: Option.some(url), token: Option.none() }, "GET /cluster", { answerMsMax: 50 })
+    )
     expect(failure).toMatchObject({
       kind: "unreachable",
       message: `the broker at ${url} did not answer within 0.05 s; the request may still take effect, so check before you retry`
@@ -47,7 +47,7 @@ it.scoped.each([
   Effect.gen(function* () {
     const { url } = yield* silent
     const target = { admin: Option.some(url.replace("//", `//${login}`)), token: Option.some(Redacted.make(token)) }
-    const { kind, message } = yield* Effect.flip(call(target, { path: ["status"] }, Schema.Unknown))
+    const { kind, message } = yield* Effect.flip(call(target, "GET /status"))
     expect(message).not.toContain("secret")
     expect(kind).toBe("usage")
   })
@@ -56,10 +56,29 @@ it.scoped.each([
 it.scoped("a call says that an answer broke off, and not that no broker answers", () =>
   Effect.gen(function* () {
     const { url } = yield* serving((request, response) => response.write('[{"name":', () => request.socket.end()))
-    const failure = yield* Effect.flip(
-      call({ admin: Option.some(url), token: Option.none() }, { path: ["users"] }, Schema.Unknown)
-    )
+    const failure = yield* Effect.flip(call({ admin: Option.some(url), token: Option.none() }, "GET /users"))
     expect(failure.message).toContain(`the answer of the broker at ${url} broke off`)
     expect(failure.kind).toBe("unreachable")
+  })
+)
+
+it.scoped("a call escapes its parameters, and sends no defaults that an older broker would refuse", () =>
+  Effect.gen(function* () {
+    const seen: Array<string> = []
+    const { url } = yield* serving((request, response) => {
+      seen.push(`${request.method} ${request.url}`)
+      response.end("[]")
+    })
+    const target = { admin: Option.some(url), token: Option.none(), tenant: "a&b" }
+    const route = "GET /amqp/queues/:name/messages"
+    expect(yield* call(target, route, { params: { name: "../:name?$&" } })).toEqual([])
+    expect(yield* Effect.flip(call(target, route, { params: { name: ".." } }))).toMatchObject({ kind: "usage" })
+    expect(seen).toEqual(["GET /api/v1/amqp/queues/..%2F%3Aname%3F%24%26/messages?tenant=a%26b"])
+    // @ts-expect-error The parameter of the path is missing.
+    call(target, route)
+    // @ts-expect-error The query has no such parameter.
+    call(target, route, { params: { name: "jobs" }, query: { count: 1 } })
+    // @ts-expect-error The body has another type.
+    call(target, "POST /cluster/leader", { body: { nodeId: "1" } })
   })
 )

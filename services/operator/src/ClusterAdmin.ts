@@ -3,6 +3,7 @@
  */
 import { HttpClient } from "@effect/platform/HttpClient"
 import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
+import type { AnswerOf } from "@effectmq/schemas/admin/RouteCall"
 import { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
@@ -12,7 +13,7 @@ import { adminPort } from "./core/Names.js"
 import { isDeleted, isReady, type KubeObject, type Pod } from "./core/Objects.js"
 import type { Live } from "./core/Observed.js"
 import { labelNames } from "./core/Roster.js"
-import type { AdminRequest } from "./core/Step.js"
+import { type AdminRequest, adminRequest } from "./core/Step.js"
 import { orMissing, RequestFailed, requestJson, withAnswerLimit } from "./Http.js"
 
 export type AdminCall = (request: AdminRequest) => Effect.Effect<unknown, RequestFailed>
@@ -62,6 +63,8 @@ export const soundIdsOf = (pods: ReadonlyArray<Pod>): Effect.Effect<ReadonlyArra
     return (yield* Effect.filter(unready, isSound, { concurrency: "unbounded" })).map(idOf)
   })
 
+type StatusRoute = "GET /cluster" | "GET /cluster/groups"
+
 const through = (pod: Pod, token: string) =>
   Effect.gen(function* () {
     const client = yield* HttpClient
@@ -76,15 +79,17 @@ const through = (pod: Pod, token: string) =>
       })
       return mayBeMissing === true ? orMissing(sent) : sent
     }
-    const read = <A, I>(path: string, schema: Schema.Schema<A, I>) =>
-      Effect.flatMap(call({ method: "GET", path }), (answer) =>
+    const read = <Name extends StatusRoute, I>(route: Name, schema: Schema.Schema<AnswerOf<Name>, I>) => {
+      const request = adminRequest<StatusRoute>(route, {})
+      return Effect.flatMap(call(request), (answer) =>
         Effect.mapError(Schema.decodeUnknown(schema)(answer), () =>
-          unusable(`unexpected response from ${path}: upgrade the operator`)
+          unusable(`unexpected response from ${request.path}: upgrade the operator`)
         )
       )
-    const { nodes, stale } = yield* read("/cluster", ClusterStatus)
+    }
+    const { nodes, stale } = yield* read("GET /cluster", ClusterStatus)
     if (stale) return yield* unusable("no majority of the voters answers")
-    const admin: ClusterAdmin = { call, live: { nodes, groups: yield* read("/cluster/groups", Schema.Array(GroupStatus)) } }
+    const admin: ClusterAdmin = { call, live: { nodes, groups: yield* read("GET /cluster/groups", Schema.Array(GroupStatus)) } }
     return admin
   }).pipe(Effect.mapError(({ message }) => unusable(`${pod.metadata.name}: ${message}`)))
 

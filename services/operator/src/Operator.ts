@@ -81,7 +81,7 @@ const passwordSecretOf = (user: UserResource) =>
 
 const declarationPlan = (resource: Declaration, call: ClusterAdmin.AdminCall) =>
   Effect.gen(function* () {
-    const found = (yield* call({ method: "GET", path: Declarations.pathOf(resource), mayBeMissing: true })) as Declarations.Found
+    const found = (yield* call(Declarations.lookupOf(resource))) as Declarations.Found
     if (resource.kind === "Topic") return Declarations.reconcileTopic(resource, found)
     const user = resource as UserResource
     return Declarations.reconcileUser(user, found, yield* passwordSecretOf(user))

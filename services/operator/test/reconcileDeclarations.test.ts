@@ -1,6 +1,6 @@
 import { expect, it } from "vitest"
 import { mayTake, sighted } from "../src/core/Lease.js"
-import { pathOf, reconcileLifecycle, reconcileTopic, reconcileUser } from "../src/core/reconcileDeclarations.js"
+import { lookupOf, reconcileLifecycle, reconcileTopic, reconcileUser } from "../src/core/reconcileDeclarations.js"
 import type { Plan } from "../src/core/reconcileCluster.js"
 import type { KubeObject } from "../src/core/Objects.js"
 import type { Declaration } from "../src/core/Resources.js"
@@ -24,7 +24,9 @@ it("sends only the declared fields of a topic that differ", () => {
 })
 
 it("keeps a name within its part of the path", () => {
-  expect(pathOf({ ...user, spec: { ...spec, name: "../cluster?x", tenant: "a&b" } })).toBe("/users/..%2Fcluster%3Fx?tenant=a%26b")
+  expect(lookupOf({ ...user, spec: { ...spec, name: "../cluster?x", tenant: "a&b" } }).path).toBe(
+    "/users/..%2Fcluster%3Fx?tenant=a%26b"
+  )
 })
 
 it("sets a password when the user is missing or its Secret has changed", () => {

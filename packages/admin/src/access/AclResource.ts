@@ -4,8 +4,9 @@
 import { sameRole } from "@effectmq/metadata/core/preconditions"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import type { AclView } from "@effectmq/schemas/admin/Acl"
-import { PutAclBody, PutAclDefaultBody, TryAclBody, TryRuleBody } from "@effectmq/schemas/admin/Acl"
+import type { PutAclBody } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { Controller, randomId, stamp } from "@effectmq/metadata/Controller"
 import { positionIn, ruleError } from "@effectmq/metadata/core/decideAccess"
@@ -18,24 +19,13 @@ import { rolesOf } from "@effectmq/security/Roles"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
+import { handle } from "../http/handle.js"
 import { noSuchRole } from "./RolesResource.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { ServedProtocols } from "../Protocol.js"
 import { connectedTo } from "../clients/ConnectionsResource.js"
 import { judge, type RuleTrial, rulesForAction, shutOutConnections, trialIn } from "./AclTrial.js"
-import {
-  audited,
-  badRequest,
-  body,
-  created,
-  done,
-  ofMetadata,
-  ok,
-  okWithLists,
-  pathPart,
-  readThenWrite,
-  tenant
-} from "../http/AdminRequest.js"
+import { audited, badRequest, created, done, ofMetadata, ok, okWithLists, readThenWrite, tenant } from "../http/AdminRequest.js"
 
 const show = (tenantId: string) =>
   Effect.gen(function* () {
@@ -57,9 +47,8 @@ const wordsOf = ({ action, effect, validity, who, ...target }: PutAclBody): stri
   return `${effect} ${action} ${aclTarget(target)}${whom === "" ? "" : ` for ${whom}`}${validity === undefined ? "" : `, ${validityText(validity)}`}`
 }
 
-const putRule = (tenantId: string, id: string | undefined) =>
+const putRule = (tenantId: string, id: string | undefined, wished: typeof PutAclBody.Type) =>
   Effect.gen(function* () {
-    const wished = yield* body(PutAclBody)
     const { role } = wished.who
     const metadata = yield* Metadata
     const acl = () => aclOf(metadata.image(), tenantId)
@@ -80,37 +69,37 @@ const putRule = (tenantId: string, id: string | undefined) =>
     return { ...rule, position: acl().get(rule.id)?.position ?? position }
   })
 
-const showAcl = Effect.gen(function* () {
+const showAcl = handle(coreRoutes, "GET /acl", function* () {
   return yield* okWithLists(yield* show(yield* tenant))
 })
 
-const addRule = Effect.gen(function* () {
-  return created(yield* putRule(yield* tenant, undefined))
+const addRule = handle(coreRoutes, "POST /acl/rules", function* (request) {
+  return created(yield* putRule(yield* tenant, undefined, yield* request.body()))
 })
 
-const replaceRule = Effect.gen(function* () {
-  return ok(yield* putRule(yield* tenant, yield* pathPart("id")))
+const replaceRule = handle(coreRoutes, "PUT /acl/rules/:id", function* (request) {
+  return ok(yield* putRule(yield* tenant, request.params.id, yield* request.body()))
 })
 
-const deleteRule = Effect.gen(function* () {
-  const command = { _tag: "DeleteAcl", ...(yield* stamp), tenant: yield* tenant, id: yield* pathPart("id") } as const
+const deleteRule = handle(coreRoutes, "DELETE /acl/rules/:id", function* (request) {
+  const command = { _tag: "DeleteAcl", ...(yield* stamp), tenant: yield* tenant, id: request.params.id } as const
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
   yield* audited(command.tenant, "acl-delete", command.id)
   return done
 })
 
-const setDefault = Effect.gen(function* () {
+const setDefault = handle(coreRoutes, "PUT /acl/default", function* (request) {
   const tenantId = yield* tenant
-  const { effect } = yield* body(PutAclDefaultBody)
+  const { effect } = yield* request.body()
   const command = { _tag: "SetAclDefault", ...(yield* stamp), tenant: tenantId, ...(effect === null ? {} : { effect }) } as const
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
   yield* audited(tenantId, "acl-default", effect ?? "configuration")
   return yield* okWithLists(yield* show(tenantId))
 })
 
-const tryAction = Effect.gen(function* () {
+const tryAction = handle(coreRoutes, "POST /acl/try", function* (request) {
   const tenantId = yield* tenant
-  const asked = yield* body(TryAclBody)
+  const asked = yield* request.body()
   if (asked.key !== undefined && asked.action === "configure")
     return yield* badRequest("a key needs the action publish or subscribe")
   const { default: defaultEffect } = yield* show(tenantId)
@@ -124,9 +113,9 @@ const tryAction = Effect.gen(function* () {
   return ok(judge(asked, { rules, defaultEffect }, user, virtualHost, held))
 })
 
-const tryRule = Effect.gen(function* () {
+const tryRule = handle(coreRoutes, "POST /acl/try/rule", function* (request) {
   const tenantId = yield* tenant
-  const { id, position, ...wished } = yield* body(TryRuleBody)
+  const { id, position, ...wished } = yield* request.body()
   const { default: defaultEffect } = yield* show(tenantId)
   const image = (yield* Metadata).image()
   const acl = aclOf(image, tenantId)
@@ -146,12 +135,4 @@ const tryRule = Effect.gen(function* () {
   return ok({ clients: all.flatMap(({ clients }) => clients), more: all.some(({ more }) => more) })
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/acl", showAcl),
-  HttpRouter.post("/acl/rules", addRule),
-  HttpRouter.put("/acl/rules/:id", replaceRule),
-  HttpRouter.del("/acl/rules/:id", deleteRule),
-  HttpRouter.put("/acl/default", setDefault),
-  HttpRouter.post("/acl/try", tryAction),
-  HttpRouter.post("/acl/try/rule", tryRule)
-)
+export const router = HttpRouter.concatAll(showAcl, addRule, replaceRule, deleteRule, setDefault, tryAction, tryRule)

@@ -1,7 +1,7 @@
 /**
  * `/bans`: who may not connect. Clients that are connected and fall under a new ban are ended by the protocol.
  */
-import { PutBanBody } from "@effectmq/schemas/admin/Bans"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { BanKind } from "@effectmq/schemas/metadata/Ban"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { banKey, nameKey } from "@effectmq/metadata/core/Image"
@@ -13,8 +13,9 @@ import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { AdminCaller, mayAs } from "../callers/AdminCaller.js"
 import { forbidden } from "../callers/CallerRights.js"
-import { audited, badRequest, body, done, ofMetadata, ok, okList, pathPart, tenant } from "../http/AdminRequest.js"
+import { audited, badRequest, done, ofMetadata, ok, okList, pathPart, tenant } from "../http/AdminRequest.js"
 import { firstOf } from "../http/NamePages.js"
+import { handle } from "../http/handle.js"
 
 const ban = Effect.gen(function* () {
   const given = yield* pathPart("kind")
@@ -34,7 +35,7 @@ const checkMayBan = ({ kind, tenant, value: user }: Effect.Effect.Success<typeof
     if (role === "administrator") return yield* forbidden("only an administrator may ban an administrator, or lift that ban")
   })
 
-const listBans = Effect.gen(function* () {
+const listBans = handle(coreRoutes, "GET /bans", function* () {
   const tenantId = yield* tenant
   const nowMs = yield* Clock.currentTimeMillis
   const bans = (yield* Metadata).image().bansByKey.valuesWithPrefix(nameKey(tenantId, ""))
@@ -42,17 +43,17 @@ const listBans = Effect.gen(function* () {
   return yield* okList(items)
 })
 
-const putBan = Effect.gen(function* () {
+const putBan = handle(coreRoutes, "PUT /bans/:kind/:value", function* (request) {
   const which = yield* ban
   yield* checkMayBan(which)
-  const wished = yield* body(PutBanBody)
+  const wished = yield* request.body()
   const command = { _tag: "PutBan", ...(yield* stamp), ...which, ...wished, by: "admin" } as const
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
   yield* audited(which.tenant, "ban-put", `${which.kind} ${which.value}`)
-  return ok((yield* Metadata).image().bansByKey.get(banKey(which)))
+  return ok((yield* Metadata).image().bansByKey.get(banKey(which))!)
 })
 
-const deleteBan = Effect.gen(function* () {
+const deleteBan = handle(coreRoutes, "DELETE /bans/:kind/:value", function* () {
   const command = { _tag: "DeleteBan", ...(yield* stamp), ...(yield* ban) } as const
   yield* checkMayBan(command)
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
@@ -60,8 +61,4 @@ const deleteBan = Effect.gen(function* () {
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/bans", listBans),
-  HttpRouter.put("/bans/:kind/:value", putBan),
-  HttpRouter.del("/bans/:kind/:value", deleteBan)
-)
+export const router = HttpRouter.concatAll(listBans, putBan, deleteBan)

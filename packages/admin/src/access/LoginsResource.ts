@@ -2,8 +2,9 @@
  * `/auth/try`: the login that a protocol would make, step by step. It is for administrators, since it tells why a password is refused.
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type LoginTrial, TryLoginBody } from "@effectmq/schemas/admin/Logins"
+import type { LoginTrial } from "@effectmq/schemas/admin/Logins"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { Authenticator, type Credentials } from "@effectmq/security/Authenticator"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
@@ -11,11 +12,11 @@ import { ValidityClock } from "@effectmq/security/core/ValidityClock"
 import { Login, LoginRefused } from "@effectmq/security/Login"
 import { rolesOf, tenantRoleOf } from "@effectmq/security/Roles"
 import { Tenancy } from "@effectmq/security/Tenancy"
-import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
-import { audited, body, notFound, ok, tenant } from "../http/AdminRequest.js"
+import { audited, notFound, ok, tenant } from "../http/AdminRequest.js"
+import { handle } from "../http/handle.js"
 
 /** The deprecated `AdminApi.layer` may be without these parts. */
 const loginHere = Effect.gen(function* () {
@@ -28,9 +29,9 @@ const loginHere = Effect.gen(function* () {
   return new Login({ ...ports, tenancy: yield* Tenancy, nowMs: () => Date.now() })
 })
 
-const tryLogin = Effect.gen(function* () {
+export const router = handle(coreRoutes, "POST /auth/try", function* (request) {
   const tenantId = yield* tenant
-  const { address, clientId, isToken, listener, password, user } = yield* body(TryLoginBody)
+  const { address, clientId, isToken, listener, password, user } = yield* request.body()
   const login = yield* loginHere
   const steps: Array<LoginTrial["steps"][number]> = []
   const credentials: Credentials = {
@@ -72,5 +73,3 @@ const tryLogin = Effect.gen(function* () {
   }
   return ok(trial)
 })
-
-export const router = HttpRouter.empty.pipe(HttpRouter.post("/auth/try", tryLogin))

@@ -6,7 +6,8 @@ import { checkValidity } from "@effectmq/metadata/core/decideAccess"
 import { aclRulesOf, type Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type GrantSummary, PutGrantBody, PutRoleBody, type RoleSummary } from "@effectmq/schemas/admin/Roles"
+import type { GrantSummary, RoleSummary } from "@effectmq/schemas/admin/Roles"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import { PrincipalName } from "@effectmq/schemas/Ids"
 import {
@@ -28,7 +29,6 @@ import * as Schema from "effect/Schema"
 import {
   AdminError,
   audited,
-  body,
   created,
   decoded,
   done,
@@ -37,9 +37,9 @@ import {
   ok,
   okList,
   okWithLists,
-  pathPart,
   tenant
 } from "../http/AdminRequest.js"
+import { handle, type RouteRequest } from "../http/handle.js"
 import { granteesOfRole } from "./internal/granteesOfRole.js"
 
 const listedGrantsMax = 20
@@ -93,12 +93,12 @@ const show = (tenantId: string, name: string, grantsMax = listedGrantsMax) =>
     return summary ?? (yield* Effect.fail(noSuchRole(tenantId, name)))
   })
 
-const listRoles = Effect.gen(function* () {
+const listRoles = handle(coreRoutes, "GET /roles", function* () {
   return yield* okList(yield* summariesOf((yield* Metadata).image(), yield* tenant, listedGrantsMax))
 })
 
-const showRole = Effect.gen(function* () {
-  return yield* okWithLists(yield* show(yield* tenant, yield* pathPart("name"), Number.POSITIVE_INFINITY))
+const showRole = handle(coreRoutes, "GET /roles/:name", function* (request) {
+  return yield* okWithLists(yield* show(yield* tenant, request.params.name, Number.POSITIVE_INFINITY))
 })
 
 const storeGrants = (grantee: string, grants: ReadonlyArray<RoleGrant>, revision: number) =>
@@ -126,10 +126,10 @@ const nextRevocations = (image: Image, tenantId: string, name: string, grantees:
  * A grant can commit just before the deletion of its role, and so outlive it. A new role must not inherit such grants, so they are revoked
  * first. No grant can be added while the role does not exist.
  */
-const putRole = Effect.gen(function* () {
+const putRole = Effect.fnUntraced(function* (request: RouteRequest<"PUT /roles/:name">) {
   const tenantId = yield* tenant
-  const name = yield* decoded(PrincipalName, yield* pathPart("name"), false)
-  const role = yield* body(PutRoleBody)
+  const name = yield* decoded(PrincipalName, request.params.name, false)
+  const role = yield* request.body()
   yield* checked(role.validity)
   const grantees = yield* granteesOfRole(tenantId, name)
   const step = Definitions.update(tenantId, (image) => {
@@ -149,9 +149,9 @@ const putRole = Effect.gen(function* () {
 })
 
 /** The role goes first, so that all its holders lose it together. Grants that a failure leaves behind give no rights, and `putRole` revokes them. */
-const deleteRole = Effect.gen(function* () {
+const deleteRole = Effect.fnUntraced(function* (request: RouteRequest<"DELETE /roles/:name">) {
   const tenantId = yield* tenant
-  const name = yield* pathPart("name")
+  const { name } = request.params
   const grantees = yield* granteesOfRole(tenantId, name)
   const step = Definitions.update(tenantId, (image) => {
     const role = Definitions.get(image, roles, tenantId, name)
@@ -212,11 +212,11 @@ const setGrant = (wished: { readonly validity?: Validity | undefined } | undefin
     return done
   })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/roles", listRoles),
-  HttpRouter.get("/roles/:name", showRole),
-  HttpRouter.put("/roles/:name", Effect.scoped(putRole)),
-  HttpRouter.del("/roles/:name", Effect.scoped(deleteRole)),
-  HttpRouter.put("/roles/:name/grants/:kind/:grantee", Effect.flatMap(body(PutGrantBody), setGrant)),
-  HttpRouter.del("/roles/:name/grants/:kind/:grantee", setGrant(undefined))
+export const router = HttpRouter.concatAll(
+  listRoles,
+  showRole,
+  handle(coreRoutes, "PUT /roles/:name", (request) => Effect.scoped(putRole(request))),
+  handle(coreRoutes, "DELETE /roles/:name", (request) => Effect.scoped(deleteRole(request))),
+  handle(coreRoutes, "PUT /roles/:name/grants/:kind/:grantee", (request) => Effect.flatMap(request.body(), setGrant)),
+  handle(coreRoutes, "DELETE /roles/:name/grants/:kind/:grantee", () => setGrant(undefined))
 )

@@ -4,7 +4,8 @@
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import { sameTenant } from "@effectmq/metadata/core/preconditions"
 import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
-import { PutTenantBody } from "@effectmq/schemas/admin/Tenants"
+import type { PutTenantBody } from "@effectmq/schemas/admin/Tenants"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import type { Tenant, TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -12,6 +13,7 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { AdminCaller } from "../callers/AdminCaller.js"
 import { forbidden } from "../callers/CallerRights.js"
+import { handle } from "../http/handle.js"
 import { deleteUnusedTenant } from "./internal/deleteUnusedTenant.js"
 import { IsViewCall } from "../protocols/internal/IsViewCall.js"
 import { firstOf } from "../http/NamePages.js"
@@ -19,7 +21,6 @@ import { clear } from "./TenantRemoval.js"
 import {
   AdminError,
   audited,
-  body,
   checkIfMatch,
   created,
   done,
@@ -27,7 +28,6 @@ import {
   ofMetadata,
   ok,
   okList,
-  pathPart,
   readThenWrite
 } from "../http/AdminRequest.js"
 
@@ -48,7 +48,7 @@ const show = (name: string) =>
 const quotaOf = (wished: PutTenantBody, known: TenantQuota): TenantQuota =>
   Object.fromEntries(Object.entries({ ...known, ...wished }).filter(([, limit]) => limit !== null && limit !== undefined))
 
-const listTenants = Effect.gen(function* () {
+const listTenants = handle(coreRoutes, "GET /tenants", function* () {
   const { tenant: own } = yield* AdminCaller
   // The table is in the order of names.
   const tenants = (yield* Metadata).image().tenantsById.values()
@@ -56,16 +56,16 @@ const listTenants = Effect.gen(function* () {
   return yield* okList(items, summaryOf)
 })
 
-const showTenant = Effect.gen(function* () {
-  const name = yield* pathPart("name")
+const showTenant = handle(coreRoutes, "GET /tenants/:name", function* (request) {
+  const { name } = request.params
   const { tenant: own = name } = yield* AdminCaller
   if (own !== name) return yield* forbidden(`the caller's role is limited to the tenant ${own}`)
   return ok(yield* show(name))
 })
 
-const putTenant = Effect.gen(function* () {
-  const name = yield* pathPart("name")
-  const { defaultQueueType, ...wished } = yield* body(PutTenantBody)
+const putTenant = handle(coreRoutes, "PUT /tenants/:name", function* (request) {
+  const { name } = request.params
+  const { defaultQueueType, ...wished } = yield* request.body()
   const mustBeNew = (yield* HttpServerRequest.HttpServerRequest).headers["if-none-match"] === "*"
   const [metadata, controller] = [yield* Metadata, yield* Controller]
   /** Answers whether the tenant is new. */
@@ -87,8 +87,8 @@ const putTenant = Effect.gen(function* () {
   return (isNew ? created : ok)(yield* show(name))
 })
 
-const deleteTenant = Effect.gen(function* () {
-  const name = yield* pathPart("name")
+const deleteTenant = handle(coreRoutes, "DELETE /tenants/:name", function* (request) {
+  const { name } = request.params
   // RabbitMQ's HTTP API deletes a virtual host with its contents.
   yield* Effect.mapError(deleteUnusedTenant(name, yield* IsViewCall), ofMetadata)
   // Other nodes do the same; who asked hears of it when this one is done.
@@ -97,9 +97,4 @@ const deleteTenant = Effect.gen(function* () {
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/tenants", listTenants),
-  HttpRouter.get("/tenants/:name", showTenant),
-  HttpRouter.put("/tenants/:name", putTenant),
-  HttpRouter.del("/tenants/:name", deleteTenant)
-)
+export const router = HttpRouter.concatAll(listTenants, showTenant, putTenant, deleteTenant)

@@ -4,8 +4,8 @@
 import { clusterHas } from "@effectmq/schemas/Features"
 import { sameUser } from "@effectmq/metadata/core/preconditions"
 import type { UserImportReport, UserSummary } from "@effectmq/schemas/admin/Users"
-import { ImportUsersBody, PutUserBody } from "@effectmq/schemas/admin/Users"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { amqpLimits } from "@effectmq/schemas/metadata/AmqpLimits"
 import { quotaName } from "@effectmq/schemas/metadata/Configs"
@@ -27,7 +27,6 @@ import {
   AdminError,
   audited,
   badRequest,
-  body,
   checkIfMatch,
   created,
   done,
@@ -36,14 +35,12 @@ import {
   ofMetadata,
   ok,
   okList,
-  pathPart,
-  query,
   readThenWrite,
   tenant
 } from "../http/AdminRequest.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { finds, firstOf } from "../http/NamePages.js"
-import { NamesQuery } from "../http/Queries.js"
+import { handle } from "../http/handle.js"
 
 const quotaOf = (image: Image, { name, tenant }: User): Pick<UserSummary, "kafkaQuota"> => {
   // Most clusters have no quotas, and a list would build a million keys in vain.
@@ -99,8 +96,8 @@ export const hasPassword = (user: User | undefined, password: string): Effect.Ef
     return yield* (yield* PasswordHash).verify(Buffer.from(password, "utf8"), user.passwordHash)
   }).pipe(Effect.mapError((error) => new AdminError({ status: 503, error: error._tag, message: error.message })))
 
-const listUsers = Effect.gen(function* () {
-  const wished = yield* query(NamesQuery)
+const listUsers = handle(coreRoutes, "GET /users", function* (request) {
+  const wished = yield* request.query()
   const tenantId = yield* knownTenant(wished.tenant)
   const image = (yield* Metadata).image()
   const { after, contains = "", limit = Number.POSITIVE_INFINITY } = wished
@@ -110,8 +107,8 @@ const listUsers = Effect.gen(function* () {
   return yield* okList(items, (user) => summaryOf(image, user))
 })
 
-const showUser = Effect.gen(function* () {
-  return ok(yield* show(yield* tenant, yield* pathPart("name")))
+const showUser = handle(coreRoutes, "GET /users/:name", function* (request) {
+  return ok(yield* show(yield* tenant, request.params.name))
 })
 
 /** What stays of a user's secrets where it gets no other password. */
@@ -121,10 +118,10 @@ const keptSecrets = ({ passwordHash, scram, scram512 }: User, withScram: boolean
   ...(scram512 === undefined || !withScram ? {} : { scram512 })
 })
 
-const putUser = Effect.gen(function* () {
+const putUser = handle(coreRoutes, "PUT /users/:name", function* (request) {
   const tenantId = yield* tenant
-  const name = yield* pathPart("name")
-  const { password, role, scram, superuser } = yield* body(PutUserBody)
+  const { name } = request.params
+  const { password, role, scram, superuser } = yield* request.body()
   const metadata = yield* Metadata
   const { headers } = yield* HttpServerRequest.HttpServerRequest
   const mustBeNew = headers["if-none-match"] === "*"
@@ -175,8 +172,8 @@ export const forgetAmqpUser = (name: string) =>
     if (steps.length > 0) yield* Effect.mapError(Definitions.change(defaultTenant, steps), ofMetadata)
   })
 
-const deleteUser = Effect.gen(function* () {
-  const command = { _tag: "DeleteUser", ...(yield* stamp), tenant: yield* tenant, name: yield* pathPart("name") } as const
+const deleteUser = handle(coreRoutes, "DELETE /users/:name", function* (request) {
+  const command = { _tag: "DeleteUser", ...(yield* stamp), tenant: yield* tenant, name: request.params.name } as const
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
   if (command.tenant === defaultTenant) yield* forgetAmqpUser(command.name)
   yield* audited(command.tenant, "user-delete", command.name)
@@ -187,11 +184,11 @@ const deleteUser = Effect.gen(function* () {
 const importedAtOnceMax = 64
 
 /** Takes users over with the hashes of their passwords. Who is there already stays: importing twice changes nothing. */
-const importUsers = Effect.gen(function* () {
+const importUsers = handle(coreRoutes, "POST /users/import", function* (request) {
   const tenantId = yield* tenant
   const setting = "admin.importBytesMax"
   const bytesMax = Math.floor((yield* ServerSettings).live.current[setting] / 2)
-  const { mosquitto } = yield* body(ImportUsersBody, { bytesMax, setting })
+  const { mosquitto } = yield* request.body({ bytesMax, setting })
   const { skipped: unreadable, users } = yield* inSteps("admin.users", () => parsePasswordFileInSteps(mosquitto))
   const skipped = [...unreadable]
   const { submit } = yield* Controller
@@ -213,10 +210,4 @@ const importUsers = Effect.gen(function* () {
   return ok(report)
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/users", listUsers),
-  HttpRouter.get("/users/:name", showUser),
-  HttpRouter.put("/users/:name", putUser),
-  HttpRouter.del("/users/:name", deleteUser),
-  HttpRouter.post("/users/import", importUsers)
-)
+export const router = HttpRouter.concatAll(listUsers, showUser, putUser, deleteUser, importUsers)

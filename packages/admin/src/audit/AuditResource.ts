@@ -1,17 +1,18 @@
 /**
  * `/audit/:chain`: the records of the audit topic, whole or by a search.
  */
-import { AuditChainName, AuditPage } from "@effectmq/schemas/admin/Audit"
+import { AuditChainName, type AuditRecord } from "@effectmq/schemas/admin/Audit"
+import { type AuditQuery, coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import type { Read } from "@effectmq/schemas/rpc/AuditRpcs"
 import { AuditTrail } from "@effectmq/security/AuditTrail"
-import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { AdminError, notFound, ok, pathPart, query } from "../http/AdminRequest.js"
+import { AdminError, notFound, ok } from "../http/AdminRequest.js"
+import { handle, routesOf } from "../http/handle.js"
 import { parseRecord } from "./internal/AuditPartition.js"
-import { administrator, type Routes } from "../Routes.js"
+import type { Routes } from "../Routes.js"
 
 export interface AuditReaderService {
   read(
@@ -22,21 +23,6 @@ export interface AuditReaderService {
 
 /** Provided by `AuditTopic.layer`. */
 export class AuditReader extends Context.Tag("@effectmq/admin/AuditReader")<AuditReader, AuditReaderService>() {}
-
-const whole = Schema.NumberFromString.pipe(Schema.int(), Schema.nonNegative())
-const text = Schema.optional(Schema.String)
-
-const AuditQuery = Schema.Struct({
-  offset: Schema.optionalWith(whole, { default: () => 0 }),
-  limit: Schema.optionalWith(whole.pipe(Schema.between(1, 10_000)), { default: () => 1000 }),
-  sinceMs: Schema.optional(whole),
-  untilMs: Schema.optional(whole),
-  kind: text,
-  /** Absent: all tenants. */
-  tenant: text,
-  /** A part of who did it, the client id, the address, the action, the target or the detail. */
-  contains: text
-})
 
 /** For one answer. */
 const readsMax = 16
@@ -52,9 +38,9 @@ const matches = (record: Readonly<Record<string, unknown>>, wanted: typeof Audit
 
 const unreadable = (offset: number) => ({ atMs: 0, nodeId: 0, kind: "unreadable", tenant: "", offset, previous: "", hash: "" })
 
-const search = Effect.gen(function* () {
-  const wanted = yield* query(AuditQuery)
-  const chain = yield* pathPart("chain")
+export const router = handle(coreRoutes, "GET /audit/:chain", function* (request) {
+  const wanted = yield* request.query()
+  const { chain } = request.params
   if (!Schema.is(AuditChainName)(chain)) return yield* Effect.fail(notFound(`unknown chain ${chain}: expected changes or access`))
   const reader = Option.getOrUndefined(yield* Effect.serviceOption(AuditReader))
   if (reader === undefined) {
@@ -62,7 +48,7 @@ const search = Effect.gen(function* () {
     return yield* Effect.fail(new AdminError({ status: 409, error: "AuditOff", message }))
   }
   yield* (yield* AuditTrail)?.stored(chain) ?? Effect.void
-  const records: Array<object> = []
+  const records: Array<AuditRecord> = []
   for (let reads = 1, fromOffset = wanted.offset; ; reads++) {
     const page = yield* Effect.mapError(
       reader.read(chain, { fromOffset, sinceMs: wanted.sinceMs }),
@@ -70,7 +56,8 @@ const search = Effect.gen(function* () {
         new AdminError({ status: 503, error: "AuditUnavailable", message: `the audit topic cannot be read: ${message}` })
     )
     for (const [offset, stored] of page.records) {
-      const record = parseRecord(stored) ?? unreadable(offset)
+      // A record is passed on as it was stored, so that the caller can verify its hash.
+      const record = (parseRecord(stored) as AuditRecord | undefined) ?? unreadable(offset)
       if (matches(record, wanted) && records.push(record) >= wanted.limit) return ok({ ...page, records, nextOffset: offset + 1 })
     }
     fromOffset = page.nextOffset
@@ -78,12 +65,4 @@ const search = Effect.gen(function* () {
   }
 })
 
-export const routes: Routes = {
-  "GET /audit/:chain": administrator("Records of the audit topic, oldest first", {
-    scope: "cluster",
-    query: AuditQuery,
-    answer: AuditPage
-  })
-}
-
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/audit/:chain", search))
+export const routes: Routes = routesOf(coreRoutes, router)

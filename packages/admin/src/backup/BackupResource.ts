@@ -8,11 +8,13 @@ import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { randomId } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type BackupContents, backupFormat, backupNames } from "@effectmq/schemas/admin/Backup"
+import type { BackupQuery } from "@effectmq/schemas/admin/Queries"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { keyNamed, keyNames, type Resolved } from "@effectmq/schemas/config/Settings"
 import { type BackupFile, fileOfBytes } from "@effectmq/storage/recovery/EngineBackup"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { handle } from "../http/handle.js"
 import { checkStillIn } from "../watches/EventsResource.js"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -24,13 +26,12 @@ import { processFolder, processStep } from "../cluster/ProcessLayout.js"
 import { configuredNow, ServerSettings } from "../ServerSettings.js"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import { version } from "@effectmq/schemas/Version"
-import { AdminError, audited, badRequest, ofMetadata, query } from "../http/AdminRequest.js"
+import { AdminError, audited, badRequest, ofMetadata } from "../http/AdminRequest.js"
 import { BackupParticipant } from "./internal/BackupParticipant.js"
 import { encodeContents } from "./internal/contentsFile.js"
 import { coordinateBackup } from "./internal/coordinateBackup.js"
 import { recordBackup } from "./internal/lastBackup.js"
 import { processBackupsOf, processCount } from "./ProcessBackups.js"
-import { BackupQuery } from "../http/Queries.js"
 
 const readBytes = 256 * 1024
 
@@ -174,8 +175,8 @@ const ofNode = (scope: Scope.CloseableScope, asked: Query) =>
     )
   })
 
-const backup = Effect.gen(function* () {
-  const asked = yield* query(BackupQuery)
+export const router = handle(coreRoutes, "GET /backup", function* (request) {
+  const asked = yield* request.query()
   // It ends with the request at the latest: the stream never starts for HEAD, or for a caller who has gone.
   const scope = yield* Effect.acquireRelease(Scope.make(), Scope.close)
   const begin: ReturnType<typeof ofNode> = asked.process === undefined ? ofNode(scope, asked) : ofProcess(asked.process, asked)
@@ -188,5 +189,3 @@ const backup = Effect.gen(function* () {
   )
   return HttpServerResponse.stream(Stream.ensuring(logged, Scope.close(scope, Exit.void)), { contentType: "application/x-tar" })
 })
-
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/backup", backup))

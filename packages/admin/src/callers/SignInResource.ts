@@ -1,15 +1,17 @@
 /**
  * `/sign-in`: a token of their own for people, in place of the admin token, their password, or a sign-on at an identity provider.
  */
-import { BeginSignOnBody, type Caller, SignInBody, type SignedIn, type SignOnAnswer } from "@effectmq/schemas/admin/SignIn"
+import type { Caller, SignedIn, SignOnAnswer } from "@effectmq/schemas/admin/SignIn"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
+import { handle } from "../http/handle.js"
 import { AdminCaller, administrator } from "./AdminCaller.js"
 import { addressOf, banned, bearerOf, noRole, sameText, tooManyGuesses, unauthorized } from "./AdminGuard.js"
-import { audited, badRequest, body, done, notFound, ok } from "../http/AdminRequest.js"
+import { audited, badRequest, done, notFound, ok } from "../http/AdminRequest.js"
 import { AdminServer } from "../AdminServer.js"
 import { adminCredentials, principalCallers, refusalOf, tenantAndUser } from "./internal/principalCallers.js"
 
@@ -60,16 +62,16 @@ const isSignOnOffered = Effect.map(principalCallers, ({ authenticator }) =>
   ok({ isOffered: authenticator?.signOn !== undefined })
 )
 
-const beginSignOn = Effect.gen(function* () {
-  const redirectUri = yield* ownPage((yield* body(BeginSignOnBody, withoutLogin)).redirectUri)
+const beginSignOn = handle(coreRoutes, "POST /sign-in/oidc", function* (request) {
+  const redirectUri = yield* ownPage((yield* request.body(withoutLogin)).redirectUri)
   const { flow } = yield* signOn
   const begun = Effect.tapError(flow.begin(redirectUri), ({ detail }) => Effect.logWarning("single sign-on cannot begin", detail))
   return ok(yield* Effect.mapError(begun, refusalOf))
 })
 
-const signIn = Effect.gen(function* () {
+const signIn = handle(coreRoutes, "POST /sign-in", function* (request) {
   const { guesses, isBanned, onWrongToken, signIn: options, signIns, token: adminToken } = yield* gate
-  const given = yield* body(SignInBody, withoutLogin)
+  const given = yield* request.body(withoutLogin)
   const address = addressOf(yield* HttpServerRequest.HttpServerRequest)
   const guess = "token" in given ? given.token : "code" in given ? given.code : `${given.user}\n${given.password}`
   const check = Effect.gen(function* () {
@@ -103,7 +105,7 @@ const signIn = Effect.gen(function* () {
   return ok(answer)
 })
 
-const whoAsks = Effect.gen(function* () {
+const whoAsks = handle(coreRoutes, "GET /sign-in", function* () {
   const caller = yield* AdminCaller
   const { role = "viewer", user = null } = caller
   const bearer = bearerOf(yield* HttpServerRequest.HttpServerRequest)
@@ -113,16 +115,16 @@ const whoAsks = Effect.gen(function* () {
   return ok(answer)
 })
 
-const signOut = Effect.gen(function* () {
+const signOut = handle(coreRoutes, "DELETE /sign-in", function* () {
   const bearer = bearerOf(yield* HttpServerRequest.HttpServerRequest)
   if (bearer !== undefined) (yield* gate).signIns.close(bearer)
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/sign-in", whoAsks),
-  HttpRouter.post("/sign-in", signIn),
-  HttpRouter.del("/sign-in", signOut),
-  HttpRouter.get("/sign-in/oidc", isSignOnOffered),
-  HttpRouter.post("/sign-in/oidc", beginSignOn)
+export const router = HttpRouter.concatAll(
+  whoAsks,
+  signIn,
+  signOut,
+  handle(coreRoutes, "GET /sign-in/oidc", () => isSignOnOffered),
+  beginSignOn
 )

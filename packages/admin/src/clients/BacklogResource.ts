@@ -2,11 +2,11 @@
  * `/backlog`: where most messages wait, in all protocols.
  */
 import type { BacklogEntry } from "@effectmq/schemas/admin/Backlog"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
-import { knownTenant, ok, query } from "../http/AdminRequest.js"
+import { knownTenant, ok } from "../http/AdminRequest.js"
 import { ServedProtocols } from "../Protocol.js"
-import { BacklogQuery } from "../http/Queries.js"
+import { handle } from "../http/handle.js"
 
 /** Of all that it is given it keeps those with most messages. */
 class Largest {
@@ -32,17 +32,12 @@ class Largest {
   }
 }
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get(
-    "/backlog",
-    Effect.gen(function* () {
-      const { limit, tenant } = yield* query(BacklogQuery)
-      yield* knownTenant(tenant)
-      const largest = new Largest(limit)
-      for (const protocol of (yield* ServedProtocols).values()) {
-        yield* protocol.backlog?.(tenant, (kind, name, messages) => largest.add(kind, name, messages)) ?? Effect.void
-      }
-      return ok(largest.inOrder())
-    })
-  )
-)
+export const router = handle(coreRoutes, "GET /backlog", function* (request) {
+  const { limit, tenant } = yield* request.query()
+  yield* knownTenant(tenant)
+  const largest = new Largest(limit)
+  for (const protocol of (yield* ServedProtocols).values()) {
+    yield* protocol.backlog?.(tenant, (kind, name, messages) => largest.add(kind, name, messages)) ?? Effect.void
+  }
+  return ok(largest.inOrder())
+})

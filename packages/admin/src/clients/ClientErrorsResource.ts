@@ -1,20 +1,17 @@
 /**
  * `/client-errors`: what went wrong for clients of late.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
-import * as Effect from "effect/Effect"
-import { knownTenant, ok, query } from "../http/AdminRequest.js"
+import { knownTenant, ok } from "../http/AdminRequest.js"
 import { firstOf } from "../http/NamePages.js"
-import { ClientErrorsQuery } from "../http/Queries.js"
+import { handle } from "../http/handle.js"
 
-const listClientErrors = Effect.gen(function* () {
-  const { contains = "", limit, tenant: tenantId } = yield* query(ClientErrorsQuery)
+export const router = handle(coreRoutes, "GET /client-errors", function* (request) {
+  const { contains = "", limit, tenant: tenantId } = yield* request.query()
   yield* knownTenant(tenantId)
   const all = (yield* RecentErrors).all(tenantId)
   const sought = contains.toLowerCase()
   const { items, more } = yield* firstOf(all, ({ clientId }) => clientId.toLowerCase().includes(sought), limit)
   return ok({ clients: items, more })
 })
-
-export const router = HttpRouter.get(HttpRouter.empty, "/client-errors", listClientErrors)

@@ -8,14 +8,15 @@ import {
   type ConnectionProtocol,
   type ConnectionSummary
 } from "@effectmq/schemas/admin/Connections"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "../ServerSettings.js"
-import { audited, badRequest, body, done, knownTenant, notFound, ok, pathPart, query, tenant } from "../http/AdminRequest.js"
+import { audited, badRequest, body, done, knownTenant, notFound, ok, tenant } from "../http/AdminRequest.js"
 import { ServedProtocols } from "../Protocol.js"
 import { firstOf } from "../http/NamePages.js"
-import { ConnectionsQuery } from "../http/Queries.js"
+import { handle } from "../http/handle.js"
 
 export interface Connected {
   readonly id: string
@@ -44,8 +45,8 @@ const summaryOf = ({ client, id, protocol }: Connected): ConnectionSummary => ({
   sinceMs: client.sinceMs
 })
 
-const listConnections = Effect.gen(function* () {
-  const { contains = "", limit, protocol, tenant: tenantId } = yield* query(ConnectionsQuery)
+const listConnections = handle(coreRoutes, "GET /connections", function* (request) {
+  const { contains = "", limit, protocol, tenant: tenantId } = yield* request.query()
   yield* knownTenant(tenantId)
   // Another node may serve what this one does not.
   const served = [...(yield* ServedProtocols)].flatMap(([name, { clients }]) => (clients === undefined ? [] : [name]))
@@ -75,9 +76,9 @@ export const closeConnection = (tenantId: string, client: ConnectedClient, reaso
     return Effect.as(audited(tenantId, "connection-end", client.clientId, reason), done)
   })
 
-const endConnection = Effect.gen(function* () {
+const endConnection = handle(coreRoutes, "DELETE /connections/:id", function* (request) {
   const tenantId = yield* tenant
-  const [id, reason] = [yield* pathPart("id"), yield* closeReason]
+  const [id, reason] = [request.params.id, yield* closeReason]
   const connected = yield* connectedTo(tenantId)
   for (const one of connected()) {
     if (one.id === id) return yield* closeConnection(tenantId, one.client, reason)
@@ -85,7 +86,4 @@ const endConnection = Effect.gen(function* () {
   return yield* Effect.fail(notFound(`there is no connection ${id}`))
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/connections", listConnections),
-  HttpRouter.del("/connections/:id", endConnection)
-)
+export const router = HttpRouter.concatAll(listConnections, endConnection)

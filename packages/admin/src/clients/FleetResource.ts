@@ -9,23 +9,25 @@ import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { AddDevicesBody, type DeviceReport } from "@effectmq/schemas/admin/Users"
-import { PasswordPolicy, passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
+import type { DeviceReport } from "@effectmq/schemas/admin/Users"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
+import { passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { deviceRandomBytes, deviceSecretOf, isDeviceHash } from "@effectmq/security/core/DeviceSecret"
 import { passwordPolicyOf } from "@effectmq/security/TenantPasswords"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
-import { AdminError, audited, body, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
+import { AdminError, audited, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
+import { handle } from "../http/handle.js"
 
 /** Each is a change of its own; those that wait together are written together. */
 const addedAtOnceMax = 64
 const auditedNamesMax = 10
 
 /** Answers with all that was stored also where some fail, because a secret cannot be read later. */
-const addDevices = Effect.gen(function* () {
+const addDevices = handle(coreRoutes, "POST /devices", function* (request) {
   const tenantId = yield* tenant
-  const { names, rotate } = yield* body(AddDevicesBody)
+  const { names, rotate } = yield* request.body()
   const metadata = yield* Metadata
   const { submit } = yield* Controller
   if (!clusterHas(metadata.image(), "device-secrets")) {
@@ -70,13 +72,13 @@ const addDevices = Effect.gen(function* () {
   return HttpServerResponse.setHeader(ok(report), "cache-control", "no-store")
 })
 
-const showPolicy = Effect.gen(function* () {
+const showPolicy = handle(coreRoutes, "GET /password-policy", function* () {
   return okWithTag(passwordPolicyOf((yield* Metadata).image(), yield* tenant) ?? {})
 })
 
-const putPolicy = Effect.gen(function* () {
+const putPolicy = handle(coreRoutes, "PUT /password-policy", function* (request) {
   const tenantId = yield* tenant
-  const policy = yield* body(PasswordPolicy)
+  const policy = yield* request.body()
   const attempt = Effect.gen(function* () {
     const { revision = 0, value = {} } =
       Definitions.get((yield* Metadata).image(), passwordPolicies, tenantId, passwordPolicyName) ?? {}
@@ -89,8 +91,4 @@ const putPolicy = Effect.gen(function* () {
   return ok(policy)
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.post("/devices", addDevices),
-  HttpRouter.get("/password-policy", showPolicy),
-  HttpRouter.put("/password-policy", putPolicy)
-)
+export const router = HttpRouter.concatAll(addDevices, showPolicy, putPolicy)

@@ -1,18 +1,18 @@
 /**
  * `/trace`: the packets of one client, on whichever node it is, for a bounded time.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { randomId } from "@effectmq/metadata/Controller"
 import type { TraceLine } from "@effectmq/schemas/admin/Trace"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
-import { AdminError, audited, query } from "../http/AdminRequest.js"
+import { AdminError, audited } from "../http/AdminRequest.js"
+import { handle } from "../http/handle.js"
 import { ClientTraces, type NodeRecord } from "./ClientTraces.js"
 import { stillIn } from "../watches/EventsResource.js"
-import { TraceQuery } from "../http/Queries.js"
 
 const pollMs = 200
 /** An empty line is sent so often, that both sides notice the end of the connection. */
@@ -42,8 +42,8 @@ const linesOf = (records: ReadonlyArray<NodeRecord>, silent: Set<number>): Reado
 const toBytes = (lines: ReadonlyArray<TraceLine>): Buffer =>
   Buffer.from(`${lines.map((line) => JSON.stringify(line)).join("\n")}\n`)
 
-const trace = Effect.gen(function* () {
-  const { client: clientId, seconds } = yield* query(TraceQuery)
+export const router = handle(coreRoutes, "GET /trace", function* (request) {
+  const { client: clientId, seconds } = yield* request.query()
   const traces = yield* ClientTraces
   const holds = yield* stillIn
   const watchId = randomId()
@@ -75,5 +75,3 @@ const trace = Effect.gen(function* () {
     headers: { "cache-control": "no-store", "x-accel-buffering": "no" }
   })
 })
-
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/trace", trace))

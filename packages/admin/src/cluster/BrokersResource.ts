@@ -2,15 +2,15 @@
  * `GET /brokers`: each broker that answers, with its active alarms.
  */
 import { memoryUsage } from "node:process"
-import * as HttpRouter from "@effect/platform/HttpRouter"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import type { BrokerSummary } from "@effectmq/schemas/admin/Status"
-import * as Effect from "effect/Effect"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { ok } from "../http/AdminRequest.js"
 import { NodeState } from "../NodeState.js"
 import { ServerSettings } from "../ServerSettings.js"
+import { handle } from "../http/handle.js"
 
-const own = Effect.gen(function* () {
+export const router = handle(coreRoutes, "GET /brokers", function* () {
   const { settings } = (yield* ServerSettings).atStart
   const summary: BrokerSummary = {
     nodeId: settings["node.id"],
@@ -21,5 +21,3 @@ const own = Effect.gen(function* () {
   }
   return ok([summary])
 })
-
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/brokers", own))

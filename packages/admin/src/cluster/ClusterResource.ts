@@ -4,9 +4,8 @@
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import * as GroupControl from "@effectmq/cluster/GroupControl"
 import * as NodeRemoval from "@effectmq/cluster/NodeRemoval"
-import { BalanceBody, DrainBody, ReplicateBody } from "@effectmq/schemas/admin/ShardGroups"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import { AddNodeBody, TransferBody } from "@effectmq/schemas/admin/Cluster"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { holdingsOf } from "@effectmq/metadata/core/Holdings"
 import type { Image } from "@effectmq/metadata/core/Image"
@@ -18,8 +17,8 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
-import { audited, badRequest, body, done, ofMetadata, ok, pathPart, query } from "../http/AdminRequest.js"
-import { RemovalQuery } from "../http/Queries.js"
+import { audited, badRequest, done, ofMetadata, ok, pathPart } from "../http/AdminRequest.js"
+import { handle } from "../http/handle.js"
 
 /** Changes of the cluster belong to no tenant. */
 const auditedChange = (change: string, target: string | number) => audited("", change, String(target))
@@ -30,7 +29,7 @@ const rolesOf = ({ nodesById }: Image, nodeId: number) => {
   return node && NodeRole.literals.filter((role) => (role === "journal" ? node.isStoreless !== true : node.roles.includes(role)))
 }
 
-const status = Effect.gen(function* () {
+const status = handle(coreRoutes, "GET /cluster", function* () {
   const asked = yield* (yield* ClusterControl).status
   const metadata = yield* Metadata
   const image = metadata.image()
@@ -49,8 +48,8 @@ const status = Effect.gen(function* () {
   return ok({ ...answer, groups: staleMs === undefined ? groups : GroupControl.withoutQuorum(groups, staleMs), nodes })
 })
 
-const addNode = Effect.gen(function* () {
-  const node = yield* body(AddNodeBody)
+const addNode = handle(coreRoutes, "POST /cluster/nodes", function* (request) {
+  const node = yield* request.body()
   const cluster = yield* ClusterControl
   yield* Effect.mapError(cluster.addNode(node), ofMetadata)
   yield* auditedChange("cluster-node-add", `${node.nodeId}@${node.address}`)
@@ -61,7 +60,7 @@ const namedNode = Effect.flatMap(pathPart("nodeId"), (part) =>
   /^\d{1,10}$/.test(part) ? Effect.succeed(Number(part)) : Effect.fail(badRequest(`invalid node id: ${part}`))
 )
 
-const groups = Effect.gen(function* () {
+const groups = handle(coreRoutes, "GET /cluster/groups", function* () {
   const progress = (yield* ClusterContext).groups?.progress()
   const metadata = yield* Metadata
   const known = GroupControl.statusOf(metadata.image(), progress)
@@ -69,73 +68,73 @@ const groups = Effect.gen(function* () {
   return ok(staleMs === undefined ? known : GroupControl.withoutQuorum(known, staleMs))
 })
 
-const drain = Effect.gen(function* () {
-  const { cancel = false, nodeId } = yield* body(DrainBody)
+const drain = handle(coreRoutes, "POST /cluster/drain", function* (request) {
+  const { cancel = false, nodeId } = yield* request.body()
   const moves = yield* Effect.mapError(GroupControl.drain(nodeId, !cancel), ofMetadata)
   yield* auditedChange(cancel ? "cluster-drain-cancel" : "cluster-drain", nodeId)
   return ok(moves)
 })
 
-const balance = Effect.gen(function* () {
-  const { dryRun = false } = yield* body(BalanceBody)
+const balance = handle(coreRoutes, "POST /cluster/balance", function* (request) {
+  const { dryRun = false } = yield* request.body()
   const moves = yield* Effect.mapError(GroupControl.balance(dryRun), ofMetadata)
   if (!dryRun) yield* auditedChange("cluster-balance", `${moves.moves.length} groups`)
   return ok(moves)
 })
 
-const replicate = Effect.gen(function* () {
-  const { replicas } = yield* body(ReplicateBody)
+const replicate = handle(coreRoutes, "POST /cluster/replicate", function* (request) {
+  const { replicas } = yield* request.body()
   const moves = yield* Effect.mapError(GroupControl.replicate(replicas), ofMetadata)
   yield* auditedChange("cluster-replicate", replicas)
   return ok(moves)
 })
 
-const loss = Effect.gen(function* () {
+const loss = handle(coreRoutes, "GET /cluster/nodes/:nodeId/loss", function* () {
   const shared = (yield* ShardEngines).all.flatMap(({ isShared, name }) => (isShared === true ? [name] : []))
   const nodeId = yield* namedNode
   const image = yield* Effect.mapError((yield* Metadata).sync, ofMetadata)
   return ok({ ...GroupControl.lossOf(image, nodeId, shared), movesFirst: yield* NodeRemoval.isRunning(nodeId) })
 })
 
-const removeNode = Effect.gen(function* () {
+const removeNode = handle(coreRoutes, "DELETE /cluster/nodes/:nodeId", function* (request) {
   const nodeId = yield* namedNode
-  const { loss } = yield* query(RemovalQuery)
+  const { loss } = yield* request.query()
   yield* Effect.mapError(NodeRemoval.removeNode(nodeId, loss), ofMetadata)
   yield* auditedChange("cluster-node-remove", nodeId)
   return done
 })
 
-const transfer = Effect.gen(function* () {
-  const { nodeId } = yield* body(TransferBody)
+const transfer = handle(coreRoutes, "POST /cluster/leader", function* (request) {
+  const { nodeId } = yield* request.body()
   const cluster = yield* ClusterControl
   yield* Effect.mapError(cluster.transferLeadership(nodeId), ofMetadata)
   yield* auditedChange("cluster-leader", nodeId)
   return done
 })
 
-const takeSnapshot = Effect.gen(function* () {
+const takeSnapshot = handle(coreRoutes, "POST /cluster/snapshot", function* () {
   const cluster = yield* ClusterControl
   return ok(yield* Effect.mapError(cluster.takeSnapshot, ofMetadata))
 })
 
 /** The first piece is asked for before the answer begins, so that a refusal is told as one. */
-const exportSnapshot = Effect.gen(function* () {
+const exportSnapshot = handle(coreRoutes, "GET /cluster/export", function* () {
   const cluster = yield* ClusterControl
   yield* auditedChange("cluster-export", "metadata")
   const pieces = yield* Stream.runCollect(cluster.exportSnapshot).pipe(Effect.mapError(ofMetadata))
   return HttpServerResponse.uint8Array(Buffer.concat([...pieces]), { contentType: "application/octet-stream" })
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/cluster", status),
-  HttpRouter.post("/cluster/nodes", addNode),
-  HttpRouter.del("/cluster/nodes/:nodeId", removeNode),
-  HttpRouter.get("/cluster/nodes/:nodeId/loss", loss),
-  HttpRouter.get("/cluster/groups", groups),
-  HttpRouter.post("/cluster/drain", drain),
-  HttpRouter.post("/cluster/balance", balance),
-  HttpRouter.post("/cluster/replicate", replicate),
-  HttpRouter.post("/cluster/leader", transfer),
-  HttpRouter.post("/cluster/snapshot", takeSnapshot),
-  HttpRouter.get("/cluster/export", exportSnapshot)
+export const router = HttpRouter.concatAll(
+  status,
+  addNode,
+  removeNode,
+  loss,
+  groups,
+  drain,
+  balance,
+  replicate,
+  transfer,
+  takeSnapshot,
+  exportSnapshot
 )

@@ -4,26 +4,28 @@
 import { sameConfig } from "@effectmq/metadata/core/preconditions"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { EncryptionStatus, type NodeEncryption, RotationBegun } from "@effectmq/schemas/admin/Encryption"
+import type { NodeEncryption } from "@effectmq/schemas/admin/Encryption"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { KeyRotation } from "@effectmq/storage/KeyRotation"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { AdminError, audited, ok, readThenWrite } from "../http/AdminRequest.js"
-import { administrator, type Routes, viewer } from "../Routes.js"
+import type { Routes } from "../Routes.js"
 import { ServerSettings } from "../ServerSettings.js"
+import { handle, routesOf } from "../http/handle.js"
 
 const key = "encryption.keyGeneration"
 
 const ownStatus = Effect.map(Effect.serviceOption(KeyRotation), (rotation) => Option.getOrUndefined(rotation)?.status())
 
-const status = Effect.gen(function* () {
+const status = handle(coreRoutes, "GET /encryption", function* () {
   const node: NodeEncryption = { nodeId: (yield* ServerSettings).live.current["node.id"], keys: yield* ownStatus }
   return ok([node])
 })
 
 /** The generation is a setting of the cluster, so a node that is down rotates when it returns. */
-const rotate = Effect.gen(function* () {
+const rotate = handle(coreRoutes, "POST /encryption/rotate", function* () {
   const own = yield* ownStatus
   if (own === undefined) {
     const message = "this node does not encrypt: start it with encryption.keyFile or encryption.vault.url"
@@ -40,9 +42,6 @@ const rotate = Effect.gen(function* () {
   return ok({ generation })
 })
 
-export const routes: Routes = {
-  "GET /encryption": viewer("Encryption progress of each node", { answer: EncryptionStatus }),
-  "POST /encryption/rotate": administrator("Makes all nodes rewrite their data with new keys", { answer: RotationBegun })
-}
+export const router = HttpRouter.concatAll(status, rotate)
 
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/encryption", status), HttpRouter.post("/encryption/rotate", rotate))
+export const routes: Routes = routesOf(coreRoutes, router)

@@ -1,12 +1,13 @@
 /**
  * `/storage`: topics that lie in a store which outlives the cluster.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
 import * as TopicKeeper from "@effectmq/cluster/TopicKeeper"
 import { AdminError, audited, ok } from "../http/AdminRequest.js"
+import { handle } from "../http/handle.js"
 
-const open = Effect.gen(function* () {
+export const router = handle(coreRoutes, "POST /storage/open", function* () {
   const topics = yield* Effect.mapError(
     TopicKeeper.openAll,
     ({ _tag, message }) => new AdminError({ status: 503, error: _tag, message })
@@ -14,5 +15,3 @@ const open = Effect.gen(function* () {
   for (const { name, state, tenant } of topics) if (state === "opened") yield* audited(tenant, "topic-open", name)
   return ok(topics)
 })
-
-export const router = HttpRouter.empty.pipe(HttpRouter.post("/storage/open", open))

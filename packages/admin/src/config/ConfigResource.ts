@@ -3,7 +3,7 @@
  */
 import { levelOf } from "@effectmq/metadata/core/compatibility"
 import { sameConfig } from "@effectmq/metadata/core/preconditions"
-import { PutConfigBody } from "@effectmq/schemas/admin/Config"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { restartNote } from "@effectmq/schemas/config/AtStart"
 import { judgeChange, type StoredValue } from "@effectmq/schemas/config/DynamicSettings"
 import { environmentNameOf } from "@effectmq/schemas/config/Settings"
@@ -14,9 +14,10 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
+import { handle } from "../http/handle.js"
 import { runningEntries } from "./ConfigEntries.js"
 import { clashes, configuredNow, ServerSettings } from "../ServerSettings.js"
-import { AdminError, audited, badRequest, body, notFound, ok, pathPart, readThenWrite } from "../http/AdminRequest.js"
+import { AdminError, audited, badRequest, notFound, ok, readThenWrite } from "../http/AdminRequest.js"
 
 const entries = Effect.zipWith(ServerSettings, Metadata, (settings, metadata) =>
   runningEntries(withDefaultsAt(configuredNow(settings), levelOf(metadata.image())), settings.overlaid.current)
@@ -24,8 +25,8 @@ const entries = Effect.zipWith(ServerSettings, Metadata, (settings, metadata) =>
 
 const entryOf = (name: string) => Effect.map(entries, (all) => all.find((each) => each.key === name))
 
-const showKey = Effect.gen(function* () {
-  const name = yield* pathPart("key")
+const showKey = handle(coreRoutes, "GET /config/:key", function* (request) {
+  const name = request.params.key
   const entry = yield* entryOf(name)
   return entry === undefined ? yield* Effect.fail(notFound(`unknown configuration key ${name}`)) : ok(entry)
 })
@@ -53,9 +54,9 @@ const judged = (name: string, value: unknown) =>
 /** Two settings can each be valid alone and conflict with each other, so a change applies only to the configuration that it was judged with. */
 const otherKeysUnchanged = Effect.map(Metadata, (metadata) => [sameConfig(metadata.image())])
 
-const setKey = Effect.gen(function* () {
-  const name = yield* pathPart("key")
-  const wished = yield* body(PutConfigBody)
+const setKey = handle(coreRoutes, "PUT /config/:key", function* (request) {
+  const name = request.params.key
+  const wished = yield* request.body()
   const attempt = Effect.gen(function* () {
     const preconditions = yield* otherKeysUnchanged
     const value = yield* judged(name, wished.value ?? null)
@@ -66,12 +67,12 @@ const setKey = Effect.gen(function* () {
   const value = yield* readThenWrite(attempt)
   // Secrets cannot be set here, so the value may be told.
   yield* audited(defaultTenant, "config-set", name, JSON.stringify(value))
-  return ok(yield* entryOf(name))
+  return ok((yield* entryOf(name))!)
 })
 
 /** Answers with what holds instead; with nothing where the key is of another version. */
-const unsetKey = Effect.gen(function* () {
-  const name = yield* pathPart("key")
+const unsetKey = handle(coreRoutes, "DELETE /config/:key", function* (request) {
+  const name = request.params.key
   const attempt = Effect.gen(function* () {
     const preconditions = yield* otherKeysUnchanged
     yield* judged(name, undefined)
@@ -82,9 +83,9 @@ const unsetKey = Effect.gen(function* () {
   return ok((yield* entryOf(name)) ?? null)
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/config", Effect.map(entries, ok)),
-  HttpRouter.get("/config/:key", showKey),
-  HttpRouter.put("/config/:key", setKey),
-  HttpRouter.del("/config/:key", unsetKey)
+export const router = HttpRouter.concatAll(
+  handle(coreRoutes, "GET /config", () => Effect.map(entries, ok)),
+  showKey,
+  setKey,
+  unsetKey
 )

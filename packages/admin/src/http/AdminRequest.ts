@@ -5,6 +5,7 @@ import { retryOnConflict } from "@effectmq/metadata/retryOnConflict"
 import { fingerprintOf } from "@effectmq/metadata/core/preconditions"
 import { isConflict } from "@effectmq/metadata/core/expectationOf"
 import { areMoving } from "@effectmq/cluster/ShardGroups"
+import { TenantQuery } from "@effectmq/schemas/admin/Queries"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import { borrowSpace, type Messaging } from "@effectmq/messaging/Messaging"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
@@ -27,7 +28,6 @@ import { AdminCaller } from "../callers/AdminCaller.js"
 import { bodyText } from "./bodyText.js"
 import { firstPortionOf, type LazyFragment, responseOf } from "../watches/internal/Portion.js"
 import { encodeList, encodeObject, type Items, parseInSlices } from "./internal/slicedJson.js"
-import { TenantQuery } from "./Queries.js"
 
 export class AdminError extends Data.TaggedError("AdminError")<{
   readonly status: number
@@ -78,7 +78,7 @@ export const readThenWrite = <A, R>(
 const entityTagOf = (value: unknown): string => `"${fingerprintOf(value)}"`
 
 /** Answers with an `ETag`, which a client that computes a change from the value sends back as `If-Match`. The tag depends on `state` alone. */
-export const okWithTag = (value: unknown, state: unknown = value) =>
+export const okWithTag = <A>(value: A, state: unknown = value): Answer<A> =>
   HttpServerResponse.setHeader(ok(value), "etag", entityTagOf(state))
 
 /** Checks the request's `If-Match` (RFC 9110, section 13.1.1). `current` is undefined if the object does not exist. */
@@ -119,7 +119,7 @@ export const bodyLimits: JsonLimits = { valuesMax: 100_000, depthMax: 200 }
 /** Of the line and the headers of one request: a client id of 65,535 bytes fits into its path, however it is escaped. */
 export const headerBytesMax = 256 * 1024
 
-interface BodyOptions {
+export interface BodyOptions {
   readonly bytesMax?: number
   readonly valuesMax?: number
   /** The setting that these limits come from. A refusal names it. */
@@ -224,27 +224,37 @@ export const audited = (tenantId: string, change: string, target: string, detail
 export const pathPart = (name: string): Effect.Effect<string, never, HttpRouter.RouteContext> =>
   Effect.map(HttpRouter.params, (params) => params[name] ?? "")
 
+declare const answerType: unique symbol
+
+/** A response whose JSON is an `A`. The member exists only for the compiler, which compares it with the route's declared answer. */
+export interface Answer<A> extends HttpServerResponse.HttpServerResponse {
+  readonly [answerType]?: () => A
+}
+
 const json = (value: unknown, status: number) =>
   HttpServerResponse.text(stringifyWithBigInts(value), { status, contentType: "application/json" })
 
-export const ok = (value: unknown) => json(value, 200)
+export const ok = <A>(value: A): Answer<A> => json(value, 200)
 
 /**
  * As `ok` for a list that may be long. Its items are converted and serialised while the client reads, which may be after the route has
  * returned. A failure after the first 256 KiB closes the connection. `weightOf` tells for how many items one counts that contains lists itself.
  */
-export const okList = <A, E = never>(
+export const okList = <A, E = never, B = A>(
   items: Items<A, E>,
-  convert: (item: A) => unknown = (item) => item,
+  convert?: (item: A) => B,
   weightOf?: (item: A) => number
-) => Effect.map(firstPortionOf(encodeList(items, convert, 0, weightOf)), responseOf)
+): Effect.Effect<Answer<ReadonlyArray<B>>, E> =>
+  Effect.map(firstPortionOf(encodeList(items, convert ?? ((item) => item), 0, weightOf)), responseOf)
+
+type Collected<A> = { [K in keyof A]: A[K] extends Stream<infer Item, unknown> ? ReadonlyArray<Item> : A[K] }
 
 /** The same for an object whose members may be long lists, or streams of items that fail with `E`. */
-export const okWithLists = <E = never>(value: object) =>
+export const okWithLists = <E = never, A extends object = object>(value: A): Effect.Effect<Answer<Collected<A>>, E> =>
   Effect.map(firstPortionOf(encodeObject(value) as Stream<LazyFragment, E>), responseOf)
 
-export const created = (value: unknown) => json(value, 201)
-export const done = HttpServerResponse.empty({ status: 204 })
+export const created = <A>(value: A): Answer<A> => json(value, 201)
+export const done: Answer<undefined> = HttpServerResponse.empty({ status: 204 })
 
 export const errorResponse = (error: AdminError) =>
   HttpServerResponse.unsafeJson(

@@ -2,7 +2,7 @@
  * `/openapi.json`: the admin API for programs that read OpenAPI 3.1, made from the table of routes and so from the schemas that check requests.
  */
 import { AdminErrorBody } from "@effectmq/schemas/admin/AdminError"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
 import * as JSONSchema from "effect/JSONSchema"
 import type * as Schema from "effect/Schema"
@@ -10,6 +10,7 @@ import * as SchemaAST from "effect/SchemaAST"
 import { version } from "@effectmq/schemas/Version"
 import { ok } from "./AdminRequest.js"
 import type { Routes, RouteWords } from "../Routes.js"
+import { handle } from "./handle.js"
 
 /** Named schemas that others refer to. */
 const definitions: Record<string, JSONSchema.JsonSchema7> = {}
@@ -110,5 +111,5 @@ export const router = (routes: Routes) => {
     made ??= openApi(routes)
     return ok(made)
   })
-  return HttpRouter.get(HttpRouter.empty, "/openapi.json", describe)
+  return handle(coreRoutes, "GET /openapi.json", () => describe)
 }

@@ -4,10 +4,10 @@
 import type { AlarmSummary } from "@effectmq/schemas/admin/Alarms"
 import type { Alarm } from "@effectmq/metrics/Alarms"
 import { Alarms } from "@effectmq/metrics/Alarms"
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import * as Effect from "effect/Effect"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { NodeState } from "../NodeState.js"
 import { ok } from "../http/AdminRequest.js"
+import { handle } from "../http/handle.js"
 
 interface Answer {
   readonly active: ReadonlyArray<AlarmSummary>
@@ -16,16 +16,11 @@ interface Answer {
 
 const summaryOf = (alarm: Alarm): AlarmSummary => ({ ...alarm, clearedAtMs: alarm.clearedAtMs ?? null })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get(
-    "/alarms",
-    Effect.gen(function* () {
-      const alarms = yield* Alarms
-      const { ofProcesses } = yield* NodeState
-      const own: Answer = { active: alarms.active().map(summaryOf), history: alarms.history().map(summaryOf) }
-      const others = ofProcesses === undefined ? [] : yield* ofProcesses("/api/v1/alarms")
-      const all = [own, ...others.map((text) => JSON.parse(text) as Answer)]
-      return ok({ active: all.flatMap(({ active }) => active), history: all.flatMap(({ history }) => history) })
-    })
-  )
-)
+export const router = handle(coreRoutes, "GET /alarms", function* () {
+  const alarms = yield* Alarms
+  const { ofProcesses } = yield* NodeState
+  const own: Answer = { active: alarms.active().map(summaryOf), history: alarms.history().map(summaryOf) }
+  const others = ofProcesses === undefined ? [] : yield* ofProcesses("/api/v1/alarms")
+  const all = [own, ...others.map((text) => JSON.parse(text) as Answer)]
+  return ok({ active: all.flatMap(({ active }) => active), history: all.flatMap(({ history }) => history) })
+})

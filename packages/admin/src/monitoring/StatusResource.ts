@@ -4,7 +4,7 @@
 import type { Status } from "@effectmq/schemas/admin/Status"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
 import { memoryUsage } from "node:process"
 import { resolve } from "node:path"
@@ -13,6 +13,7 @@ import { ServerSettings } from "../ServerSettings.js"
 import { version } from "@effectmq/schemas/Version"
 import { ok } from "../http/AdminRequest.js"
 import { sumStatus } from "../forwarding/sumFigures.js"
+import { handle } from "../http/handle.js"
 
 export const status = Effect.gen(function* () {
   const state = yield* NodeState
@@ -40,4 +41,4 @@ export const status = Effect.gen(function* () {
   return sumStatus(answer, others)
 })
 
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/status", Effect.map(status, ok)))
+export const router = handle(coreRoutes, "GET /status", () => Effect.map(status, ok))

@@ -9,38 +9,30 @@ import * as Interceptor from "@effectmq/messaging/Interceptor"
 import { standInClientId } from "@effectmq/messaging/StandIn"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type AmqpRouting, RouteTrial, Subscribers, TryRouteBody } from "@effectmq/schemas/admin/Routing"
+import type { AmqpRouting, Subscribers, TryRouteBody } from "@effectmq/schemas/admin/Routing"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Option from "effect/Option"
-import { AdminError, badRequest, body, knownTenant, ok, query, tenant } from "../http/AdminRequest.js"
+import { AdminError, badRequest, knownTenant, ok, tenant } from "../http/AdminRequest.js"
+import { handle, routesOf } from "../http/handle.js"
 import { typedContent } from "../topics/internal/typedContent.js"
 import { subscribersListedMax, sumSubscribers } from "../forwarding/ListOrder.js"
 import { ServedProtocols } from "../Protocol.js"
-import { SubscribersQuery, TenantQuery } from "../http/Queries.js"
-import { type Routes, viewer } from "../Routes.js"
+import type { Routes } from "../Routes.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { connectionOf } from "./TrialRights.js"
 import { ClusterLook } from "../watches/Watches.js"
 
 export { ClusterLook }
 
-export const routes: Routes = {
-  "POST /routing/try": viewer("Where a message would go, and what would stop it; changes nothing", {
-    query: TenantQuery,
-    body: TryRouteBody,
-    answer: RouteTrial
-  }),
-  "GET /subscribers": viewer("The MQTT subscribers that a topic matches", { query: SubscribersQuery, answer: Subscribers })
-}
-
-const listSubscribers = Effect.gen(function* () {
-  const { topic, ...wished } = yield* query(SubscribersQuery)
+const listSubscribers = handle(coreRoutes, "GET /subscribers", function* (request) {
+  const { topic, ...wished } = yield* request.query()
   const tenantId = yield* knownTenant(wished.tenant)
   const problem = topicNameError(topic, { lengthMax: 65_535, levelsMax: 65_535 })
   if (problem !== undefined) return yield* badRequest(`invalid topic name: ${problem}`)
@@ -77,9 +69,9 @@ const destinationOf = ({ destination, key, protocol, retain }: TryRouteBody): De
       ? { to: "mqtt", topic: destination, retain }
       : { to: "topic", topic: destination, key }
 
-const tryRoute = Effect.gen(function* () {
+const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
   const tenantId = yield* tenant
-  const asked = yield* body(TryRouteBody)
+  const asked = yield* request.body()
   const { address, clientId, groups, key, protocol, retain, user } = asked
   if (protocol === "mqtt" && key !== undefined) return yield* badRequest("an MQTT message has no key")
   if (protocol !== "mqtt" && retain === true) return yield* badRequest("only an MQTT message can be retained")
@@ -135,7 +127,6 @@ const tryRoute = Effect.gen(function* () {
   return ok(yield* explorer.explore(protocol, destinationOf(asked), message))
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.post("/routing/try", tryRoute),
-  HttpRouter.get("/subscribers", listSubscribers)
-)
+export const router = HttpRouter.concatAll(tryRoute, listSubscribers)
+
+export const routes: Routes = routesOf(coreRoutes, router)

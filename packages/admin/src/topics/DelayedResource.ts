@@ -1,6 +1,7 @@
 /**
  * `/delayed`: messages that are published later.
  */
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { deniesTopic } from "@effectmq/security/Authorizer"
 import { spacesOf } from "../http/AdminRequest.js"
 import type { DelayedSummary, DelayedView } from "@effectmq/schemas/admin/Messages"
@@ -9,9 +10,9 @@ import { Messaging } from "@effectmq/messaging/Messaging"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import { audited, done, notFound, ok, pathPart, query, tenant } from "../http/AdminRequest.js"
+import { audited, done, notFound, ok, pathPart, tenant } from "../http/AdminRequest.js"
 import { checkMayRead, checkNotDenied } from "../callers/CallerRights.js"
-import { DelayedQuery } from "../http/Queries.js"
+import { handle } from "../http/handle.js"
 import { messageContent, messageSummary } from "./RetainedResource.js"
 
 /** Each shard group of a cluster counts its ids by itself, so there they end with the group's. */
@@ -42,8 +43,8 @@ const summaryOf = ({ dueMs, id, message, scheduling }: DelayedEntry, suffix: str
   return { id: id + suffix, dueMs, ...summary, publishedAtMs: scheduling?.receivedAtMs ?? summary.publishedAtMs }
 }
 
-const listDelayed = Effect.gen(function* () {
-  const wished = yield* query(DelayedQuery)
+const listDelayed = handle(coreRoutes, "GET /delayed", function* (request) {
+  const wished = yield* request.query()
   const entries = yield* soonestIn(wished.tenant, wished.limit + 1)
   return ok({
     messages: entries.slice(0, wished.limit).map(({ entry, suffix }) => summaryOf(entry, suffix)),
@@ -64,7 +65,7 @@ const named = Effect.gen(function* () {
 
 const unknown = (id: string) => notFound(`delayed message ${id} not found`)
 
-const showDelayed = Effect.gen(function* () {
+const showDelayed = handle(coreRoutes, "GET /delayed/:id", function* () {
   const { entry, suffix } = yield* named
   const { topic } = entry.message
   // Which queues the message of a delayed exchange is for is not known before it is due.
@@ -74,10 +75,10 @@ const showDelayed = Effect.gen(function* () {
   return ok(view)
 })
 
-const cancelDelayed = Effect.gen(function* () {
+const cancelDelayed = handle(coreRoutes, "DELETE /delayed/:id", function* (request) {
   const tenantId = yield* tenant
   const { delayed, entry } = yield* named
-  const id = yield* pathPart("id")
+  const { id } = request.params
   const { topic } = entry.message
   yield* checkNotDenied(tenantId, `cancel a message for ${topic}`, (permissions) => deniesTopic(permissions, "publish", topic))
   if (!delayed.cancel(entry.id)) return yield* Effect.fail(unknown(id))
@@ -85,8 +86,4 @@ const cancelDelayed = Effect.gen(function* () {
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/delayed", listDelayed),
-  HttpRouter.get("/delayed/:id", showDelayed),
-  HttpRouter.del("/delayed/:id", cancelDelayed)
-)
+export const router = HttpRouter.concatAll(listDelayed, showDelayed, cancelDelayed)

@@ -6,9 +6,9 @@ import type { History as Answer, HistorySample } from "@effectmq/schemas/admin/H
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Meters } from "@effectmq/metrics/Meters"
 import { memoryByPart, memoryGauge } from "@effectmq/schemas/admin/Memory"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { directoryBytes, diskSpace } from "@effectmq/storage/disk/DiskSpace"
 import { repeatEvery } from "@effectmq/schemas/Ticks"
-import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -19,6 +19,7 @@ import { parentNodeOf } from "../cluster/ProcessLayout.js"
 import { ServedProtocols } from "../Protocol.js"
 import { sumHistory } from "../forwarding/sumFigures.js"
 import { isLoading } from "@effectmq/metrics/StoredGauges"
+import { handle } from "../http/handle.js"
 
 const intervalMs = 5000
 const samplesMax = 360
@@ -94,15 +95,10 @@ export const layer: Layer.Layer<History, never, Meters | ServedProtocols | Metad
   })
 )
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get(
-    "/history",
-    Effect.gen(function* () {
-      const samples = (yield* History).samples()
-      const { ofProcesses } = yield* NodeState
-      if (ofProcesses === undefined) return ok({ samples })
-      const others = (yield* ofProcesses("/api/v1/history")).map((text) => (JSON.parse(text) as Answer).samples)
-      return ok({ samples: sumHistory(samples, others) })
-    })
-  )
-)
+export const router = handle(coreRoutes, "GET /history", function* () {
+  const samples = (yield* History).samples()
+  const { ofProcesses } = yield* NodeState
+  if (ofProcesses === undefined) return ok({ samples })
+  const others = (yield* ofProcesses("/api/v1/history")).map((text) => (JSON.parse(text) as Answer).samples)
+  return ok({ samples: sumHistory(samples, others) })
+})

@@ -3,35 +3,24 @@
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { BrokerPublisher, type PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
-import { ProduceBody, RecordPage } from "@effectmq/schemas/admin/Records"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { AdminCaller } from "../callers/AdminCaller.js"
-import { AdminError, audited, badRequest, body, done, ok, pathPart, query, tenant } from "../http/AdminRequest.js"
+import { AdminError, audited, badRequest, done, ok, tenant } from "../http/AdminRequest.js"
 import { callerClientId, callerPermissions, checkMayReadTopic } from "../callers/CallerRights.js"
+import { handle, routesOf } from "../http/handle.js"
 import { browseTopic } from "./internal/browseTopic.js"
 import { typedContent } from "./internal/typedContent.js"
 import { ServedProtocols } from "../Protocol.js"
-import { BrowseQuery, TenantQuery } from "../http/Queries.js"
-import { operator, type Routes, viewer } from "../Routes.js"
+import type { Routes } from "../Routes.js"
 import { show } from "./TopicsResource.js"
-
-export const routes: Routes = {
-  "GET /records/:name": viewer("A page of a topic, of all partitions; needs the right to read it", {
-    query: BrowseQuery,
-    answer: RecordPage
-  }),
-  "POST /records/:name": operator("Produces a record; needs the right to write the topic", {
-    query: TenantQuery,
-    body: ProduceBody
-  })
-}
 
 const codecs = Effect.map(ServedProtocols, (served) => [...served.values()].find((one) => one.codecs !== undefined)?.codecs)
 
-const browse = Effect.gen(function* () {
-  const wanted = yield* query(BrowseQuery)
-  const topic = yield* show(wanted.tenant, yield* pathPart("name"))
+const browse = handle(coreRoutes, "GET /records/:name", function* (request) {
+  const wanted = yield* request.query()
+  const topic = yield* show(wanted.tenant, request.params.name)
   yield* checkMayReadTopic(topic)
   if ((wanted.partition ?? 0) >= topic.partitions) {
     return yield* badRequest(`topic ${topic.name} has partitions 0 to ${topic.partitions - 1}, not ${wanted.partition}`)
@@ -49,9 +38,9 @@ const errorByCode = {
 /** Clients and proxies take 503 to mean that the request had no effect. */
 const outcomeUnknown = { status: 504, error: "OutcomeUnknown" } as const
 
-const produce = Effect.gen(function* () {
-  const { key, subject, ...typed } = yield* body(ProduceBody)
-  const topic = yield* show(yield* tenant, yield* pathPart("name"))
+const produce = handle(coreRoutes, "POST /records/:name", function* (request) {
+  const { key, subject, ...typed } = yield* request.body()
+  const topic = yield* show(yield* tenant, request.params.name)
   const permissions = yield* callerPermissions(topic.tenant)
   const publisher = yield* Effect.mapError(
     Effect.serviceOptional(BrokerPublisher),
@@ -76,4 +65,6 @@ const produce = Effect.gen(function* () {
   return done
 })
 
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/records/:name", browse), HttpRouter.post("/records/:name", produce))
+export const router = HttpRouter.concatAll(browse, produce)
+
+export const routes: Routes = routesOf(coreRoutes, router)

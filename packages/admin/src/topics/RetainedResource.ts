@@ -1,6 +1,7 @@
 /**
  * `/retained`: the retained messages of a tenant. A topic is one part of the path, encoded.
  */
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { deniesTopic } from "@effectmq/security/Authorizer"
 import { spacesOf } from "../http/AdminRequest.js"
 import type { RetainedSummary, RetainedView } from "@effectmq/schemas/admin/Messages"
@@ -14,9 +15,9 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "../ServerSettings.js"
-import { AdminError, audited, badRequest, done, notFound, ok, pathPart, query, spaceOf, tenant } from "../http/AdminRequest.js"
+import { AdminError, audited, badRequest, done, notFound, ok, spaceOf, tenant } from "../http/AdminRequest.js"
 import { checkMayRead, checkNotDenied } from "../callers/CallerRights.js"
-import { RetainedQuery } from "../http/Queries.js"
+import { handle } from "../http/handle.js"
 
 export const messageSummary = (message: Message): RetainedSummary => ({
   topic: message.topic,
@@ -61,8 +62,8 @@ const findOne = (space: TenantSpace, topic: string) =>
     message === undefined ? Effect.fail(notFound(`no message is retained for ${topic}`)) : Effect.succeed(message)
   )
 
-const listRetained = Effect.gen(function* () {
-  const wished = yield* query(RetainedQuery)
+const listRetained = handle(coreRoutes, "GET /retained", function* (request) {
+  const wished = yield* request.query()
   const settings = (yield* ServerSettings).live.current
   const limits = { levelsMax: settings["mqtt.topicLevelsMax"], lengthMax: settings["mqtt.topicLengthMax"] }
   const problem = filterError(wished.filter, limits)
@@ -75,19 +76,19 @@ const listRetained = Effect.gen(function* () {
   })
 })
 
-const showRetained = Effect.gen(function* () {
+const showRetained = handle(coreRoutes, "GET /retained/:topic", function* (request) {
   const space = yield* spaceOf(yield* Messaging, yield* tenant)
-  const topic = yield* pathPart("topic")
+  const { topic } = request.params
   yield* checkMayRead(space.tenant, `the topic ${topic}`, (permissions) => permissions.subscribe(topic))
   const message = yield* findOne(space, topic)
   const view: RetainedView = { ...messageSummary(message), ...messageContent(message) }
   return ok(view)
 })
 
-const deleteRetained = Effect.gen(function* () {
+const deleteRetained = handle(coreRoutes, "DELETE /retained/:topic", function* (request) {
   const tenantId = yield* tenant
   const spaces = yield* spacesOf(yield* Messaging, tenantId)
-  const topic = yield* pathPart("topic")
+  const { topic } = request.params
   yield* checkNotDenied(tenantId, `delete the message of ${topic}`, (permissions) => deniesTopic(permissions, "publish", topic))
   const [first] = spaces
   if (first?.peers?.retained !== undefined && !isNodeFigure(topic)) {
@@ -104,8 +105,4 @@ const deleteRetained = Effect.gen(function* () {
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/retained", listRetained),
-  HttpRouter.get("/retained/:topic", showRetained),
-  HttpRouter.del("/retained/:topic", deleteRetained)
-)
+export const router = HttpRouter.concatAll(listRetained, showRetained, deleteRetained)

@@ -4,24 +4,24 @@
 import { filterError } from "@effectmq/messaging/core/TopicFilter"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { SealedDestination, sealedDestinations, sealedName } from "@effectmq/schemas/metadata/Sealing"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import { audited, badRequest, decoded, done, notFound, ofMetadata, ok, pathPart, tenant } from "../http/AdminRequest.js"
-import { TenantQuery } from "../http/Queries.js"
-import { administrator, type Routes, viewer } from "../Routes.js"
+import type { Routes } from "../Routes.js"
+import { handle, routesOf } from "../http/handle.js"
 
 const destination = Effect.flatMap(Effect.all({ target: pathPart("target"), name: pathPart("name") }), (parts) =>
   decoded(SealedDestination, parts, false)
 )
 
-const list = Effect.gen(function* () {
+const list = handle(coreRoutes, "GET /sealed", function* () {
   const tenantId = yield* tenant
   return ok(Definitions.list((yield* Metadata).image(), sealedDestinations, tenantId).map(({ value }) => value))
 })
 
-const put = Effect.gen(function* () {
+const put = handle(coreRoutes, "PUT /sealed/:target/:name", function* () {
   const [tenantId, wished] = [yield* tenant, yield* destination]
   const problem = wished.target === "filter" ? filterError(wished.name, { lengthMax: 1000, levelsMax: 1000 }) : undefined
   if (problem !== undefined) return yield* Effect.fail(badRequest(problem))
@@ -33,7 +33,7 @@ const put = Effect.gen(function* () {
   return ok(wished)
 })
 
-const remove = Effect.gen(function* () {
+const remove = handle(coreRoutes, "DELETE /sealed/:target/:name", function* () {
   const [tenantId, name] = [yield* tenant, sealedName(yield* destination)]
   if (Definitions.get((yield* Metadata).image(), sealedDestinations, tenantId, name) === undefined) {
     return yield* Effect.fail(notFound(`${name} does not require sealed payloads`))
@@ -43,19 +43,6 @@ const remove = Effect.gen(function* () {
   return done
 })
 
-const query = TenantQuery
+export const router = HttpRouter.concatAll(list, put, remove)
 
-export const routes: Routes = {
-  "GET /sealed": viewer("Destinations that require sealed payloads", { query, answer: Schema.Array(SealedDestination) }),
-  "PUT /sealed/:target/:name": administrator("Makes a topic, filter or exchange refuse unsealed payloads", {
-    query,
-    answer: SealedDestination
-  }),
-  "DELETE /sealed/:target/:name": administrator("Accepts any payload again", { query })
-}
-
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/sealed", list),
-  HttpRouter.put("/sealed/:target/:name", put),
-  HttpRouter.del("/sealed/:target/:name", remove)
-)
+export const routes: Routes = routesOf(coreRoutes, router)

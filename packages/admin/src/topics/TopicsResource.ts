@@ -2,9 +2,9 @@
  * `/topics`, their partitions and what is stored in them.
  */
 import { expectationOf } from "@effectmq/metadata/core/expectationOf"
-import { ConfigureTopicBody, CreateTopicBody } from "@effectmq/schemas/admin/Topics"
 import { storageOfTopic, type TopicStorage } from "@effectmq/cluster/storageOfTopic"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { streamOfTopic, type Topic, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import { identityOf, topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
@@ -18,7 +18,6 @@ import * as Effect from "effect/Effect"
 import {
   audited,
   badRequest,
-  body,
   checkIfMatch,
   created,
   done,
@@ -28,18 +27,16 @@ import {
   ok,
   okList,
   okWithTag,
-  pathPart,
-  query,
   readThenWrite,
   tenant
 } from "../http/AdminRequest.js"
 import { checkMayRead, checkMayReadTopic, checkNotDenied, deniesWriting } from "../callers/CallerRights.js"
+import { handle } from "../http/handle.js"
 import { checkMayConfigure, checkMayCreate } from "./internal/checkTopicRetention.js"
 import { isForwarded } from "./internal/isForwarded.js"
 import { listTopicDetails } from "./internal/listTopicDetails.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { namesOf } from "../http/NamePages.js"
-import { NamesQuery, RecordsQuery } from "../http/Queries.js"
 import * as TopicShards from "./TopicShards.js"
 
 export const show = (tenantId: string, name: string) =>
@@ -50,16 +47,16 @@ export const show = (tenantId: string, name: string) =>
       : Effect.succeed(topic)
   })
 
-const listTopics = Effect.gen(function* () {
-  const wished = yield* query(NamesQuery)
+const listTopics = handle(coreRoutes, "GET /topics", function* (request) {
+  const wished = yield* request.query()
   const tenantId = yield* knownTenant(wished.tenant)
   const topics = (yield* Metadata).image().topicsByName.values()
   const isWanted = (topic: Topic) => topic.tenant === tenantId && !isInternalTopic(topic.name)
   return yield* okList(yield* namesOf(topics, (topic) => topic.name, wished, isWanted))
 })
 
-const showTopic = Effect.gen(function* () {
-  const topic = yield* show(yield* tenant, yield* pathPart("name"))
+const showTopic = handle(coreRoutes, "GET /topics/:name", function* (request) {
+  const topic = yield* show(yield* tenant, request.params.name)
   return okWithTag(topic, expectationOf(topic))
 })
 
@@ -97,11 +94,11 @@ const checkMayBind = (tenantId: string, name: string, filter: string, stream?: s
     yield* checkMayRead(tenantId, what, (permissions) => permissions.subscribe(filter))
   })
 
-const createTopic = Effect.gen(function* () {
+const createTopic = handle(coreRoutes, "PUT /topics/:name", function* (request) {
   const tenantId = yield* tenant
-  const name = yield* pathPart("name")
+  const { name } = request.params
   if (isReservedTopic(name)) return yield* Effect.fail(badRequest(`the name ${name} is reserved`))
-  const { replicas, ...wished } = yield* body(CreateTopicBody)
+  const { replicas, ...wished } = yield* request.body()
   if (typeof wished.mqttFilter === "string") {
     // The filter would decide who may read what the broker copies here.
     if (holdsCopies(name)) yield* checkMayRead(tenantId, `the topic ${name}`, (permissions) => permissions.subscribe(name))
@@ -119,10 +116,10 @@ const createTopic = Effect.gen(function* () {
   return created(yield* show(tenantId, name))
 })
 
-const configureTopic = Effect.gen(function* () {
+const configureTopic = handle(coreRoutes, "PATCH /topics/:name", function* (request) {
   const tenantId = yield* tenant
-  const name = yield* pathPart("name")
-  const { replicas: asked, ...wished } = yield* body(ConfigureTopicBody)
+  const { name } = request.params
+  const { replicas: asked, ...wished } = yield* request.body()
   // The rights and the engine are checked against the topic as it is, so the change applies only to that state.
   const attempt = Effect.gen(function* () {
     const before = yield* show(tenantId, name)
@@ -149,20 +146,20 @@ const configureTopic = Effect.gen(function* () {
   return ok(yield* show(tenantId, name))
 })
 
-const partitionsOfTopic = Effect.gen(function* () {
-  return ok(yield* TopicShards.partitions(yield* show(yield* tenant, yield* pathPart("name"))))
+const partitionsOfTopic = handle(coreRoutes, "GET /topics/:name/partitions", function* (request) {
+  return ok(yield* TopicShards.partitions(yield* show(yield* tenant, request.params.name)))
 })
 
-const readTopic = Effect.gen(function* () {
-  const { from, limit, tenant: tenantId, ...rest } = yield* query(RecordsQuery)
-  const topic = yield* show(tenantId, yield* pathPart("name"))
+const readTopic = handle(coreRoutes, "GET /topics/:name/records", function* (request) {
+  const { from, limit, tenant: tenantId, ...rest } = yield* request.query()
+  const topic = yield* show(tenantId, request.params.name)
   yield* checkMayReadTopic(topic)
   return ok(yield* TopicShards.read(topic, { ...rest, offset: from, limit }))
 })
 
-const deleteTopic = Effect.gen(function* () {
+const deleteTopic = handle(coreRoutes, "DELETE /topics/:name", function* (request) {
   const tenantId = yield* tenant
-  const name = yield* pathPart("name")
+  const { name } = request.params
   const topic = yield* show(tenantId, name)
   yield* checkNotDenied(tenantId, `delete the topic ${name}`, (permissions) => deniesWriting(permissions, topic))
   const controller = yield* Controller
@@ -173,13 +170,13 @@ const deleteTopic = Effect.gen(function* () {
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/topics", listTopics),
-  HttpRouter.get("/topic-details", listTopicDetails),
-  HttpRouter.get("/topics/:name", showTopic),
-  HttpRouter.get("/topics/:name/partitions", partitionsOfTopic),
-  HttpRouter.get("/topics/:name/records", readTopic),
-  HttpRouter.put("/topics/:name", createTopic),
-  HttpRouter.patch("/topics/:name", configureTopic),
-  HttpRouter.del("/topics/:name", deleteTopic)
+export const router = HttpRouter.concatAll(
+  listTopics,
+  listTopicDetails,
+  showTopic,
+  partitionsOfTopic,
+  readTopic,
+  createTopic,
+  configureTopic,
+  deleteTopic
 )

@@ -1,9 +1,9 @@
 /**
  * `/events`: what other paths answer, as server-sent events, again whenever it has changed.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { sameData } from "@effectmq/schemas/config/Live"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import { makePause } from "@effectmq/schemas/Ticks"
@@ -13,11 +13,11 @@ import * as Queue from "effect/Queue"
 import * as Stream from "effect/Stream"
 import { AdminCaller, mayAs } from "../callers/AdminCaller.js"
 import { bearerOf, disconnect, sameText } from "../callers/AdminGuard.js"
-import { AdminError, query } from "../http/AdminRequest.js"
+import { AdminError } from "../http/AdminRequest.js"
 import { AdminServer } from "../AdminServer.js"
+import { handle } from "../http/handle.js"
 import { bytesOfAnswer, unbrokenSlicesOf } from "./internal/answerBytes.js"
 import { portionBytes } from "./internal/Portion.js"
-import { EventsQuery } from "../http/Queries.js"
 import { isSignInToken } from "../callers/SignIns.js"
 import { type Answer, Watches } from "./Watches.js"
 
@@ -113,8 +113,8 @@ const tooMany = () =>
     message: "too many event streams are open: close some dashboard pages, or raise admin.watchedPathsMax"
   })
 
-const events = Effect.gen(function* () {
-  const { watch } = yield* query(EventsQuery)
+export const router = handle(coreRoutes, "GET /events", function* (request) {
+  const { watch } = yield* request.query()
   const paths = new Set(typeof watch === "string" ? [watch] : watch)
   const caller = yield* AdminCaller
   const role = (["administrator", "operator", "viewer"] as const).find((each) => mayAs(caller, each)) ?? "viewer"
@@ -157,5 +157,3 @@ const events = Effect.gen(function* () {
     headers: { "cache-control": "no-store", "x-accel-buffering": "no" }
   })
 })
-
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/events", events))

@@ -4,9 +4,9 @@
 import { closeConnection, closeReason } from "@effectmq/admin/clients/ConnectionsResource"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
-import { knownTenant, notFound, ok, okList, pathPart, query, tenant } from "@effectmq/admin/http/AdminRequest"
+import { knownTenant, notFound, ok, okList, tenant } from "@effectmq/admin/http/AdminRequest"
 import { pageOf } from "@effectmq/admin/http/NamePages"
-import { NamesQuery, TenantQuery } from "@effectmq/admin/http/Queries"
+import { handle } from "@effectmq/admin/http/handle"
 import { changesOf, ratesOf, Samples } from "@effectmq/admin/monitoring/Rates"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import type { AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
@@ -18,8 +18,9 @@ import type {
   AmqpQueueSums
 } from "@effectmq/schemas/admin/AmqpDetails"
 import { inSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import type { NamesQuery } from "@effectmq/schemas/admin/Queries"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import type { AmqpClient } from "../server/AmqpClient.js"
 import { AmqpServer } from "../AmqpServer.js"
 import { tableToJson } from "../amqp091/codec/JsonTable.js"
@@ -39,27 +40,7 @@ import { awaitCounts } from "./internal/awaitCounts.js"
 import { hasCounts } from "../cluster/internal/knownCounts.js"
 import { checkCountsReadable } from "./internal/checkCountsReadable.js"
 
-export const ConnectionDetailsQuery = Schema.Struct({
-  ...TenantQuery.fields,
-  id: Schema.optional(Schema.String),
-  /** Only the consumers of this queue, with their channels and connections; at most 200 connections of each node. */
-  queue: Schema.optional(Schema.String)
-})
-
-const count = (fallback: number, max: number) =>
-  Schema.optionalWith(Schema.NumberFromString.pipe(Schema.int(), Schema.between(0, max)), { default: () => fallback })
-
-export const QueueRangeQuery = Schema.Struct({
-  ...TenantQuery.fields,
-  /** A part of the name, or with `regex` a regular expression. Case is ignored. */
-  name: Schema.optional(Schema.String),
-  regex: Schema.optional(Schema.BooleanFromString),
-  reverse: Schema.optional(Schema.BooleanFromString),
-  /** Adds the sums over all queues of the virtual host. */
-  sums: Schema.optional(Schema.BooleanFromString),
-  skip: count(0, Number.MAX_SAFE_INTEGER),
-  limit: count(100, 1000)
-})
+export { ConnectionDetailsQuery, QueueRangeQuery } from "@effectmq/schemas/admin/routes/amqpRoutes"
 
 const consumingConnectionsMax = 200
 
@@ -138,13 +119,12 @@ const exchangeDetailsIn = (host: VirtualHost) => {
   })
 }
 
-const wishedPage = Effect.gen(function* () {
-  const wished = yield* query(NamesQuery)
+const wishedPage = Effect.fnUntraced(function* (wished: typeof NamesQuery.Type) {
   return { wished: { ...wished, limit: wished.limit ?? 1000 }, host: yield* hostOf(yield* knownTenant(wished.tenant)) }
 })
 
-const listQueues = Effect.gen(function* () {
-  const { host, wished } = yield* wishedPage
+const listQueues = handle(amqpRoutes, "GET /amqp/details/queues", function* (request) {
+  const { host, wished } = yield* wishedPage(yield* request.query())
   const { queuesByName } = host.topology
   const { items } = yield* pageOf(queuesByName.values(), ({ definition }) => definition.name, wished)
   yield* awaitCounts(items)
@@ -179,8 +159,8 @@ const sumsOf = (host: VirtualHost): Effect.Effect<AmqpQueueSums> =>
   })
 
 /** Only the names of the other queues are looked at. */
-const queueRange = Effect.gen(function* () {
-  const { limit, name = "", regex = false, reverse = false, skip, sums, tenant: tenantId } = yield* query(QueueRangeQuery)
+const queueRange = handle(amqpRoutes, "GET /amqp/details/queue-range", function* (request) {
+  const { limit, name = "", regex = false, reverse = false, skip, sums, tenant: tenantId } = yield* request.query()
   const host = yield* hostOf(yield* knownTenant(tenantId))
   const { queuesByName } = host.topology
   const all = [...queuesByName.keys()]
@@ -198,22 +178,22 @@ const queueRange = Effect.gen(function* () {
   return ok(sums === true ? { ...range, sums: yield* sumsOf(host) } : range)
 })
 
-const showQueue = Effect.gen(function* () {
+const showQueue = handle(amqpRoutes, "GET /amqp/details/queues/:name", function* (request) {
   const host = yield* hostOf(yield* tenant)
-  const hosted = yield* openQueueNamed(host, yield* pathPart("name"))
+  const hosted = yield* openQueueNamed(host, request.params.name)
   yield* checkCountsReadable(host, [hosted])
   return ok((yield* queueDetailsIn(host))(hosted))
 })
 
-const listExchanges = Effect.gen(function* () {
-  const { host, wished } = yield* wishedPage
+const listExchanges = handle(amqpRoutes, "GET /amqp/details/exchanges", function* (request) {
+  const { host, wished } = yield* wishedPage(yield* request.query())
   const { items } = yield* pageOf(host.topology.exchangesByName.values(), ({ name }) => name, wished)
   return yield* okList(items, exchangeDetailsIn(host))
 })
 
-const showExchange = Effect.gen(function* () {
+const showExchange = handle(amqpRoutes, "GET /amqp/details/exchanges/:name", function* (request) {
   const host = yield* hostOf(yield* tenant)
-  const name = yield* pathPart("name")
+  const { name } = request.params
   return ok(exchangeDetailsIn(host)(yield* attempt(() => host.exchangeNamed(name === "amq.default" ? "" : name))))
 })
 
@@ -228,8 +208,8 @@ const visibleClients = (tenantId: string) =>
     }
   })
 
-const listConnections = Effect.gen(function* () {
-  const wished = yield* query(ConnectionDetailsQuery)
+const listConnections = handle(amqpRoutes, "GET /amqp-connections", function* (request) {
+  const wished = yield* request.query()
   const clients = yield* visibleClients(yield* knownTenant(wished.tenant))
   const [nodeId, node] = [(yield* settings)["node.id"], ownRabbitNodeName(yield* settings)]
   const found: Array<AmqpConnectionSummary> = []
@@ -256,8 +236,8 @@ const listConnections = Effect.gen(function* () {
   return yield* okList(found, undefined, weightOf)
 })
 
-const endConnection = Effect.gen(function* () {
-  const [tenantId, id, reason] = [yield* tenant, yield* pathPart("id"), yield* closeReason]
+const endConnection = handle(amqpRoutes, "DELETE /amqp-connections/:id", function* (request) {
+  const [tenantId, id, reason] = [yield* tenant, request.params.id, yield* closeReason]
   const { "node.id": nodeId } = yield* settings
   for (const client of yield* visibleClients(tenantId)) {
     if (`amqp-${nodeId}-${client.id}` === id) return yield* closeConnection(tenantId, client, reason)
@@ -265,12 +245,12 @@ const endConnection = Effect.gen(function* () {
   return yield* notFound(`there is no connection ${id}`)
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/amqp/details/queues", listQueues),
-  HttpRouter.get("/amqp/details/queue-range", queueRange),
-  HttpRouter.get("/amqp/details/queues/:name", showQueue),
-  HttpRouter.get("/amqp/details/exchanges", listExchanges),
-  HttpRouter.get("/amqp/details/exchanges/:name", showExchange),
-  HttpRouter.get("/amqp-connections", listConnections),
-  HttpRouter.del("/amqp-connections/:id", endConnection)
+export const router = HttpRouter.concatAll(
+  listQueues,
+  queueRange,
+  showQueue,
+  listExchanges,
+  showExchange,
+  listConnections,
+  endConnection
 )

@@ -2,14 +2,15 @@
  * `/amqp-labels`: description and tags of a virtual host.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, body, done, ok, readThenWrite, tenant } from "@effectmq/admin/http/AdminRequest"
+import { audited, done, ok, readThenWrite, tenant } from "@effectmq/admin/http/AdminRequest"
+import { handle } from "@effectmq/admin/http/handle"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { AmqpLabels, amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"
+import { amqpRoutes, type PatchAmqpLabelsBody } from "@effectmq/schemas/admin/routes/amqpRoutes"
+import { type AmqpLabels, amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 
-export const PatchAmqpLabelsBody = Schema.partial(AmqpLabels)
+export { PatchAmqpLabelsBody } from "@effectmq/schemas/admin/routes/amqpRoutes"
 
 /** Changes the given fields and keeps the others. Writes nothing if nothing changes. */
 export const putLabels = (tenantId: string, name: string, given: typeof PatchAmqpLabelsBody.Type) =>
@@ -25,7 +26,7 @@ export const putLabels = (tenantId: string, name: string, given: typeof PatchAmq
     yield* Definitions.change(tenantId, [step])
   }).pipe(readThenWrite)
 
-const show = Effect.gen(function* () {
+const show = handle(amqpRoutes, "GET /amqp-labels", function* () {
   return ok(Definitions.get((yield* Metadata).image(), amqpLabels, yield* tenant, "host")?.value ?? noLabels)
 })
 
@@ -36,8 +37,8 @@ const put = (labels: typeof PatchAmqpLabelsBody.Type) =>
     return done
   })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/amqp-labels", show),
-  HttpRouter.put("/amqp-labels", Effect.flatMap(body(AmqpLabels), put)),
-  HttpRouter.patch("/amqp-labels", Effect.flatMap(body(PatchAmqpLabelsBody), put))
+export const router = HttpRouter.concatAll(
+  show,
+  handle(amqpRoutes, "PUT /amqp-labels", (request) => Effect.flatMap(request.body(), put)),
+  handle(amqpRoutes, "PATCH /amqp-labels", (request) => Effect.flatMap(request.body(), put))
 )

@@ -1,13 +1,15 @@
 /**
  * `/amqp/publish` and `/amqp/queues/:name/get`. Beside the role, a caller who is a user needs the rights that its AMQP client would need.
  */
+import { handle } from "@effectmq/admin/http/handle"
 import type { Delivery, Publisher, Queue } from "@effectmq/queues/Queue"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
-import { AdminError, audited, badRequest, body, ok, pathPart, tenant, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
+import { AdminError, audited, badRequest, ok, tenant, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
 import { callerClientId as clientId, principalIn } from "@effectmq/admin/callers/CallerRights"
-import { AmqpGetBody, type AmqpMessageView, AmqpPublishBody } from "@effectmq/schemas/admin/AmqpDetails"
+import type { AmqpMessageView, AmqpPublishBody } from "@effectmq/schemas/admin/AmqpDetails"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import * as Effect from "effect/Effect"
 import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
 import { AmqpServer } from "../AmqpServer.js"
@@ -77,8 +79,8 @@ const messageOf = ({ exchange, isText = false, payload, properties, routingKey }
     )
   })
 
-const publish = Effect.gen(function* () {
-  const given = yield* body(AmqpPublishBody, { bytesMax: publishBytesMax, hasBigInts: true })
+const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
+  const given = yield* request.body({ bytesMax: publishBytesMax, hasBigInts: true })
   const { context, host, rights, tenantId, user } = yield* access
   const blocked = context.blockedBy()
   if (blocked !== undefined) return yield* unavailable(`publishers are blocked: ${blocked}`)
@@ -148,10 +150,10 @@ export const viewOf = (
 }
 
 /** All are held until the last is read, so that none comes twice, and each returns to its old place. */
-const get = Effect.gen(function* () {
-  const { count, payloadBytesMax = Number.POSITIVE_INFINITY, settle } = yield* body(AmqpGetBody)
+const get = handle(amqpRoutes, "POST /amqp/queues/:name/get", function* (request) {
+  const { count, payloadBytesMax = Number.POSITIVE_INFINITY, settle } = yield* request.body()
   const { host, rights, tenantId, user } = yield* access
-  const name = yield* pathPart("name")
+  const { name } = request.params
   const { queue } = yield* attempt(() => host.queueNamed(name, undefined))
   const where = `queue '${name}' in vhost '${host.name}'`
   if (rights?.read(name) === false) return yield* refused(`read access to ${where} refused for user '${user}'`)
@@ -191,7 +193,4 @@ const get = Effect.gen(function* () {
   return ok(views)
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.post("/amqp/publish", publish),
-  HttpRouter.post("/amqp/queues/:name/get", get)
-)
+export const router = HttpRouter.concatAll(publish, get)

@@ -2,12 +2,12 @@
  * `/amqp/queues/:name/messages` shows the head of a queue and changes nothing. `/send-back` returns its dead letters.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, body, knownTenant, ok, pathPart, query, tenant } from "@effectmq/admin/http/AdminRequest"
+import { audited, knownTenant, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerPermissions, checkMayRead } from "@effectmq/admin/callers/CallerRights"
-import { PeekQuery } from "@effectmq/admin/http/Queries"
+import { handle } from "@effectmq/admin/http/handle"
 import type { PeekedMessage } from "@effectmq/queues/Queue"
-import { AmqpSendBackBody } from "@effectmq/schemas/admin/AmqpDetails"
 import { shownBytesMax } from "@effectmq/schemas/admin/Records"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { mayUseName } from "@effectmq/security/Authorizer"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Effect from "effect/Effect"
@@ -32,8 +32,8 @@ const readableQueue = (tenantId: string) =>
     return { host, queue }
   })
 
-const peek = Effect.gen(function* () {
-  const wished = yield* query(PeekQuery)
+const peek = handle(amqpRoutes, "GET /amqp/queues/:name/messages", function* (request) {
+  const wished = yield* request.query()
   const { queue } = yield* readableQueue(yield* knownTenant(wished.tenant))
   const peeked = yield* asked<ReadonlyArray<PeekedMessage> | undefined>((done) =>
     queue.peek?.(wished.limit, (messages) => done(undefined, messages))
@@ -47,8 +47,8 @@ const peek = Effect.gen(function* () {
   )
 })
 
-const sendBackLetters = Effect.gen(function* () {
-  const { count } = yield* body(AmqpSendBackBody)
+const sendBackLetters = handle(amqpRoutes, "POST /amqp/queues/:name/send-back", function* (request) {
+  const { count } = yield* request.body()
   const tenantId = yield* tenant
   const { host, queue } = yield* readableQueue(tenantId)
   // An exclusive queue is its connection's alone.
@@ -60,7 +60,4 @@ const sendBackLetters = Effect.gen(function* () {
   return ok(result)
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/amqp/queues/:name/messages", peek),
-  HttpRouter.post("/amqp/queues/:name/send-back", sendBackLetters)
-)
+export const router = HttpRouter.concatAll(peek, sendBackLetters)

@@ -2,6 +2,9 @@
  * `/amqp`: the queues, exchanges, bindings and policies of a tenant's virtual host. They are made as a client would make them, so that the
  * same rules hold.
  */
+import { handle, type RouteRequest } from "@effectmq/admin/http/handle"
+import type { NamesQuery } from "@effectmq/schemas/admin/Queries"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { tableToJson } from "../amqp091/codec/JsonTable.js"
 import { policyKind } from "../Definitions.js"
 import type { Binding } from "../exchanges/Binding.js"
@@ -9,14 +12,7 @@ import type { Exchange } from "../exchanges/Exchange.js"
 import { isSamePolicy } from "../hosts/Policies.js"
 import type { HostedQueue, Topology } from "../exchanges/Topology.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
-import {
-  AmqpBindingBody,
-  type AmqpExchangeSummary,
-  type AmqpQueueSummary,
-  PutAmqpExchangeBody,
-  PutAmqpPolicyBody,
-  PutAmqpQueueBody
-} from "@effectmq/schemas/admin/Amqp"
+import type { AmqpExchangeSummary, AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
@@ -24,22 +20,8 @@ import * as AmqpImport from "./AmqpImport.js"
 import { bind, checkedTable, declareExchange, declareQueue, policyProblem, unbind } from "./AmqpDeclarations.js"
 import { asked, attempt, hostOf, isDetached, preconditionFailed } from "./AmqpHost.js"
 import { checkMayBind, checkMayDiscard, checkMayPassOn, checkMaySetPolicy } from "./AmqpRouteRights.js"
-import {
-  audited,
-  body,
-  created,
-  done,
-  knownTenant,
-  notFound,
-  ok,
-  okList,
-  pathPart,
-  query,
-  tenant
-} from "@effectmq/admin/http/AdminRequest"
+import { audited, created, done, knownTenant, notFound, ok, okList, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
 import { firstOf, pageOf } from "@effectmq/admin/http/NamePages"
-import { BindingsQuery, NamesQuery, TenantQuery } from "@effectmq/admin/http/Queries"
-import * as Schema from "effect/Schema"
 import { purgeQueue as purge, type QueueCounts } from "@effectmq/queues/Queue"
 import { emptyTable } from "../amqp091/codec/FieldTable.js"
 import { AmqpError } from "../amqp091/codec/ReplyCode.js"
@@ -58,9 +40,7 @@ import { awaitCounts } from "./internal/awaitCounts.js"
 import { hasCounts, knownCounts } from "../cluster/internal/knownCounts.js"
 import { checkCountsReadable } from "./internal/checkCountsReadable.js"
 
-const condition = Schema.optional(Schema.BooleanFromString)
-export const DeleteExchangeQuery = Schema.Struct({ ...TenantQuery.fields, ifUnused: condition })
-export const DeleteQueueQuery = Schema.Struct({ ...DeleteExchangeQuery.fields, ifEmpty: condition })
+export { DeleteExchangeQuery, DeleteQueueQuery } from "@effectmq/schemas/admin/routes/amqpRoutes"
 
 const host = Effect.flatMap(tenant, hostOf)
 
@@ -101,30 +81,29 @@ export const openQueueNamed = (vhost: VirtualHost, name: string) =>
   )
 
 /** The wished page of names, of the virtual host that is asked for. */
-const wishedNames = Effect.gen(function* () {
-  const wished = yield* query(NamesQuery)
+const wishedNames = Effect.fnUntraced(function* (wished: typeof NamesQuery.Type) {
   const vhost = yield* hostOf(yield* knownTenant(wished.tenant))
   return { wished, vhost, topology: vhost.topology }
 })
 
-const listQueues = Effect.gen(function* () {
-  const { topology, vhost, wished } = yield* wishedNames
+const listQueues = handle(amqpRoutes, "GET /amqp/queues", function* (request) {
+  const { topology, vhost, wished } = yield* wishedNames(yield* request.query())
   const { items } = yield* pageOf(topology.queuesByName.values(), ({ definition }) => definition.name, wished)
   yield* awaitCounts(items)
   yield* checkCountsReadable(vhost, items)
   return yield* okList(items, (hosted) => queueSummaryIn(vhost, hosted))
 })
 
-const showQueue = Effect.gen(function* () {
+const showQueue = handle(amqpRoutes, "GET /amqp/queues/:name", function* (request) {
   const vhost = yield* host
-  const hosted = yield* openQueueNamed(vhost, yield* pathPart("name"))
+  const hosted = yield* openQueueNamed(vhost, request.params.name)
   yield* checkCountsReadable(vhost, [hosted])
   return ok(queueSummaryIn(vhost, hosted))
 })
 
-const putQueue = Effect.gen(function* () {
-  const given = yield* body(PutAmqpQueueBody, { hasBigInts: true })
-  const name = yield* pathPart("name")
+const putQueue = handle(amqpRoutes, "PUT /amqp/queues/:name", function* (request) {
+  const given = yield* request.body({ hasBigInts: true })
+  const { name } = request.params
   yield* checkMayPassOn(name, given.arguments["x-dead-letter-exchange"])
   const declared = { name, ...given, arguments: yield* checkedTable(given.arguments, name) }
   yield* checkAsClient((client) => queueToDeclare(client, declared, { isServerNamed: false, isExclusive: false }))
@@ -135,10 +114,10 @@ const putQueue = Effect.gen(function* () {
   return created(queueSummaryIn(vhost, hosted))
 })
 
-const deleteQueue = Effect.gen(function* () {
-  const { ifEmpty, ifUnused, tenant } = yield* query(DeleteQueueQuery)
+const deleteQueue = handle(amqpRoutes, "DELETE /amqp/queues/:name", function* (request) {
+  const { ifEmpty, ifUnused, tenant } = yield* request.query()
   const vhost = yield* hostOf(yield* knownTenant(tenant))
-  const hosted = yield* queueNamed(vhost, yield* pathPart("name"))
+  const hosted = yield* queueNamed(vhost, request.params.name)
   yield* checkAsClient((client) => {
     checkQueueDelete(client, hosted.definition.name)
     client.host.queueNamed(hosted.definition.name, undefined)
@@ -159,8 +138,8 @@ const deleteQueue = Effect.gen(function* () {
   return ok({ messages, isUncounted })
 })
 
-const purgeQueue = Effect.gen(function* () {
-  const { definition, queue } = yield* queueNamed(yield* host, yield* pathPart("name"))
+const purgeQueue = handle(amqpRoutes, "POST /amqp/queues/:name/purge", function* (request) {
+  const { definition, queue } = yield* queueNamed(yield* host, request.params.name)
   yield* checkAsClient((client) => {
     if (!client.rights.read(definition.name)) throw client.connection.refused("read", `queue '${definition.name}'`)
     client.host.queueNamed(definition.name, undefined)
@@ -176,8 +155,8 @@ const purgeQueue = Effect.gen(function* () {
   return ok({ messages })
 })
 
-const listExchanges = Effect.gen(function* () {
-  const { topology, wished } = yield* wishedNames
+const listExchanges = handle(amqpRoutes, "GET /amqp/exchanges", function* (request) {
+  const { topology, wished } = yield* wishedNames(yield* request.query())
   const { items } = yield* pageOf(topology.exchangesByName.values(), ({ name }) => name, wished)
   return yield* okList(
     items,
@@ -188,9 +167,9 @@ const listExchanges = Effect.gen(function* () {
   )
 })
 
-const putExchange = Effect.gen(function* () {
-  const given = yield* body(PutAmqpExchangeBody, { hasBigInts: true })
-  const name = yield* pathPart("name")
+const putExchange = handle(amqpRoutes, "PUT /amqp/exchanges/:name", function* (request) {
+  const given = yield* request.body({ hasBigInts: true })
+  const { name } = request.params
   yield* checkMayPassOn(name, given.arguments["alternate-exchange"])
   const table = yield* checkedTable(given.arguments, name)
   yield* checkAsClient((client) => checkExchangeDeclare(client, name, table))
@@ -199,9 +178,9 @@ const putExchange = Effect.gen(function* () {
   return created({ name, ...given })
 })
 
-const deleteExchange = Effect.gen(function* () {
-  const name = yield* pathPart("name")
-  const { ifUnused = false, tenant } = yield* query(DeleteExchangeQuery)
+const deleteExchange = handle(amqpRoutes, "DELETE /amqp/exchanges/:name", function* (request) {
+  const { name } = request.params
+  const { ifUnused = false, tenant } = yield* request.query()
   const vhost = yield* hostOf(yield* knownTenant(tenant))
   const exchange = yield* attempt(() => vhost.exchangeNamed(name))
   if (name.startsWith("amq.")) return yield* Effect.fail(notFound(`${name} always exists`))
@@ -221,8 +200,8 @@ function* bindingsTo(topology: Topology, destination: string): Generator<Binding
   yield* topology.eachBindingTo("exchange", destination)
 }
 
-const listBindings = Effect.gen(function* () {
-  const { destination, limit, source, tenant } = yield* query(BindingsQuery)
+const listBindings = handle(amqpRoutes, "GET /amqp/bindings", function* (request) {
+  const { destination, limit, source, tenant } = yield* request.query()
   const { topology } = yield* hostOf(yield* knownTenant(tenant))
   const isWanted = (binding: Binding) =>
     (source === undefined || binding.source === source) && (destination === undefined || binding.destination === destination)
@@ -240,16 +219,16 @@ const listBindings = Effect.gen(function* () {
   }))
 })
 
-const addBinding = Effect.gen(function* () {
-  const binding = yield* body(AmqpBindingBody, { hasBigInts: true })
+const addBinding = handle(amqpRoutes, "POST /amqp/bindings", function* (request) {
+  const binding = yield* request.body({ hasBigInts: true })
   const binder = yield* checkMayBind(binding)
   yield* bind(yield* host, binding, () => binder && [binder])
   yield* audited(yield* tenant, "amqp-binding-put", `${binding.source} to ${binding.destination}`)
   return created(binding)
 })
 
-const deleteBinding = Effect.gen(function* () {
-  const binding = yield* body(AmqpBindingBody, { hasBigInts: true })
+const deleteBinding = handle(amqpRoutes, "POST /amqp/bindings/delete", function* (request) {
+  const binding = yield* request.body({ hasBigInts: true })
   yield* checkAsClient((client) => checkBinding(client, { ...binding, arguments: emptyTable }))
   yield* checkMayDiscard(yield* tenant, "exchange", binding.source)
   yield* checkMayDiscard(yield* tenant, binding.destinationKind, binding.destination)
@@ -269,10 +248,10 @@ const listPolicies = (isOperator: boolean) =>
     )
   )
 
-const putPolicy = (isOperator: boolean) =>
+const putPolicy = (isOperator: boolean) => (request: RouteRequest<"PUT /amqp/policies/:name">) =>
   Effect.gen(function* () {
-    const given = yield* body(PutAmqpPolicyBody, { hasBigInts: true })
-    const name = yield* pathPart("name")
+    const given = yield* request.body({ hasBigInts: true })
+    const { name } = request.params
     yield* checkMaySetPolicy(given.definition)
     const vhost = yield* host
     const policy = { name, ...given, definition: yield* checkedTable(given.definition), isOperator }
@@ -300,23 +279,23 @@ const deletePolicy = (isOperator: boolean) =>
     return done
   })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/amqp/queues", listQueues),
-  HttpRouter.get("/amqp/queues/:name", showQueue),
-  HttpRouter.put("/amqp/queues/:name", putQueue),
-  HttpRouter.del("/amqp/queues/:name", deleteQueue),
-  HttpRouter.post("/amqp/queues/:name/purge", purgeQueue),
-  HttpRouter.get("/amqp/exchanges", listExchanges),
-  HttpRouter.put("/amqp/exchanges/:name", putExchange),
-  HttpRouter.del("/amqp/exchanges/:name", deleteExchange),
-  HttpRouter.get("/amqp/bindings", listBindings),
-  HttpRouter.post("/amqp/bindings", addBinding),
-  HttpRouter.post("/amqp/bindings/delete", deleteBinding),
-  HttpRouter.get("/amqp/policies", listPolicies(false)),
-  HttpRouter.put("/amqp/policies/:name", putPolicy(false)),
-  HttpRouter.del("/amqp/policies/:name", deletePolicy(false)),
-  HttpRouter.get("/amqp/operator-policies", listPolicies(true)),
-  HttpRouter.put("/amqp/operator-policies/:name", putPolicy(true)),
-  HttpRouter.del("/amqp/operator-policies/:name", deletePolicy(true)),
-  HttpRouter.post("/amqp/definitions", AmqpImport.importDefinitions)
+export const router = HttpRouter.concatAll(
+  listQueues,
+  showQueue,
+  putQueue,
+  deleteQueue,
+  purgeQueue,
+  listExchanges,
+  putExchange,
+  deleteExchange,
+  listBindings,
+  addBinding,
+  deleteBinding,
+  handle(amqpRoutes, "GET /amqp/policies", () => listPolicies(false)),
+  handle(amqpRoutes, "PUT /amqp/policies/:name", putPolicy(false)),
+  handle(amqpRoutes, "DELETE /amqp/policies/:name", () => deletePolicy(false)),
+  handle(amqpRoutes, "GET /amqp/operator-policies", () => listPolicies(true)),
+  handle(amqpRoutes, "PUT /amqp/operator-policies/:name", putPolicy(true)),
+  handle(amqpRoutes, "DELETE /amqp/operator-policies/:name", () => deletePolicy(true)),
+  handle(amqpRoutes, "POST /amqp/definitions", () => AmqpImport.importDefinitions)
 )

@@ -1,15 +1,13 @@
 /**
  * `/amqp/routing`: the exchanges and queues that a message would reach, for the route explorer. Exchanges are shown no message, so none remembers it.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import { badRequest, knownTenant, ok, query } from "@effectmq/admin/http/AdminRequest"
-import { TenantQuery } from "@effectmq/admin/http/Queries"
+import { badRequest, knownTenant, ok } from "@effectmq/admin/http/AdminRequest"
+import { handle } from "@effectmq/admin/http/handle"
 import { TrialRights } from "@effectmq/admin/routing/TrialRights"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Queue } from "@effectmq/queues/Queue"
-import { type AmqpRouting, AmqpTrial, type RouteStep } from "@effectmq/schemas/admin/Routing"
-import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
+import type { AmqpRouting, AmqpTrial, RouteStep } from "@effectmq/schemas/admin/Routing"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { AmqpServer } from "../AmqpServer.js"
 import { emptyTable } from "../amqp091/codec/FieldTable.js"
 import type { NameRights } from "../server/ConnectionContext.js"
@@ -26,7 +24,7 @@ import { hostOf, isDetached } from "./AmqpHost.js"
 import { unavailable } from "./AmqpMessagesResource.js"
 import { hasCounts } from "../cluster/internal/knownCounts.js"
 
-export const RoutingQuery = Schema.Struct({ ...TenantQuery.fields, trial: Schema.parseJson(AmqpTrial) })
+export { RoutingQuery } from "@effectmq/schemas/admin/routes/amqpRoutes"
 
 const stepsMax = 50
 
@@ -113,8 +111,8 @@ const stepsOf = (trial: Trial, from: Exchange, route: Route): Pick<AmqpRouting, 
   return { steps, unlisted: queues.size }
 }
 
-const showRouting = Effect.gen(function* () {
-  const { tenant, trial: asked } = yield* query(RoutingQuery)
+export const router = handle(amqpRoutes, "GET /amqp/routing", function* (request) {
+  const { tenant, trial: asked } = yield* request.query()
   const { operatorAccess } = yield* AmqpServer
   const host = yield* hostOf(yield* knownTenant(tenant))
   if (operatorAccess === undefined || isDetached(host)) return yield* unavailable(`vhost '${host.name}' is down: try again later`)
@@ -152,5 +150,3 @@ const showRouting = Effect.gen(function* () {
   }
   return ok(routing)
 })
-
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/amqp/routing", showRouting))

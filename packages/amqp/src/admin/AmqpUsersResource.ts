@@ -7,6 +7,8 @@
  * - A user is created together with the rules that limit it or after them, and is deleted together with them or before them.
  * - Only the password of the account in `default` is copied to other tenants. A tenant's administrator may have chosen any other.
  */
+import { handle, type RouteRequest } from "@effectmq/admin/http/handle"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { sortInSteps } from "@effectmq/schemas/sortInSteps"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
@@ -17,13 +19,11 @@ import {
   AdminError,
   audited,
   badRequest,
-  body,
   done,
   notFound,
   ok,
   okList,
   pathPart,
-  query,
   readThenWrite,
   tenant
 } from "@effectmq/admin/http/AdminRequest"
@@ -34,14 +34,12 @@ import { forgetAmqpUser, hasPassword, secretsOf } from "@effectmq/admin/access/U
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import { amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { PatchAmqpUserLimitsBody } from "@effectmq/schemas/admin/AmqpCluster"
-import * as Details from "@effectmq/schemas/admin/AmqpDetails"
+import type * as Details from "@effectmq/schemas/admin/AmqpDetails"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import { changeAccounts, ruleSteps } from "./internal/changeAccounts.js"
 import { changeLimits } from "./internal/HostsResource.js"
 import { noRights, type Rights, rightsReader } from "./internal/userRights.js"
@@ -51,10 +49,7 @@ import { putLabels } from "./AmqpLabelsResource.js"
 import { passwordHashOf } from "./import/importUsers.js"
 import { expressionOf, permissionRules } from "./import/permissionRules.js"
 
-export const UsersQuery = Schema.Struct({ secrets: Schema.optional(Schema.Literal("true")) })
-
-/** With `keepPasswords`, the password is only for a new account in `default`. Existing accounts keep theirs. */
-export const PutUserQuery = Schema.Struct({ keepPasswords: Schema.optional(Schema.Literal("true")) })
+export { UsersQuery, PutUserQuery } from "@effectmq/schemas/admin/routes/amqpRoutes"
 
 const image = Effect.map(Metadata, (metadata) => metadata.image())
 
@@ -104,8 +99,8 @@ const summaryOf = (
   return { name, role, tags, tenants, limits: userLimitsOf(of, name), ...(passwordHash === undefined ? {} : { passwordHash }) }
 }
 
-const listUsers = Effect.gen(function* () {
-  const withHashes = (yield* query(UsersQuery)).secrets !== undefined
+const listUsers = handle(amqpRoutes, "GET /amqp-users", function* (request) {
+  const withHashes = (yield* request.query()).secrets !== undefined
   if (withHashes && !mayAs(yield* AdminCaller, "administrator")) {
     return yield* new AdminError({
       status: 403,
@@ -126,7 +121,7 @@ const named = Effect.gen(function* () {
   return users.length > 0 ? { name, users } : yield* notFound(`there is no user ${name}`)
 })
 
-const showUser = Effect.gen(function* () {
+const showUser = handle(amqpRoutes, "GET /amqp-users/:name", function* () {
   return ok(summaryOf(yield* image, (yield* named).users, yield* rightsReader))
 })
 
@@ -201,10 +196,10 @@ const storeAccounts = (name: string, given: typeof Details.PutAmqpUserBody.Type,
     for (const user of users) if (user !== home) yield* store(user.tenant, user)
   })
 
-const putUser = Effect.gen(function* () {
-  const name = yield* pathPart("name")
-  const given = yield* body(Details.PutAmqpUserBody)
-  yield* readThenWrite(storeAccounts(name, given, (yield* query(PutUserQuery)).keepPasswords !== undefined))
+const putUser = Effect.fnUntraced(function* (request: RouteRequest<"PUT /amqp-users/:name">) {
+  const { name } = request.params
+  const given = yield* request.body()
+  yield* readThenWrite(storeAccounts(name, given, (yield* request.query()).keepPasswords !== undefined))
   if (given.tags !== undefined) yield* putLabels(defaultTenant, `user/${name}`, { ...noLabels, tags: given.tags })
   return done
 })
@@ -226,8 +221,8 @@ const deleteUser = Effect.gen(function* () {
   return done
 })
 
-const patchLimits = Effect.gen(function* () {
-  const change = yield* body(PatchAmqpUserLimitsBody)
+const patchLimits = Effect.fnUntraced(function* (request: RouteRequest<"PATCH /amqp-users/:name/limits">) {
+  const change = yield* request.body()
   const { name } = yield* named
   yield* changeLimits(defaultTenant, `user/${name}`, change)
   yield* audited(defaultTenant, "amqp-user-limits-put", name, JSON.stringify(change))
@@ -269,9 +264,9 @@ const storePermission = (tenantId: string, given: typeof Details.PutAmqpPermissi
     yield* audited(tenantId, "amqp-permission-put", name, JSON.stringify({ permission, topics }))
   })
 
-const putPermission = Effect.gen(function* () {
+const putPermission = Effect.fnUntraced(function* (request: RouteRequest<"PATCH /amqp-users/:name/permissions">) {
   const tenantId = yield* tenant
-  const given = yield* body(Details.PutAmqpPermissionBody)
+  const given = yield* request.body()
   const { name } = yield* named
   for (const pattern of [...Object.values(given.permission ?? {}), given.topic?.write ?? "", given.topic?.read ?? ""]) {
     if (expressionOf(pattern) === undefined) return yield* badRequest(`the pattern '${pattern}' cannot be read`)
@@ -283,11 +278,11 @@ const putPermission = Effect.gen(function* () {
 /** The changes of one process take turns, so that only nodes compete with each other. */
 const inTurn = inTurns(1)
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/amqp-users", listUsers),
-  HttpRouter.get("/amqp-users/:name", showUser),
-  HttpRouter.put("/amqp-users/:name", inTurn(putUser)),
-  HttpRouter.del("/amqp-users/:name", inTurn(deleteUser)),
-  HttpRouter.patch("/amqp-users/:name/limits", inTurn(patchLimits)),
-  HttpRouter.patch("/amqp-users/:name/permissions", inTurn(putPermission))
+export const router = HttpRouter.concatAll(
+  listUsers,
+  showUser,
+  handle(amqpRoutes, "PUT /amqp-users/:name", (request) => inTurn(putUser(request))),
+  handle(amqpRoutes, "DELETE /amqp-users/:name", () => inTurn(deleteUser)),
+  handle(amqpRoutes, "PATCH /amqp-users/:name/limits", (request) => inTurn(patchLimits(request))),
+  handle(amqpRoutes, "PATCH /amqp-users/:name/permissions", (request) => inTurn(putPermission(request)))
 )

@@ -2,28 +2,27 @@
  * `/groups`: the consumer groups of Kafka clients, and how far they are.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
+import type { HttpServerResponse } from "@effect/platform/HttpServerResponse"
+import { handle } from "@effectmq/admin/http/handle"
+import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
 import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "../groups/GroupOperations.js"
 import type { Group } from "../groups/GroupCoordinator.js"
 import { overviewOf } from "../internal/groups/GroupOverview.js"
-import { type GroupSummary, type GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
+import type { GroupSummary, GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import {
   AdminError,
   audited,
   badRequest,
-  body,
   done,
   knownTenant,
   okList,
   okWithLists,
-  pathPart,
-  query,
   tenant
 } from "@effectmq/admin/http/AdminRequest"
 import { ConsumerGroups } from "./ConsumerGroups.js"
 import { namesOf } from "@effectmq/admin/http/NamePages"
-import { NamesQuery } from "@effectmq/admin/http/Queries"
 
 const statusByReason: Readonly<Record<GroupRefused["reason"], number>> = {
   unknownGroup: 404,
@@ -81,8 +80,8 @@ function* viewOf(
   return { ...summary, generation, protocol, memberList, partitions }
 }
 
-const listGroups = Effect.gen(function* () {
-  const wished = yield* query(NamesQuery)
+const listGroups = handle(kafkaRoutes, "GET /groups", function* (request) {
+  const wished = yield* request.query()
   const tenantId = yield* knownTenant(wished.tenant)
   const operations = yield* groupsOf(tenantId)
   const groups = yield* namesOf(operations.coordinator.groups(), ({ classic }) => classic.groupId, wished)
@@ -98,9 +97,9 @@ const view = (tenantId: string, operations: GroupOperations, groupId: string) =>
     return yield* okWithLists(yield* inSteps("kafka.groups-api", () => viewOf(tenantId, operations, group, progress)))
   })
 
-const showGroup = Effect.gen(function* () {
+const showGroup = handle(kafkaRoutes, "GET /groups/:group", function* (request) {
   const tenantId = yield* tenant
-  return yield* view(tenantId, yield* groupsOf(tenantId), yield* pathPart("group"))
+  return yield* view(tenantId, yield* groupsOf(tenantId), request.params.group)
 })
 
 const targetOf = ({ timeMs, to }: ResetGroupBody): ResetTarget | undefined => {
@@ -109,30 +108,26 @@ const targetOf = ({ timeMs, to }: ResetGroupBody): ResetTarget | undefined => {
   return typeof to === "number" ? { to: "offset", offset: to } : { to }
 }
 
-const resetGroup = Effect.gen(function* () {
+const resetGroup = handle(kafkaRoutes, "POST /groups/:group/reset", function* (request) {
   const tenantId = yield* tenant
-  const groupId = yield* pathPart("group")
-  const wished = yield* body(ResetGroupBody)
+  const groupId = request.params.group
+  const wished = yield* request.body()
   const target = targetOf(wished)
   if (target === undefined) return yield* Effect.fail(badRequest("expected either to or timeMs"))
   const operations = yield* groupsOf(tenantId)
   yield* Effect.mapError(operations.reset(groupId, wished.topic, target), refused)
   yield* audited(tenantId, "group-reset", groupId)
-  return yield* view(tenantId, operations, groupId)
+  // The route declares no answer, but the command line shows the new offsets.
+  return (yield* view(tenantId, operations, groupId)) as HttpServerResponse
 })
 
-const deleteGroup = Effect.gen(function* () {
+const deleteGroup = handle(kafkaRoutes, "DELETE /groups/:group", function* (request) {
   const tenantId = yield* tenant
-  const groupId = yield* pathPart("group")
+  const groupId = request.params.group
   const operations = yield* groupsOf(tenantId)
   yield* Effect.mapError(operations.remove(groupId), refused)
   yield* audited(tenantId, "group-delete", groupId)
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/groups", listGroups),
-  HttpRouter.get("/groups/:group", showGroup),
-  HttpRouter.post("/groups/:group/reset", resetGroup),
-  HttpRouter.del("/groups/:group", deleteGroup)
-)
+export const router = HttpRouter.concatAll(listGroups, showGroup, resetGroup, deleteGroup)

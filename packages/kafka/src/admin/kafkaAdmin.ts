@@ -4,25 +4,15 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
-import * as Queries from "@effectmq/admin/http/Queries"
-import { operator, type Routes, viewer } from "@effectmq/admin/Routes"
-import * as Groups from "@effectmq/schemas/admin/Groups"
+import type * as Groups from "@effectmq/schemas/admin/Groups"
+import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
 import * as Effect from "effect/Effect"
 import { ConsumerGroups, type ConsumerGroupsService } from "./ConsumerGroups.js"
 import { router } from "./GroupsResource.js"
 
-const query = Queries.TenantQuery
-
-const routes: Routes = {
-  "GET /groups": viewer("Consumer groups with their lag", { query: Queries.NamesQuery, answer: Groups.GroupList }),
-  "GET /groups/:group": viewer("One group with its members and offsets", { query, answer: Groups.GroupView }),
-  "POST /groups/:group/reset": operator("Resets the offsets of an empty group", { query, body: Groups.ResetGroupBody }),
-  "DELETE /groups/:group": operator("Deletes an empty group", { query })
-}
-
 export const kafkaAdmin = (server: ConsumerGroupsService): ProtocolAdmin => ({
   resources: {
-    routes,
+    routes: kafkaRoutes,
     router: HttpRouter.provideService(router, ConsumerGroups, server),
     lists: {
       groups: { order: () => by<Groups.GroupSummary>(({ group }) => group), limit: Number.POSITIVE_INFINITY, isOfGroups: true }

@@ -2,13 +2,14 @@
  * `/sessions`, `/subscriptions` and `/slow-subscribers`: MQTT sessions, connected or not, what they subscribe to, what is on
  * its way to them, and what went wrong.
  */
+import { handle } from "@effectmq/admin/http/handle"
 import type { InflightMessage, SessionSummary, SessionView, SubscriptionSummary } from "@effectmq/schemas/admin/Sessions"
+import { mqttRoutes } from "@effectmq/schemas/admin/routes/mqttRoutes"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as Effect from "effect/Effect"
-import { AdminError, audited, done, knownTenant, notFound, ok, pathPart, query, tenant } from "@effectmq/admin/http/AdminRequest"
+import { AdminError, audited, done, knownTenant, notFound, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { finds, firstOf, isPaged, pageOf } from "@effectmq/admin/http/NamePages"
-import { SessionsQuery, SubscriptionsQuery } from "@effectmq/admin/http/Queries"
 import { ratesOf } from "@effectmq/admin/monitoring/Rates"
 import type { InflightFacts, SessionFacts, SubscriptionFacts, TenantSessions } from "./Sessions.js"
 import { Sessions } from "./Sessions.js"
@@ -92,8 +93,8 @@ const inflightOf = (session: SessionFacts): ReadonlyArray<InflightMessage> =>
     }
   })
 
-const listSessions = Effect.gen(function* () {
-  const wished = yield* query(SessionsQuery)
+const listSessions = handle(mqttRoutes, "GET /sessions", function* (request) {
+  const wished = yield* request.query()
   const { connected, limit, prefix } = wished
   const sessions = (yield* sessionsOf(wished.tenant)).values()
   const isWanted = ({ client, clientId }: SessionFacts) =>
@@ -111,9 +112,9 @@ const listSessions = Effect.gen(function* () {
 
 const unknown = (clientId: string) => notFound(`there is no session of ${clientId}`)
 
-const showSession = Effect.gen(function* () {
+const showSession = handle(mqttRoutes, "GET /sessions/:clientId", function* (request) {
   const tenantId = yield* tenant
-  const clientId = yield* pathPart("clientId")
+  const { clientId } = request.params
   const session = (yield* sessionsOf(tenantId)).get(clientId)
   if (session === undefined) return yield* Effect.fail(unknown(clientId))
   const view: SessionView = {
@@ -125,10 +126,10 @@ const showSession = Effect.gen(function* () {
   return ok(view)
 })
 
-const kickSession = Effect.gen(function* () {
+const kickSession = handle(mqttRoutes, "POST /sessions/:clientId/kick", function* (request) {
   const tenantId = yield* tenant
   const sessions = yield* sessionsOf(tenantId)
-  const clientId = yield* pathPart("clientId")
+  const { clientId } = request.params
   if (sessions.get(clientId) === undefined) return yield* Effect.fail(unknown(clientId))
   if (!sessions.kick(clientId)) {
     return yield* Effect.fail(new AdminError({ status: 409, error: "NotConnected", message: `${clientId} is not connected` }))
@@ -137,27 +138,27 @@ const kickSession = Effect.gen(function* () {
   return done
 })
 
-const clearSession = Effect.gen(function* () {
+const clearSession = handle(mqttRoutes, "POST /sessions/:clientId/clear", function* (request) {
   const tenantId = yield* tenant
   const sessions = yield* sessionsOf(tenantId)
-  const clientId = yield* pathPart("clientId")
+  const { clientId } = request.params
   const messages = sessions.clear?.(clientId)
   if (messages === undefined) return yield* Effect.fail(unknown(clientId))
   yield* audited(tenantId, "session-clear", clientId)
   return ok({ messages })
 })
 
-const deleteSession = Effect.gen(function* () {
+const deleteSession = handle(mqttRoutes, "DELETE /sessions/:clientId", function* (request) {
   const tenantId = yield* tenant
   const sessions = yield* sessionsOf(tenantId)
-  const clientId = yield* pathPart("clientId")
+  const { clientId } = request.params
   if (!sessions.delete(clientId)) return yield* Effect.fail(unknown(clientId))
   yield* audited(tenantId, "session-delete", clientId)
   return done
 })
 
-const listSubscriptions = Effect.gen(function* () {
-  const wished = yield* query(SubscriptionsQuery)
+const listSubscriptions = handle(mqttRoutes, "GET /subscriptions", function* (request) {
+  const wished = yield* request.query()
   const sessions = yield* sessionsOf(wished.tenant)
   const among = function* () {
     if (wished.clientId === undefined) yield* sessions.values()
@@ -178,16 +179,16 @@ const listSubscriptions = Effect.gen(function* () {
   return ok({ subscriptions: items.map(({ clientId, facts, filter }) => subscriptionOf(clientId, filter, facts)), more })
 })
 
-const listSlowSubscribers = Effect.gen(function* () {
+const listSlowSubscribers = handle(mqttRoutes, "GET /slow-subscribers", function* () {
   return ok((yield* Sessions).slowSubscribers(yield* tenant))
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/sessions", listSessions),
-  HttpRouter.get("/sessions/:clientId", showSession),
-  HttpRouter.post("/sessions/:clientId/kick", kickSession),
-  HttpRouter.post("/sessions/:clientId/clear", clearSession),
-  HttpRouter.del("/sessions/:clientId", deleteSession),
-  HttpRouter.get("/subscriptions", listSubscriptions),
-  HttpRouter.get("/slow-subscribers", listSlowSubscribers)
+export const router = HttpRouter.concatAll(
+  listSessions,
+  showSession,
+  kickSession,
+  clearSession,
+  deleteSession,
+  listSubscriptions,
+  listSlowSubscribers
 )

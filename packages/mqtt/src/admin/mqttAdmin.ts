@@ -5,29 +5,13 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import { by, byClientId } from "@effectmq/admin/forwarding/ListOrder"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
-import * as Queries from "@effectmq/admin/http/Queries"
-import { operator, type Routes, viewer } from "@effectmq/admin/Routes"
-import * as Sessions from "@effectmq/schemas/admin/Sessions"
-import * as SlowSubscribers from "@effectmq/schemas/admin/SlowSubscribers"
+import type * as Sessions from "@effectmq/schemas/admin/Sessions"
+import type * as SlowSubscribers from "@effectmq/schemas/admin/SlowSubscribers"
+import { mqttRoutes } from "@effectmq/schemas/admin/routes/mqttRoutes"
 import * as Effect from "effect/Effect"
 import { deleteAllOf, type SessionsService, Sessions as SessionsTag } from "./Sessions.js"
 import { router } from "./SessionsResource.js"
 import { shutOutSessions } from "./shutOutSessions.js"
-
-const query = Queries.TenantQuery
-
-const routes: Routes = {
-  "GET /sessions": viewer("MQTT sessions, connected or not", { query: Queries.SessionsQuery, answer: Sessions.SessionList }),
-  "GET /sessions/:clientId": viewer("One session with its in-flight messages", { query, answer: Sessions.SessionView }),
-  "POST /sessions/:clientId/kick": operator("Disconnects the client, keeps the session", { query }),
-  "POST /sessions/:clientId/clear": operator("Drops the client's queued messages", { query, answer: Sessions.SessionCleared }),
-  "DELETE /sessions/:clientId": operator("Disconnects the client and deletes the session", { query }),
-  "GET /subscriptions": viewer("Subscriptions of MQTT sessions", {
-    query: Queries.SubscriptionsQuery,
-    answer: Sessions.SubscriptionList
-  }),
-  "GET /slow-subscribers": viewer("Slow subscribers", { query, answer: SlowSubscribers.SlowSubscriberList })
-}
 
 const byTraffic = by<Sessions.SessionSummary>(({ traffic }) => -(traffic?.messagesIn ?? 0) - (traffic?.messagesOut ?? 0))
 
@@ -43,7 +27,7 @@ export const mqttAdmin = (sessions: SessionsService): ProtocolAdmin => {
     })
   return {
     resources: {
-      routes,
+      routes: mqttRoutes,
       router: HttpRouter.provideService(router, SessionsTag, sessions),
       lists: {
         sessions: {

@@ -1,9 +1,8 @@
 /**
  * `effectmq acl`: who may publish and subscribe what.
  */
-import { AclView } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
-import { AclAction, AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
+import { AclAction, AclOperation, type AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
@@ -77,8 +76,8 @@ const add = Command.make(
         position: Option.getOrUndefined(options.position)
       }
       const rule = yield* Option.match(options.id, {
-        onNone: () => call(options, { method: "POST", path: ["acl", "rules"], body }, AclRule),
-        onSome: (id) => call(options, { method: "PUT", path: ["acl", "rules", id], body }, AclRule)
+        onNone: () => call(options, "POST /acl/rules", { body }),
+        onSome: (id) => call(options, "PUT /acl/rules/:id", { params: { id }, body })
       })
       yield* done(options.json, `Set rule ${rule.id} at position ${rule.position}.`, rule)
     })
@@ -86,7 +85,7 @@ const add = Command.make(
 
 const listRules = Command.make("list", adminOptions, (options) =>
   Effect.gen(function* () {
-    const view = yield* call(options, { path: ["acl"] }, AclView)
+    const view = yield* call(options, "GET /acl")
     if (options.json) return yield* json(view)
     const isTimed = view.rules.some(({ validity }) => validity !== undefined)
     const rows = view.rules.map((rule) => [
@@ -107,7 +106,7 @@ const listRules = Command.make("list", adminOptions, (options) =>
 const deleteRule = Command.make(
   "delete",
   { id: Flags.argument("id", "id of the rule, from effectmq acl list"), ...adminOptions },
-  (options) => perform(options, { method: "DELETE", path: ["acl", "rules", options.id] }, `Deleted rule ${options.id}.`)
+  (options) => perform(options, "DELETE /acl/rules/:id", { params: { id: options.id } }, `Deleted rule ${options.id}.`)
 ).pipe(Command.withDescription("delete a rule"))
 
 const setDefault = Command.make(
@@ -120,7 +119,7 @@ const setDefault = Command.make(
   },
   (options) =>
     Effect.gen(function* () {
-      const view = yield* call(options, { method: "PUT", path: ["acl", "default"], body: { effect: options.effect } }, AclView)
+      const view = yield* call(options, "PUT /acl/default", { body: { effect: options.effect } })
       yield* done(options.json, `Where no rule matches: ${view.default}.`, view)
     })
 ).pipe(Command.withDescription("set the default for when no rule matches"))

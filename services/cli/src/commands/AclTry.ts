@@ -1,7 +1,7 @@
 /**
  * `effectmq acl try`: what the rules say before anybody does it, and whom a rule would shut out before it holds.
  */
-import { AclVerdict, ShutOut, type ShutOutClient } from "@effectmq/schemas/admin/Acl"
+import type { AclVerdict, ShutOutClient } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { AclAction } from "@effectmq/schemas/metadata/AclRule"
 import * as Args from "@effect/cli/Args"
@@ -13,10 +13,10 @@ import { usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
 import { done, line, list } from "../Output.js"
 
-const questions = ["publish", "subscribe", "configure"] as const
+const words = ["publish", "subscribe", "configure", "allow", "deny"] as const
 
 const first = Args.choice(
-  [...questions, "allow", "deny"].map((word) => [word, word] as const) as [["publish", "publish"], ...Array<["deny", "deny"]>],
+  words.map((word): [string, typeof word] => [word, word]),
   { name: "publish|subscribe|configure|allow|deny" }
 ).pipe(Args.withDescription("the action to check; or allow or deny, to try a rule as in acl add"))
 
@@ -73,8 +73,8 @@ export const tryAcl = Command.make(
         clientId: Option.getOrUndefined(options.clientId),
         address: Option.getOrUndefined(options.address)
       }
-      const action = questions.find((word) => word === (options.first as string))
-      if (action !== undefined) {
+      if (options.first !== "allow" && options.first !== "deny") {
+        const action = options.first
         if (Option.isSome(options.filter))
           return yield* Effect.fail(usage(`${options.filter.value}: only one target can be checked at a time`))
         const key = Option.getOrUndefined(options.key)
@@ -88,7 +88,7 @@ export const tryAcl = Command.make(
           ...(options.group.length > 0 && { groups: options.group }),
           ...(Option.isSome(options.role) && { roles: [options.role.value] })
         }
-        const verdict = yield* call(options, { method: "POST", path: ["acl", "try"], body }, AclVerdict)
+        const verdict = yield* call(options, "POST /acl/try", { body })
         const target = key === undefined ? options.second : `${options.second} with the key ${key}`
         return yield* done(options.json, sentenceOf(verdict, action, target), verdict)
       }
@@ -110,7 +110,7 @@ export const tryAcl = Command.make(
         retain: options.retain ? true : undefined,
         who: { ...who, role: Option.getOrUndefined(options.role) }
       }
-      const { clients, more } = yield* call(options, { method: "POST", path: ["acl", "try", "rule"], body }, ShutOut)
+      const { clients, more } = yield* call(options, "POST /acl/try/rule", { body })
       if (clients.length === 0 && !options.json) {
         return yield* line("This rule would affect no connected client and no session.")
       }

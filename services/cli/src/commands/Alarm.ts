@@ -1,7 +1,6 @@
 /**
  * `effectmq alarm`: what an operator has to know of.
  */
-import { AlarmList } from "@effectmq/schemas/admin/Alarms"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { call, nodeOptions } from "../AdminClient.js"
@@ -16,7 +15,7 @@ const listAlarms = Command.make(
   },
   (options) =>
     Effect.gen(function* () {
-      const answer = yield* call(options, { path: ["alarms"] }, AlarmList)
+      const answer = yield* call(options, "GET /alarms")
       if (options.json) return yield* json(answer)
       const shown = options.history ? [...answer.active, ...answer.history] : answer.active
       if (shown.length === 0) return yield* line("No alarms.")

@@ -2,24 +2,12 @@
  * `effectmq queue`, `exchange`, `binding`, `policy` and `definitions`: what AMQP clients use, and the import of a RabbitMQ definitions file.
  */
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
-import {
-  AmqpBindingBody,
-  AmqpBindingList,
-  AmqpCount,
-  AmqpExchangeList,
-  AmqpExchangeSummary,
-  AmqpImportReport,
-  AmqpPolicyList,
-  AmqpPolicySummary,
-  AmqpQueueList,
-  AmqpQueueSummary
-} from "@effectmq/schemas/admin/Amqp"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, call, unchecked } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
@@ -48,7 +36,7 @@ const transient = Flags.flag("transient", "deleted when the broker stops")
 const autoDelete = Flags.flag("auto-delete", "deleted when it is no longer used")
 
 const listQueues = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
-  Effect.flatMap(call(options, { path: ["amqp", "queues"], query: namesQuery(options) }, AmqpQueueList), (queues) =>
+  Effect.flatMap(call(options, "GET /amqp/queues", { query: namesQuery(options) }), (queues) =>
     list(options.json, queues, ["name", "kind", "durable", "ready", "unacked", "consumers", "arguments"], (queue) => [
       queue.name,
       queue.kind,
@@ -67,7 +55,7 @@ const declareQueue = Command.make(
   (options) =>
     Effect.gen(function* () {
       const body = { durable: !options.transient, autoDelete: options.autoDelete, arguments: yield* tableOf(options.arguments) }
-      const queue = yield* call(options, { method: "PUT", path: ["amqp", "queues", options.name], body }, AmqpQueueSummary)
+      const queue = yield* call(options, "PUT /amqp/queues/:name", { params: { name: options.name }, body })
       yield* done(options.json, `Declared queue ${queue.name}.`, queue)
     })
 ).pipe(Command.withDescription("declare a queue"))
@@ -75,7 +63,7 @@ const declareQueue = Command.make(
 const purgeQueue = Command.make("purge", { name: name("queue"), yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     yield* confirmLoss(options, `This deletes all ready messages of the queue ${options.name}.`)
-    const count = yield* call(options, { method: "POST", path: ["amqp", "queues", options.name, "purge"] }, AmqpCount)
+    const count = yield* call(options, "POST /amqp/queues/:name/purge", { params: { name: options.name } })
     yield* done(options.json, `Purged ${count.messages} messages.`, count)
   })
 ).pipe(Command.withDescription("delete all ready messages"))
@@ -83,7 +71,7 @@ const purgeQueue = Command.make("purge", { name: name("queue"), yes, ...adminOpt
 const deleteQueue = Command.make("delete", { name: name("queue"), yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     yield* confirmLoss(options, `This deletes the queue ${options.name} with all its messages.`)
-    const count = yield* call(options, { method: "DELETE", path: ["amqp", "queues", options.name] }, AmqpCount)
+    const count = yield* call(options, "DELETE /amqp/queues/:name", { params: { name: options.name } })
     yield* done(
       options.json,
       `Deleted queue ${options.name} with ${count.isUncounted ? "all its" : count.messages} messages.`,
@@ -98,7 +86,7 @@ export const queue = Command.make("queue").pipe(
 )
 
 const listExchanges = Command.make("list", adminOptions, (options) =>
-  Effect.flatMap(call(options, { path: ["amqp", "exchanges"] }, AmqpExchangeList), (exchanges) =>
+  Effect.flatMap(call(options, "GET /amqp/exchanges"), (exchanges) =>
     list(options.json, exchanges, ["name", "type", "durable", "internal", "arguments"], (exchange) => [
       exchange.name === "" ? "(default)" : exchange.name,
       exchange.type,
@@ -124,14 +112,13 @@ const declareExchange = Command.make(
       const { type } = options
       const given = yield* tableOf(options.arguments)
       const body = { type, durable: !options.transient, autoDelete: options.autoDelete, arguments: given }
-      const path = ["amqp", "exchanges", options.name]
-      const exchange = yield* call(options, { method: "PUT", path, body }, AmqpExchangeSummary)
+      const exchange = yield* call(options, "PUT /amqp/exchanges/:name", { params: { name: options.name }, body })
       yield* done(options.json, `Declared exchange ${exchange.name}.`, exchange)
     })
 ).pipe(Command.withDescription("declare an exchange"))
 
 const deleteExchange = Command.make("delete", { name: name("exchange"), ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: ["amqp", "exchanges", options.name] }, `Deleted exchange ${options.name}.`)
+  perform(options, "DELETE /amqp/exchanges/:name", { params: { name: options.name } }, `Deleted exchange ${options.name}.`)
 ).pipe(Command.withDescription("delete an exchange with its bindings"))
 
 export const exchange = Command.make("exchange").pipe(
@@ -158,13 +145,13 @@ const bindingOf = (options: {
   Effect.map(tableOf(options.arguments), (given) => ({
     source: options.source,
     destination: options.destination,
-    destinationKind: options.toExchange ? "exchange" : "queue",
+    destinationKind: options.toExchange ? ("exchange" as const) : ("queue" as const),
     routingKey: options.routingKey,
     arguments: given
   }))
 
 const listBindings = Command.make("list", adminOptions, (options) =>
-  Effect.flatMap(call(options, { path: ["amqp", "bindings"] }, AmqpBindingList), (bindings) =>
+  Effect.flatMap(call(options, "GET /amqp/bindings"), (bindings) =>
     list(options.json, bindings, ["exchange", "key", "to", "destination", "arguments"], (binding) => [
       binding.source,
       binding.routingKey,
@@ -178,7 +165,7 @@ const listBindings = Command.make("list", adminOptions, (options) =>
 const addBinding = Command.make("add", bindingOptions, (options) =>
   Effect.gen(function* () {
     const body = yield* bindingOf(options)
-    const binding = yield* call(options, { method: "POST", path: ["amqp", "bindings"], body }, AmqpBindingBody)
+    const binding = yield* call(options, "POST /amqp/bindings", { body })
     yield* done(options.json, `Bound ${binding.destination} to ${binding.source}.`, binding)
   })
 ).pipe(Command.withDescription("bind a queue or an exchange to an exchange"))
@@ -186,7 +173,7 @@ const addBinding = Command.make("add", bindingOptions, (options) =>
 const deleteBinding = Command.make("delete", bindingOptions, (options) =>
   Effect.gen(function* () {
     const body = yield* bindingOf(options)
-    yield* perform(options, { method: "POST", path: ["amqp", "bindings", "delete"], body }, "Deleted the binding.")
+    yield* perform(options, "POST /amqp/bindings/delete", { body }, "Deleted the binding.")
   })
 ).pipe(Command.withDescription("delete a binding"))
 
@@ -196,10 +183,10 @@ export const binding = Command.make("binding").pipe(
 )
 
 const ofOperator = Flags.flag("operator", "an operator policy: it caps arguments and other policies")
-const policiesPath = ({ operator }: { readonly operator: boolean }) => ["amqp", operator ? "operator-policies" : "policies"]
+const policiesPath = ({ operator }: { readonly operator: boolean }) => (operator ? "/amqp/operator-policies" : "/amqp/policies")
 
 const listPolicies = Command.make("list", { operator: ofOperator, ...adminOptions }, (options) =>
-  Effect.flatMap(call(options, { path: policiesPath(options) }, AmqpPolicyList), (policies) =>
+  Effect.flatMap(call(options, `GET ${policiesPath(options)}`), (policies) =>
     list(options.json, policies, ["name", "pattern", "applies to", "priority", "definition"], (policy) => [
       policy.name,
       policy.pattern,
@@ -228,14 +215,13 @@ const setPolicy = Command.make(
     Effect.gen(function* () {
       const { appliesTo, pattern, priority } = options
       const body = { pattern, appliesTo, priority, definition: yield* tableOf(options.definition) }
-      const path = [...policiesPath(options), options.name]
-      const policy = yield* call(options, { method: "PUT", path, body }, AmqpPolicySummary)
+      const policy = yield* call(options, `PUT ${policiesPath(options)}/:name`, { params: { name: options.name }, body })
       yield* done(options.json, `Set policy ${policy.name}.`, policy)
     })
 ).pipe(Command.withDescription("set arguments for all matching queues or exchanges"))
 
 const deletePolicy = Command.make("delete", { name: name("policy"), operator: ofOperator, ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: [...policiesPath(options), options.name] }, `Deleted policy ${options.name}.`)
+  perform(options, `DELETE ${policiesPath(options)}/:name`, { params: { name: options.name } }, `Deleted policy ${options.name}.`)
 ).pipe(Command.withDescription("delete a policy"))
 
 export const policy = Command.make("policy").pipe(
@@ -258,11 +244,7 @@ const importDefinitions = Command.make(
   (options) =>
     Effect.gen(function* () {
       const body = yield* parsed(options.file[0], yield* textOf(...options.file))
-      const report = yield* call(
-        options,
-        { method: "POST", path: ["amqp", "definitions"], body, answerMsMax: 600_000 },
-        AmqpImportReport
-      )
+      const report = yield* call(options, "POST /amqp/definitions", { body: unchecked(body), answerMsMax: 600_000 })
       const [warnings, failures] = [new Set(report.warnings), report.failed?.length ?? 0]
       const counts = Object.entries(report.imported).map(([kind, count]) => `${count} ${kind}`)
       const lines = [

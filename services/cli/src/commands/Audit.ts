@@ -1,14 +1,14 @@
 /**
  * `effectmq audit`: searches the audit topic, and verifies its chains here, not in the broker.
  */
-import { type AuditChainName, AuditPage, type AuditRecord, auditChains, auditPageFields } from "@effectmq/schemas/admin/Audit"
+import { type AuditChainName, type AuditRecord, auditChains, auditPageFields } from "@effectmq/schemas/admin/Audit"
 import { chainProblem } from "@effectmq/schemas/AuditChain"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
+import { type AdminTarget, call, callAs, nodeOptions } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
 import { date, json, line, list } from "../Output.js"
@@ -44,7 +44,7 @@ const search = Command.make(
       let found: ReadonlyArray<AuditRecord> = []
       for (const chain of Option.isSome(options.chain) ? [options.chain.value] : auditChains) {
         for (let offset = 0, end = Number.POSITIVE_INFINITY; offset < end; ) {
-          const page = yield* call(options, { path: ["audit", chain], query: { ...wanted, offset } }, AuditPage)
+          const page = yield* call(options, "GET /audit/:chain", { params: { chain }, query: { ...wanted, offset } })
           found = [...found, ...page.records].sort((left, right) => left.atMs - right.atMs).slice(-options.limit)
           offset = page.nextOffset
           end = Math.min(end, page.endOffset)
@@ -75,7 +75,7 @@ const verifyChain = (target: AdminTarget, chain: AuditChainName, heads: Set<stri
     let [startOffset, offset] = [0, 0]
     let hash: string | undefined = ""
     for (let end = Number.POSITIVE_INFINITY; offset < end; ) {
-      const page = yield* call(target, { path: ["audit", chain], query: { offset, limit: 10_000 } }, StoredPage)
+      const page = yield* callAs(target, "GET /audit/:chain", { params: { chain }, query: { offset, limit: 10_000 } }, StoredPage)
       end = Math.min(end, page.endOffset)
       if (page.startOffset > offset) [startOffset, offset, hash] = [page.startOffset, page.startOffset, undefined]
       for (const record of page.records) {

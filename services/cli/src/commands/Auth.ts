@@ -1,7 +1,6 @@
 /**
  * `effectmq auth`: why a login is accepted or refused.
  */
-import { LoginTrial } from "@effectmq/schemas/admin/Logins"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
@@ -33,7 +32,7 @@ const tryLogin = Command.make(
         clientId: Option.getOrUndefined(options.clientId),
         address: Option.getOrUndefined(options.address)
       }
-      const trial = yield* call(options, { method: "POST", path: ["auth", "try"], body, answerMsMax: 120_000 }, LoginTrial)
+      const trial = yield* call(options, "POST /auth/try", { body, answerMsMax: 120_000 })
       const { principal, refusal, steps } = trial
       if (options.json) yield* json(trial)
       else {

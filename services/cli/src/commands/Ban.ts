@@ -1,8 +1,7 @@
 /**
  * `effectmq ban`: who may not connect.
  */
-import { BanList } from "@effectmq/schemas/admin/Bans"
-import { Ban, BanKind } from "@effectmq/schemas/metadata/Ban"
+import { BanKind } from "@effectmq/schemas/metadata/Ban"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -40,7 +39,7 @@ const add = Command.make(
       const nowMs = yield* Clock.currentTimeMillis
       const untilMs = Option.getOrUndefined(Option.map(options.seconds, (seconds) => nowMs + seconds * 1000))
       const body = { reason: options.reason, untilMs }
-      const ban = yield* call(options, { method: "PUT", path: ["bans", options.kind, options.value], body }, Ban)
+      const ban = yield* call(options, "PUT /bans/:kind/:value", { params: { kind: options.kind, value: options.value }, body })
       yield* done(
         options.json,
         `The ${ban.kind} ${ban.value} is banned${untilMs === undefined ? "" : ` until ${date(untilMs)}`}.`,
@@ -51,7 +50,7 @@ const add = Command.make(
 
 const listBans = Command.make("list", adminOptions, (options) =>
   Effect.gen(function* () {
-    const bans = yield* call(options, { path: ["bans"] }, BanList)
+    const bans = yield* call(options, "GET /bans")
     yield* list(options.json, bans, ["kind", "value", "until", "by", "reason"], (ban) => [
       ban.kind,
       ban.value,
@@ -65,7 +64,8 @@ const listBans = Command.make("list", adminOptions, (options) =>
 const deleteBan = Command.make("delete", { kind, value, ...adminOptions }, (options) =>
   perform(
     options,
-    { method: "DELETE", path: ["bans", options.kind, options.value] },
+    "DELETE /bans/:kind/:value",
+    { params: { kind: options.kind, value: options.value } },
     `The ${options.kind} ${options.value} is no longer banned.`
   )
 ).pipe(Command.withDescription("lift a ban"))

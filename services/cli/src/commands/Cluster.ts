@@ -9,7 +9,6 @@ import { carryOutRemoval, confirmRemoval, remove } from "./RemoveNode.js"
 import { compatibility } from "./Compatibility.js"
 import { recover } from "./Recover.js"
 import process from "node:process"
-import { ClusterStatus, SnapshotTaken } from "@effectmq/schemas/admin/Cluster"
 import { isNodeAddress } from "@effectmq/schemas/config/ClusterNodes"
 import { NodeRole } from "@effectmq/schemas/metadata/Node"
 import * as Args from "@effect/cli/Args"
@@ -18,7 +17,6 @@ import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { type AdminTarget, call, download, nodeOptions } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { firstPorts, isOwnSetting, localNodes, localSecret, portStep, runLocalNodes, secretFile } from "../LocalNodes.js"
@@ -40,7 +38,7 @@ const short = (hash: string | undefined): string | undefined => hash?.slice(0, 1
 
 const status = Command.make("status", nodeOptions, (options) =>
   Effect.gen(function* () {
-    const answer = yield* call(options, { path: ["cluster"] }, ClusterStatus)
+    const answer = yield* call(options, "GET /cluster")
     const groups = answer.groups && (yield* groupsOf(options))
     if (options.json) return yield* json({ ...answer, groups })
     yield* record(false, answer, [
@@ -87,10 +85,7 @@ const status = Command.make("status", nodeOptions, (options) =>
 const addMsMax = 90_000
 
 const addNode = (target: AdminTarget, node: { readonly nodeId: number; readonly address: string; readonly voter: boolean }) =>
-  Effect.zipRight(
-    checkAddress(node.address),
-    call(target, { method: "POST", path: ["cluster", "nodes"], body: node, answerMsMax: addMsMax }, Schema.Undefined)
-  )
+  Effect.zipRight(checkAddress(node.address), call(target, "POST /cluster/nodes", { body: node, answerMsMax: addMsMax }))
 
 const add = Command.make(
   "add",
@@ -114,7 +109,7 @@ const add = Command.make(
 
 const promote = Command.make("promote", { nodeId, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
-    const known = yield* call(options, { path: ["cluster"] }, ClusterStatus)
+    const known = yield* call(options, "GET /cluster")
     const node = known.nodes.find((one) => one.nodeId === options.nodeId)
     if (node?.address === undefined || node.part === "observer") {
       return yield* Effect.fail(failed(`node ${options.nodeId} is not a learner: see effectmq cluster status`))
@@ -130,10 +125,10 @@ const registerMsMax = 40_000
 const untilRegistered = (target: AdminTarget, id: number) =>
   Effect.gen(function* () {
     for (const untilMs = performance.now() + registerMsMax; performance.now() < untilMs; yield* Effect.sleep(250)) {
-      const { nodes } = yield* call(target, { path: ["cluster"] }, ClusterStatus)
+      const { nodes } = yield* call(target, "GET /cluster")
       if (nodes.some(({ nodeId, version }) => nodeId === id && version !== "")) return
     }
-    yield* Effect.ignore(call(target, { method: "DELETE", path: ["cluster", "nodes", String(id)] }, Schema.Undefined))
+    yield* Effect.ignore(call(target, "DELETE /cluster/nodes/:nodeId", { params: { nodeId: id } }))
     return yield* failed(`node ${id} has not joined within ${registerMsMax / 1000} s, so no node was replaced: see its log`)
   })
 
@@ -149,7 +144,7 @@ const replace = Command.make(
   (options) =>
     Effect.gen(function* () {
       yield* checkAddress(options.address)
-      const known = yield* call(options, { path: ["cluster"] }, ClusterStatus)
+      const known = yield* call(options, "GET /cluster")
       if (!known.nodes.some((one) => one.nodeId === options.dead)) {
         return yield* Effect.fail(failed(notReplaced(options, known)))
       }
@@ -164,16 +159,12 @@ const replace = Command.make(
 ).pipe(Command.withDescription("replace a dead node with a new one"))
 
 const transfer = Command.make("transfer", { nodeId, ...nodeOptions }, (options) =>
-  perform(
-    options,
-    { method: "POST", path: ["cluster", "leader"], body: { nodeId: options.nodeId } },
-    `Node ${options.nodeId} leads.`
-  )
+  perform(options, "POST /cluster/leader", { body: { nodeId: options.nodeId } }, `Node ${options.nodeId} leads.`)
 ).pipe(Command.withDescription("transfer leadership to another node"))
 
 const snapshot = Command.make("snapshot", nodeOptions, (options) =>
   Effect.gen(function* () {
-    const taken = yield* call(options, { method: "POST", path: ["cluster", "snapshot"] }, SnapshotTaken)
+    const taken = yield* call(options, "POST /cluster/snapshot")
     yield* done(
       options.json,
       `Node ${taken.nodeId} has a snapshot of everything up to entry ${taken.index}: ${taken.imageVersion} events in ${taken.bytes} bytes.`,
@@ -184,7 +175,7 @@ const snapshot = Command.make("snapshot", nodeOptions, (options) =>
 
 const exportTo = Command.make("export", { file, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
-    const bytes = yield* download({ ...options, tenant: "default" }, ["cluster", "export"])
+    const bytes = yield* download({ ...options, tenant: "default" }, "GET /cluster/export")
     const files = yield* FileSystem.FileSystem
     yield* Effect.mapError(files.writeFile(options.file, bytes, { mode: 0o600 }), (error) =>
       failed(`${options.file} cannot be written: ${error.message}`)

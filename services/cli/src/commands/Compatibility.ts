@@ -2,7 +2,7 @@
  * `effectmq cluster compatibility`: shows and raises the compatibility level.
  */
 import * as Command from "@effect/cli/Command"
-import { CompatibilityStatus, type PendingChange } from "@effectmq/schemas/admin/Compatibility"
+import type { PendingChange } from "@effectmq/schemas/admin/Compatibility"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { call, nodeOptions } from "../AdminClient.js"
@@ -11,15 +11,13 @@ import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { done, wrap } from "../Output.js"
 
-const path = ["cluster", "compatibility"]
-
 const textWidth = 100
 
 const withChanges = (heading: string, changes: ReadonlyArray<PendingChange>): string =>
   [heading, ...changes.map((change) => `- ${wrap(changeText(change), textWidth).join("\n  ")}`)].join("\n")
 
 const show = Command.make("show", nodeOptions, (options) =>
-  Effect.flatMap(call(options, { path }, CompatibilityStatus), (status) =>
+  Effect.flatMap(call(options, "GET /cluster/compatibility"), (status) =>
     done(options.json, withChanges(levelText(status), status.pending), status)
   )
 ).pipe(Command.withDescription("show the compatibility level, and what raising it would change"))
@@ -29,11 +27,11 @@ const raise = Command.make(
   { to: Flags.optionalInteger("to", "level to raise it to; default: the newest"), yes, ...nodeOptions },
   ({ to, ...target }) =>
     Effect.gen(function* () {
-      const before = yield* call(target, { path }, CompatibilityStatus)
+      const before = yield* call(target, "GET /cluster/compatibility")
       const level = Option.getOrElse(to, () => before.newestLevel)
       const made = before.pending.filter((change) => change.level <= level)
       if (made.length > 0) yield* confirmLoss(target, withChanges(`Raising the level to ${level} makes these changes:`, made))
-      const after = yield* call(target, { method: "PUT", path, body: { level } }, CompatibilityStatus)
+      const after = yield* call(target, "PUT /cluster/compatibility", { body: { level } })
       const text =
         made.length === 0
           ? `The compatibility level is already ${level}.`

@@ -2,14 +2,13 @@
  * `effectmq config`: what the broker would run with, from file, environment and flags; what a running one runs with; and changes
  * of that for the whole cluster.
  */
-import { ConfigEntry, ConfigList } from "@effectmq/schemas/admin/Config"
+import type { ConfigEntry } from "@effectmq/schemas/admin/Config"
 import { valueOfText } from "@effectmq/schemas/config/Key"
 import { environmentNameOf, keyNamed } from "@effectmq/schemas/config/Settings"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call, json, nodeOptions } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
@@ -62,8 +61,8 @@ const show = Command.make(
     Effect.gen(function* () {
       const name = Option.getOrUndefined(options.key)
       if (options.running) {
-        if (name === undefined) return yield* print(options.json, yield* call(options, { path: ["config"] }, ConfigList))
-        return yield* printOne(options.json, yield* call(options, { path: ["config", name] }, ConfigEntry))
+        if (name === undefined) return yield* print(options.json, yield* call(options, "GET /config"))
+        return yield* printOne(options.json, yield* call(options, "GET /config/:key", { params: { key: name } }))
       }
       const { configEntries } = yield* Effect.promise(() => import("@effectmq/server/ConfigEntries"))
       const entries = configEntries(yield* loadSettings(options))
@@ -80,15 +79,14 @@ const set = Command.make("set", { key, value, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
     const definition = keyNamed(options.key)
     const wished = definition === undefined ? options.value : valueOfText(definition, options.value)
-    const entry = yield* call(options, { method: "PUT", path: ["config", options.key], body: { value: wished } }, ConfigEntry)
+    const entry = yield* call(options, "PUT /config/:key", { params: { key: options.key }, body: { value: wished } })
     yield* done(options.json, `${entry.key} is ${valueToString(entry.value)} in the whole cluster.`, withEnvironment(entry))
   })
 ).pipe(Command.withDescription("change a dynamic key on all nodes, persistently"))
 
 const unset = Command.make("unset", { key, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
-    const path = ["config", options.key]
-    const entry = yield* call(options, { method: "DELETE", path }, Schema.NullOr(ConfigEntry))
+    const entry = yield* call(options, "DELETE /config/:key", { params: { key: options.key } })
     const now = entry === null ? "" : ` On the node that was asked it is ${valueToString(entry.value)} (${entry.source}).`
     yield* done(options.json, `${options.key} is no longer set in the cluster.${now}`, entry && withEnvironment(entry))
   })

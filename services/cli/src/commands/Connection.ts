@@ -3,7 +3,6 @@
  */
 import process from "node:process"
 import * as Command from "@effect/cli/Command"
-import { ConnectionList } from "@effectmq/schemas/admin/Connections"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
@@ -16,7 +15,7 @@ const contains = Flags.optionalText("contains", "only connections that contain t
 const listConnections = Command.make("list", { contains, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const query = { contains: Option.getOrUndefined(options.contains), limit: 1000 }
-    const { connections, more } = yield* call(options, { path: ["connections"], query }, ConnectionList)
+    const { connections, more } = yield* call(options, "GET /connections", { query })
     yield* list(options.json, connections, ["id", "protocol", "client", "user", "address", "since"], (one) => [
       one.id,
       one.protocol,
@@ -32,7 +31,7 @@ const listConnections = Command.make("list", { contains, ...adminOptions }, (opt
 const id = Flags.argument("id", "the id from the list")
 
 const closeConnection = Command.make("close", { id, ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: ["connections", options.id] }, `Closed connection ${options.id}.`)
+  perform(options, "DELETE /connections/:id", { params: { id: options.id } }, `Closed connection ${options.id}.`)
 ).pipe(Command.withDescription("close a connection; the client may reconnect"))
 
 export const connection = Command.make("connection").pipe(

@@ -4,9 +4,8 @@
 import { resolve } from "node:path"
 import process from "node:process"
 import * as Command from "@effect/cli/Command"
-import { AnyConnectorView } from "@effectmq/schemas/admin/Rules"
+import type { BodyOf } from "@effectmq/schemas/admin/RouteCall"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
@@ -33,12 +32,18 @@ const common = {
   ...jobOptions
 }
 
-const put = (options: Command.Command.ParseConfig<typeof common> & { readonly name: string }, own: object) =>
+const put = (
+  options: Command.Command.ParseConfig<typeof common> & { readonly name: string },
+  own: BodyOf<"PUT /connectors/:name">
+) =>
   Effect.gen(function* () {
     const { deadLetterTopic, filter, topic, user } = options
     const body = { ...own, topic, filter, user, deadLetterTopic, start: yield* startOf(options.start) }
-    const wish = { method: "PUT", path: ["connectors", options.name], body, mustBeNew: !options.replace } as const
-    const view = yield* call(options, wish, AnyConnectorView)
+    const view = yield* call(options, "PUT /connectors/:name", {
+      params: { name: options.name },
+      body,
+      mustBeNew: !options.replace
+    })
     yield* done(options.json, `Connector ${view.name} sends from ${view.source} to ${view.target}.`, view)
   })
 
@@ -212,18 +217,19 @@ const parquet = Command.make(
     if (isIceberg && (catalog === undefined || table === undefined))
       return Effect.fail(usage("an Iceberg table needs both --catalog and --table"))
     const { ICEBERG_CREDENTIAL: credential, ICEBERG_TOKEN: token } = process.env
-    const iceberg = {
-      catalog,
-      table,
-      warehouse,
-      oauthUrl,
-      oauthScope,
-      signingName,
-      usesVendedCredentials: isVended || undefined,
-      token: token || undefined,
-      credential: credential || undefined
-    }
-    const own = { type: "parquet", schema, partitionBy, flushSeconds, ...(isIceberg && { iceberg }) }
+    const iceberg = catalog !== undefined &&
+      table !== undefined && {
+        catalog,
+        table,
+        warehouse,
+        oauthUrl,
+        oauthScope,
+        signingName,
+        usesVendedCredentials: isVended || undefined,
+        token: token || undefined,
+        credential: credential || undefined
+      }
+    const own = { type: "parquet" as const, schema, partitionBy, flushSeconds, ...(iceberg && { iceberg }) }
     const [, bucket = "", prefix] = /^s3:\/\/([^/]+)\/?(.*)$/.exec(target) ?? []
     const { endpoint = `https://s3.${region}.amazonaws.com`, usesNodeIdentity } = options
     if (bucket === "" && target !== "s3://")
@@ -238,7 +244,7 @@ const parquet = Command.make(
 ).pipe(Command.withDescription("write a topic as Parquet files or to an Iceberg table, each record once"))
 
 const listConnectors = Command.make("list", adminOptions, (options) =>
-  Effect.flatMap(call(options, { path: ["connectors"] }, Schema.Array(AnyConnectorView)), (connectors) =>
+  Effect.flatMap(call(options, "GET /connectors"), (connectors) =>
     list(
       options.json,
       connectors,
@@ -258,7 +264,7 @@ const listConnectors = Command.make("list", adminOptions, (options) =>
 ).pipe(Command.withDescription("list connectors with their lag"))
 
 const show = Command.make("show", { name, ...adminOptions }, (options) =>
-  Effect.flatMap(call(options, { path: ["connectors", options.name] }, AnyConnectorView), (view) =>
+  Effect.flatMap(call(options, "GET /connectors/:name", { params: { name: options.name } }), (view) =>
     record(options.json, view, [
       ["source", view.source],
       ["target", view.target],

@@ -1,8 +1,7 @@
 /**
  * `effectmq encryption`: the progress of encryption at rest, and the rotation of keys.
  */
-import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
-import { EncryptionStatus, hasReached, type NodeEncryption, RotationBegun } from "@effectmq/schemas/admin/Encryption"
+import { hasReached, type NodeEncryption } from "@effectmq/schemas/admin/Encryption"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
@@ -14,8 +13,8 @@ const wait = Flags.flag("wait", "wait until all data on all nodes uses the newes
 
 const look = (target: AdminTarget) =>
   Effect.gen(function* () {
-    const nodes = yield* call(target, { path: ["encryption"] }, EncryptionStatus)
-    const all = (yield* call(target, { path: ["cluster"] }, ClusterStatus)).nodes.map(({ nodeId }) => nodeId)
+    const nodes = yield* call(target, "GET /encryption")
+    const all = (yield* call(target, "GET /cluster")).nodes.map(({ nodeId }) => nodeId)
     return { nodes, silent: all.filter((id) => !nodes.some(({ nodeId }) => nodeId === id)) }
   })
 
@@ -60,7 +59,7 @@ const status = Command.make("status", { wait, ...nodeOptions }, (options) => sho
 
 const rotate = Command.make("rotate", { wait, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
-    const begun = yield* call(options, { method: "POST", path: ["encryption", "rotate"] }, RotationBegun)
+    const begun = yield* call(options, "POST /encryption/rotate")
     if (options.wait) return yield* show(options, begun.generation)
     yield* done(
       options.json,

@@ -2,8 +2,7 @@
  * `effectmq user devices` and `effectmq user hashing`: logins that are fast enough for a whole fleet at once.
  */
 import process from "node:process"
-import { DeviceReport } from "@effectmq/schemas/admin/Users"
-import { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
+import type { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -50,7 +49,7 @@ export const devices = Command.make(
       if (!options.json) yield* line("name,secret")
       for (let at = 0; at < names.length; at += namesPerCall) {
         const body = { names: names.slice(at, at + namesPerCall), rotate: options.rotate }
-        const report = yield* call(options, { method: "POST", path: ["devices"], body, answerMsMax: 120_000 }, DeviceReport)
+        const report = yield* call(options, "POST /devices", { body, answerMsMax: 120_000 })
         for (const each of report.devices)
           yield* line(options.json ? JSON.stringify(each) : `${csvField(each.name)},${each.secret}`)
         for (const { name, reason } of report.skipped)
@@ -77,15 +76,14 @@ export const hashing = Command.make(
       const [cost, imported] = [Option.getOrUndefined(options.cost), Option.getOrUndefined(options.imported)]
       if (cost !== undefined && !/^(\d+|standard)$/.test(cost))
         return yield* Effect.fail(usage(`--cost ${cost}: expected 4 to 16, or standard`))
-      const path = ["password-policy"]
       const bodyOf = (before: PasswordPolicy) => ({
         hashCost: cost === undefined ? before.hashCost : cost === "standard" ? undefined : Number(cost),
         keepImportedHashes: imported === undefined ? before.keepImportedHashes : imported === "keep"
       })
       const policy =
         (cost ?? imported) === undefined
-          ? yield* call(options, { path }, PasswordPolicy)
-          : yield* update(options, { method: "PUT", path }, PasswordPolicy, bodyOf)
+          ? yield* call(options, "GET /password-policy")
+          : yield* update(options, "PUT /password-policy", {}, bodyOf)
       yield* record(options.json, policy, [
         ["cost", policy.hashCost ?? "standard"],
         ["imported hashes", policy.keepImportedHashes === true ? "kept" : "replaced at login"]

@@ -2,11 +2,11 @@
  * `effectmq group`: consumer groups of Kafka clients.
  */
 import { assignmentText } from "@effectmq/schemas/admin/groupPartitions"
-import { GroupList, type GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
+import { type GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, call, callAs } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
@@ -21,7 +21,7 @@ const lagOf = ({ lag, unavailable }: GroupSummary) => (unavailable === undefined
 
 const listGroups = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const groups = yield* call(options, { path: ["groups"], query: namesQuery(options) }, GroupList)
+    const groups = yield* call(options, "GET /groups", { query: namesQuery(options) })
     yield* list(options.json, groups, ["group", "state", "members", "lag"], (group) => [
       group.group,
       group.state,
@@ -66,7 +66,7 @@ const show = (asJson: boolean, group: GroupView) =>
   })
 
 const showGroup = Command.make("show", { name, ...adminOptions }, (options) =>
-  Effect.flatMap(call(options, { path: ["groups", options.name] }, GroupView), (group) => show(options.json, group))
+  Effect.flatMap(call(options, "GET /groups/:group", { params: { group: options.name } }), (group) => show(options.json, group))
 ).pipe(Command.withDescription("show a group's members, their assignments, and its offsets"))
 
 const targets = "earliest, latest, an offset, or a time such as 2026-01-31T12:00Z or 2h (ago)"
@@ -74,7 +74,7 @@ const targets = "earliest, latest, an offset, or a time such as 2026-01-31T12:00
 export const toOption = Flags.text("to", targets)
 
 export const targetOf = (to: string) => {
-  if (to === "earliest" || to === "latest") return Effect.succeed({ to })
+  if (to === "earliest" || to === "latest") return Effect.succeed({ to } as const)
   if (/^\d{1,15}$/.test(to)) return Effect.succeed({ to: Number(to) })
   const timeMs = time.parse(to)
   return timeMs === undefined ? Effect.fail(usage(`--to ${to}: expected ${targets}`)) : Effect.succeed({ timeMs })
@@ -98,7 +98,7 @@ const reset = Command.make(
       )
       yield* show(
         options.json,
-        yield* call(options, { method: "POST", path: ["groups", options.name, "reset"], body }, GroupView)
+        yield* callAs(options, "POST /groups/:group/reset", { params: { group: options.name }, body }, GroupView)
       )
     })
 ).pipe(Command.withDescription("reset a group's offsets; its consumers must be stopped"))
@@ -106,7 +106,8 @@ const reset = Command.make(
 const deleteGroup = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
   performConfirmed(
     options,
-    { method: "DELETE", path: ["groups", options.name] },
+    "DELETE /groups/:group",
+    { params: { group: options.name } },
     {
       loss: `This deletes the group ${options.name} with its committed offsets.`,
       sentence: `Deleted group ${options.name}.`

@@ -9,7 +9,7 @@ import type { JobStatus, StartAt } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, callAs, unchecked } from "../AdminClient.js"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
 import { perform } from "../internal/perform.js"
@@ -106,15 +106,16 @@ const apply = (noun: "rule" | "connector") =>
         const definitions = (yield* Effect.forEach(options.files, definitionsIn)).flat()
         const paused = { isPaused: Schema.optional(Schema.Boolean) }
         const Existing = Schema.Struct({ name: Schema.String, ...paused, options: Schema.optional(Schema.Struct(paused)) })
-        const existing = yield* call(options, { path: [`${noun}s`] }, Schema.Array(Existing))
+        const existing = yield* callAs(options, `GET /${noun}s`, {}, Schema.Array(Existing))
         for (const [name, definition] of definitions) {
           const before = existing.find((one) => one.name === name)
           const body =
             before === undefined ? definition : { isPaused: (before.options ?? before).isPaused, ...definition, start: undefined }
           // The list may be outdated by now, so the broker is asked to keep the state that it has.
           const prefer = "isPaused" in definition ? undefined : "keep-paused"
-          yield* Effect.tapError(call(options, { method: "PUT", path: [`${noun}s`, name], body, prefer }, Schema.Unknown), () =>
-            Effect.sync(() => process.stderr.write(`effectmq: the ${noun} ${name} and those after it were not applied\n`))
+          yield* Effect.tapError(
+            callAs(options, `PUT /${noun}s/:name`, { params: { name }, body: unchecked(body), prefer }, Schema.Unknown),
+            () => Effect.sync(() => process.stderr.write(`effectmq: the ${noun} ${name} and those after it were not applied\n`))
           )
         }
         const names = definitions.map(([name]) => name)
@@ -126,10 +127,8 @@ const apply = (noun: "rule" | "connector") =>
 export const controls = (noun: "rule" | "connector") => {
   const control = (verb: "pause" | "resume" | "delete") =>
     Command.make(verb, { name, ...adminOptions }, (options) => {
-      const path = [`${noun}s`, options.name]
-      const wish =
-        verb === "delete" ? ({ method: "DELETE", path } as const) : ({ method: "POST", path: [...path, verb] } as const)
-      return perform(options, wish, `The ${noun} ${options.name} is ${verb}d.`)
+      const route = verb === "delete" ? (`DELETE /${noun}s/:name` as const) : (`POST /${noun}s/:name/${verb}` as const)
+      return perform(options, route, { params: { name: options.name } }, `The ${noun} ${options.name} is ${verb}d.`)
     }).pipe(Command.withDescription(`${verb} a ${noun}`))
   return [apply(noun), control("pause"), control("resume"), control("delete")] as const
 }

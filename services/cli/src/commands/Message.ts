@@ -1,7 +1,7 @@
 /**
  * `effectmq retained` and `effectmq delayed`: messages that the broker keeps for later.
  */
-import { DelayedList, RetainedList, type RetainedSummary, RetainedView } from "@effectmq/schemas/admin/Messages"
+import type { RetainedSummary } from "@effectmq/schemas/admin/Messages"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
@@ -37,7 +37,7 @@ const listRetained = Command.make(
   (options) =>
     Effect.gen(function* () {
       const query = { limit: options.limit, filter: Option.getOrUndefined(options.filter) }
-      const answer = yield* call(options, { path: ["retained"], query }, RetainedList)
+      const answer = yield* call(options, "GET /retained", { query })
       yield* list(options.json, answer.messages, heads, cellsOf)
       yield* more(answer.more, options.json)
     })
@@ -45,7 +45,7 @@ const listRetained = Command.make(
 
 const showRetained = Command.make("show", { topic, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const message = yield* call(options, { path: ["retained", options.topic] }, RetainedView)
+    const message = yield* call(options, "GET /retained/:topic", { params: { topic: options.topic } })
     const { payload, encoding } = payloadOf(message.payloadBase64)
     yield* record(options.json, message, [
       ...cellsOf(message).map((cell, at) => [heads[at] ?? "", cell] as const),
@@ -57,7 +57,8 @@ const showRetained = Command.make("show", { topic, ...adminOptions }, (options) 
 const deleteRetained = Command.make("delete", { topic, yes, ...adminOptions }, (options) =>
   performConfirmed(
     options,
-    { method: "DELETE", path: ["retained", options.topic] },
+    "DELETE /retained/:topic",
+    { params: { topic: options.topic } },
     {
       loss: `This deletes the retained message of ${options.topic}.`,
       sentence: `Deleted the retained message of ${options.topic}.`
@@ -72,7 +73,7 @@ export const retained = Command.make("retained").pipe(
 
 const listDelayed = Command.make("list", { limit, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const answer = yield* call(options, { path: ["delayed"], query: { limit: options.limit } }, DelayedList)
+    const answer = yield* call(options, "GET /delayed", { query: { limit: options.limit } })
     yield* list(options.json, answer.messages, ["id", "due", "topic", "qos", "bytes", "publisher"], (message) => [
       message.id,
       date(message.dueMs),
@@ -91,7 +92,8 @@ const cancelDelayed = Command.make(
   (options) =>
     performConfirmed(
       options,
-      { method: "DELETE", path: ["delayed", options.id] },
+      "DELETE /delayed/:id",
+      { params: { id: options.id } },
       {
         loss: `This deletes the delayed message ${options.id} before it is delivered.`,
         sentence: `Cancelled message ${options.id}.`

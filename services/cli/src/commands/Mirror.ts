@@ -5,11 +5,10 @@ import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import { FileSystem } from "@effect/platform/FileSystem"
-import { type MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
 import { saslMechanisms } from "@effectmq/schemas/metadata/ClusterMirror"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { confirmLoss, requireConsent, yes } from "../internal/confirmation.js"
@@ -98,7 +97,7 @@ const create = Command.make(
       const body = {
         brokers: rest.split(",").map((broker) => (/:\d+$/.test(broker) ? broker : `${broker}:9092`)),
         tls: scheme === "kafkas" ? tls : undefined,
-        sasl: password && { mechanism, username, password, tokenUrl, scope, extensions },
+        sasl: password === undefined ? undefined : { mechanism, username, password, tokenUrl, scope, extensions },
         iamRegion: options.iamRegion,
         topics,
         excludedTopics: excludedTopics.length > 0 ? excludedTopics : undefined,
@@ -114,11 +113,11 @@ const create = Command.make(
         bytesPerSecondMax: Option.getOrUndefined(options.rate),
         lagAlarmSeconds
       }
-      const view = yield* call(
-        options,
-        { method: "PUT", path: ["mirrors", options.name], body, mustBeNew: !options.replace },
-        MirrorView
-      )
+      const view = yield* call(options, "PUT /mirrors/:name", {
+        params: { name: options.name },
+        body,
+        mustBeNew: !options.replace
+      })
       yield* done(options.json, `Mirror ${view.name} copies ${topics.join(", ")} from ${view.options.brokers.join(", ")}.`, view)
     })
 ).pipe(Command.withDescription("start to copy topics from another cluster, at equal offsets"))
@@ -176,9 +175,11 @@ const textOf = (view: MirrorView): string => {
 const status = Command.make("status", { name: Args.optional(name), ...adminOptions }, (options) =>
   Option.match(options.name, {
     onSome: (one) =>
-      Effect.flatMap(call(options, { path: ["mirrors", one] }, MirrorView), (view) => done(options.json, textOf(view), view)),
+      Effect.flatMap(call(options, "GET /mirrors/:name", { params: { name: one } }), (view) =>
+        done(options.json, textOf(view), view)
+      ),
     onNone: () =>
-      Effect.flatMap(call(options, { path: ["mirrors"] }, Schema.Array(MirrorView)), (views) =>
+      Effect.flatMap(call(options, "GET /mirrors"), (views) =>
         options.json ? json(views) : line(views.map(textOf).join("\n\n") || "There are no mirrors.")
       )
   })
@@ -203,8 +204,10 @@ const promote = Command.make(
   ({ timeoutSeconds, ...options }) => {
     const answerMsMax = ((timeoutSeconds ?? 20) + 60) * 1000
     const body = { timeoutSeconds, acceptsOpenRights: options.acceptsOpenRights || undefined }
-    const wish = { method: "POST", path: ["mirrors", options.name, "promote"], body, answerMsMax } as const
-    return Effect.flatMap(call(options, wish, MirrorView), (view) => reportEnd(options.json, view))
+    return Effect.flatMap(
+      call(options, "POST /mirrors/:name/promote", { params: { name: options.name }, body, answerMsMax }),
+      (view) => reportEnd(options.json, view)
+    )
   }
 ).pipe(Command.withDescription("check that the source is quiet and fully copied, and make the topics writable"))
 
@@ -213,9 +216,12 @@ const uncopiedLoss = "Records that the mirror has not copied yet will be missing
 const failover = Command.make("failover", { name, yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     // A failover must work even if the status cannot be read.
-    const before = yield* Effect.orElseSucceed(call(options, { path: ["mirrors", options.name] }, MirrorView), () => undefined)
+    const before = yield* Effect.orElseSucceed(
+      call(options, "GET /mirrors/:name", { params: { name: options.name } }),
+      () => undefined
+    )
     yield* confirmLoss(options, [uncopiedLoss, ...(before === undefined ? [] : differencesOf(before))].join("\n"))
-    const after = yield* call(options, { method: "POST", path: ["mirrors", options.name, "failover"] }, MirrorView)
+    const after = yield* call(options, "POST /mirrors/:name/failover", { params: { name: options.name } })
     yield* reportEnd(options.json, { ...after, differences: before?.differences?.filter(({ area }) => area !== "records") })
   })
 ).pipe(Command.withDescription("make the topics writable without the source, and report what may be lost"))
@@ -226,11 +232,7 @@ const resume = Command.make(
   ({ topic, ...options }) =>
     Effect.gen(function* () {
       yield* confirmLoss(options, "If the source was restored or truncated, the copy will have records of two histories.")
-      const view = yield* call(
-        options,
-        { method: "POST", path: ["mirrors", options.name, "resume"], body: { topic } },
-        MirrorView
-      )
+      const view = yield* call(options, "POST /mirrors/:name/resume", { params: { name: options.name }, body: { topic } })
       yield* done(options.json, `Mirror ${view.name} copies ${topic} again.`, view)
     })
 ).pipe(Command.withDescription("continue to copy a topic whose history the mirror could not check"))
@@ -245,13 +247,13 @@ const wouldGiveUp = ({ differences = [], problems, topics }: MirrorView): boolea
 
 const remove = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const path = ["mirrors", options.name]
-    const view = yield* call(options, { path }, MirrorView)
+    const view = yield* call(options, "GET /mirrors/:name", { params: { name: options.name } })
     const loss = view.state === "copying" ? [`The mirror was not promoted. ${uncopiedLoss}`, ...differencesOf(view)] : []
     if (loss.length > 0) yield* (wouldGiveUp(view) ? requireConsent : confirmLoss)(options, loss.join("\n"))
     yield* perform(
       options,
-      { method: "DELETE", path },
+      "DELETE /mirrors/:name",
+      { params: { name: options.name } },
       [`The mirror ${options.name} is deleted. Its topics remain.`, ...loss].join("\n")
     )
   })

@@ -2,12 +2,10 @@
  * `effectmq queue show`: one AMQP queue with its settings, counts, bindings and consumers.
  */
 import * as Command from "@effect/cli/Command"
-import { AmqpBindingList } from "@effectmq/schemas/admin/Amqp"
-import { AmqpConnectionSummary, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
+import type { AmqpConnectionSummary, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { formatSize } from "@effectmq/schemas/Units"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import * as Flags from "../internal/Flags.js"
 import { type Cell, json, line, record, table } from "../Output.js"
@@ -49,12 +47,10 @@ const consumersOf = (connections: ReadonlyArray<AmqpConnectionSummary>) =>
 
 export const showQueue = Command.make("show", { name, ...adminOptions }, ({ name, ...target }) =>
   Effect.gen(function* () {
-    const queue = yield* call(target, { path: ["amqp", "details", "queues", name] }, AmqpQueueDetails)
-    const bound = yield* call(target, { path: ["amqp", "bindings"], query: { destination: name } }, AmqpBindingList)
+    const queue = yield* call(target, "GET /amqp/details/queues/:name", { params: { name } })
+    const bound = yield* call(target, "GET /amqp/bindings", { query: { destination: name } })
     const bindings = bound.filter(({ destinationKind }) => destinationKind === "queue")
-    const consumerList = consumersOf(
-      yield* call(target, { path: ["amqp-connections"], query: { queue: name } }, Schema.Array(AmqpConnectionSummary))
-    )
+    const consumerList = consumersOf(yield* call(target, "GET /amqp-connections", { query: { queue: name } }))
     if (target.json) return yield* json({ ...queue, bindings, consumerList })
     yield* record(false, queue, fieldsOf(queue))
     const bindingRows = bindings.map((binding) => [binding.source, binding.routingKey, tableText(binding.arguments)])

@@ -1,13 +1,12 @@
 /**
  * `effectmq cluster remove`, and the same steps within `replace`. The broker moves the data of a running node first.
  */
-import { losesData, RemovalLoss, repeatRemovalAdvice } from "@effectmq/schemas/admin/ShardGroups"
+import { losesData, type RemovalLoss, repeatRemovalAdvice } from "@effectmq/schemas/admin/ShardGroups"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
-import * as Schema from "effect/Schema"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
 import { confirmSideEffect, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
@@ -29,7 +28,7 @@ const nothingLost = { lostGroups: [], partitions: [], virtualHosts: [], reducedG
 
 const sayLoss = (target: Target, nodeId: number) =>
   Effect.gen(function* () {
-    const found = yield* call(target, { path: ["cluster", "nodes", String(nodeId), "loss"] }, RemovalLoss)
+    const found = yield* call(target, "GET /cluster/nodes/:nodeId/loss", { params: { nodeId } })
     const loss = target.force === true && found.movesFirst === true ? { ...found, movesFirst: false } : found
     const moved =
       loss.movesFirst === true && losesData(loss) ? "\nThe node is running, so its removal moves this data first." : ""
@@ -57,11 +56,13 @@ export const confirmRemoval = (target: Target, nodeId: number) =>
 /** Loses no data unless the user was told, even if the node has failed since. */
 export const carryOutRemoval = (target: Target, { loss, nodeId }: Removal) => {
   const isLossExpected = loss === undefined || (losesData(loss) && loss.movesFirst !== true)
-  const query = { loss: target.force === true ? "accept" : isLossExpected ? undefined : "refuse" }
-  const request = { method: "DELETE", path: ["cluster", "nodes", String(nodeId)], query, answerMsMax: removalMsMax } as const
-  const removed = Effect.retry(call(target, request, Schema.Undefined), {
-    while: ({ message }) => message.includes(repeatRemovalAdvice)
-  })
+  const query = { loss: target.force === true ? "accept" : isLossExpected ? undefined : "refuse" } as const
+  const removed = Effect.retry(
+    call(target, "DELETE /cluster/nodes/:nodeId", { params: { nodeId }, query, answerMsMax: removalMsMax }),
+    {
+      while: ({ message }) => message.includes(repeatRemovalAdvice)
+    }
+  )
   if (isLossExpected || !losesData(loss)) return removed
   const progress = follow(target, ({ replicas }) => replicas.every((id) => id === nodeId))
   return Effect.raceFirst(removed, Effect.zipRight(Effect.ignore(progress), Effect.never))

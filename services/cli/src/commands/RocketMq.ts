@@ -2,7 +2,7 @@
  * `effectmq rocketmq`: consumer groups and access keys of RocketMQ clients.
  */
 import * as Command from "@effect/cli/Command"
-import { AccessKeyList, CreatedAccessKey, RocketMqGroupList, RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
+import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
@@ -14,8 +14,6 @@ import { targetOf, toOption } from "./Group.js"
 
 const lagOf = ({ lag, queues }: RocketMqGroupView) => (queues.some((queue) => queue.lag === null) ? `${lag} or more` : lag)
 
-const groups = "rocketmq-groups"
-const keys = "access-keys"
 const name = Flags.argument("group", "name of the group")
 
 const show = (asJson: boolean) => (group: RocketMqGroupView) =>
@@ -34,13 +32,13 @@ const show = (asJson: boolean) => (group: RocketMqGroupView) =>
   })
 
 const listGroups = Command.make("list", adminOptions, (options) =>
-  Effect.flatMap(call(options, { path: [groups] }, RocketMqGroupList), (all) =>
+  Effect.flatMap(call(options, "GET /rocketmq-groups"), (all) =>
     list(options.json, all, ["group", "members", "lag"], (one) => [one.group, one.members.length, lagOf(one)])
   )
 ).pipe(Command.withDescription("list groups with their lag"))
 
 const showGroup = Command.make("show", { name, ...adminOptions }, (options) =>
-  Effect.flatMap(call(options, { path: [groups, options.name] }, RocketMqGroupView), show(options.json))
+  Effect.flatMap(call(options, "GET /rocketmq-groups/:group", { params: { group: options.name } }), show(options.json))
 ).pipe(Command.withDescription("show the members of a group, and its offset in each queue"))
 
 const setGroup = Command.make(
@@ -62,7 +60,7 @@ const setGroup = Command.make(
     const ordered = Option.getOrUndefined(Option.map(options.ordered, (word) => word === "true"))
     const body = { ordered, retriesMax: Option.getOrUndefined(options.retries) }
     return Effect.flatMap(
-      call(options, { method: "PUT", path: [groups, options.name], body }, RocketMqGroupView),
+      call(options, "PUT /rocketmq-groups/:group", { params: { group: options.name }, body }),
       show(options.json)
     )
   }
@@ -84,15 +82,17 @@ const resetGroup = Command.make(
         options,
         `This replaces the offsets of the group ${options.name}, so its consumers skip or repeat messages.`
       )
-      const path = [groups, options.name, "reset"]
-      yield* show(options.json)(yield* call(options, { method: "POST", path, body }, RocketMqGroupView))
+      yield* show(options.json)(
+        yield* call(options, "POST /rocketmq-groups/:group/reset", { params: { group: options.name }, body })
+      )
     })
 ).pipe(Command.withDescription("reset the offsets of a group; its consumers must have stopped"))
 
 const deleteGroup = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
   performConfirmed(
     options,
-    { method: "DELETE", path: [groups, options.name] },
+    "DELETE /rocketmq-groups/:group",
+    { params: { group: options.name } },
     {
       loss: `This deletes the group ${options.name} with its offsets.`,
       sentence: `Deleted group ${options.name}.`
@@ -103,7 +103,7 @@ const deleteGroup = Command.make("delete", { name, yes, ...adminOptions }, (opti
 const user = Flags.argument("user", "user whose rights the key has")
 
 const addKey = Command.make("add", { user, ...adminOptions }, (options) =>
-  Effect.flatMap(call(options, { method: "POST", path: [keys], body: { user: options.user } }, CreatedAccessKey), (key) =>
+  Effect.flatMap(call(options, "POST /access-keys", { body: { user: options.user } }), (key) =>
     record(options.json, key, [
       ["access key", key.accessKey],
       ["secret key", key.secretKey]
@@ -112,7 +112,7 @@ const addKey = Command.make("add", { user, ...adminOptions }, (options) =>
 ).pipe(Command.withDescription("generate an access key; its secret is shown only now"))
 
 const listKeys = Command.make("list", adminOptions, (options) =>
-  Effect.flatMap(call(options, { path: [keys] }, AccessKeyList), (all) =>
+  Effect.flatMap(call(options, "GET /access-keys"), (all) =>
     list(options.json, all, ["access key", "user", "created", "valid"], (key) => [
       key.accessKey,
       key.user,
@@ -125,7 +125,7 @@ const listKeys = Command.make("list", adminOptions, (options) =>
 const id = Flags.argument("access-key", "the access key")
 
 const deleteKey = Command.make("delete", { id, ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: [keys, options.id] }, `Deleted access key ${options.id}.`)
+  perform(options, "DELETE /access-keys/:id", { params: { id: options.id } }, `Deleted access key ${options.id}.`)
 ).pipe(Command.withDescription("delete an access key, and disconnect its clients"))
 
 export const rocketmq = Command.make("rocketmq").pipe(

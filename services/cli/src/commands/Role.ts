@@ -1,9 +1,7 @@
 /**
  * `effectmq role`: named sets of rules, and who holds them.
  */
-import { AclView } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
-import { RoleList, RoleSummary } from "@effectmq/schemas/admin/Roles"
 import { AdminRole } from "@effectmq/schemas/metadata/User"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
 import * as Command from "@effect/cli/Command"
@@ -43,7 +41,7 @@ const set = Command.make(
   (options) =>
     Effect.gen(function* () {
       const body = { adminRole: Option.getOrUndefined(options.adminRole), validity: yield* validityOf(options) }
-      const role = yield* call(options, { method: "PUT", path: ["roles", options.name], body }, RoleSummary)
+      const role = yield* call(options, "PUT /roles/:name", { params: { name: options.name }, body })
       const hint = role.ruleIds.length === 0 ? ` Give it rules with effectmq acl add ... --role ${role.name}.` : ""
       yield* done(
         options.json,
@@ -55,30 +53,32 @@ const set = Command.make(
 
 const grant = Command.make("grant", { name, ...granteeOptions, ...validityOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const grantee = yield* granteeOf(options)
+    const [kind, grantee] = yield* granteeOf(options)
     const validity = yield* validityOf(options)
     yield* perform(
       options,
-      { method: "PUT", path: ["roles", options.name, "grants", ...grantee], body: { validity } },
-      `The ${grantee.join(" ")} has the role ${options.name} (${validityText(validity)}).`
+      "PUT /roles/:name/grants/:kind/:grantee",
+      { params: { name: options.name, kind, grantee }, body: { validity } },
+      `The ${kind} ${grantee} has the role ${options.name} (${validityText(validity)}).`
     )
   })
 ).pipe(Command.withDescription("grant a role to a user or a group"))
 
 const revoke = Command.make("revoke", { name, ...granteeOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const grantee = yield* granteeOf(options)
+    const [kind, grantee] = yield* granteeOf(options)
     yield* perform(
       options,
-      { method: "DELETE", path: ["roles", options.name, "grants", ...grantee] },
-      `The role ${options.name} is revoked from the ${grantee.join(" ")}.`
+      "DELETE /roles/:name/grants/:kind/:grantee",
+      { params: { name: options.name, kind, grantee } },
+      `The role ${options.name} is revoked from the ${kind} ${grantee}.`
     )
   })
 ).pipe(Command.withDescription("revoke a role"))
 
 const listRoles = Command.make("list", adminOptions, (options) =>
   Effect.gen(function* () {
-    const roles = yield* call(options, { path: ["roles"] }, RoleList)
+    const roles = yield* call(options, "GET /roles")
     yield* list(options.json, roles, ["name", "rules", "grants", "admin role", "when", "in force"], (role) => [
       role.name,
       role.ruleIds.length,
@@ -92,9 +92,9 @@ const listRoles = Command.make("list", adminOptions, (options) =>
 
 const show = Command.make("show", { name, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const role = yield* call(options, { path: ["roles", options.name] }, RoleSummary)
+    const role = yield* call(options, "GET /roles/:name", { params: { name: options.name } })
     if (options.json) return yield* json(role)
-    const { rules } = yield* call(options, { path: ["acl"] }, AclView)
+    const { rules } = yield* call(options, "GET /acl")
     yield* record(false, role, [
       ["name", role.name],
       ["admin role", role.adminRole],
@@ -110,7 +110,7 @@ const show = Command.make("show", { name, ...adminOptions }, (options) =>
 ).pipe(Command.withDescription("show a role with its rules and grants"))
 
 const deleteRole = Command.make("delete", { name, ...adminOptions }, (options) =>
-  perform(options, { method: "DELETE", path: ["roles", options.name] }, `Deleted role ${options.name}.`)
+  perform(options, "DELETE /roles/:name", { params: { name: options.name } }, `Deleted role ${options.name}.`)
 ).pipe(Command.withDescription("delete a role that has no rules, with its grants"))
 
 export const role = Command.make("role").pipe(

@@ -4,7 +4,7 @@
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
-import { type RouteStep, RouteTrial } from "@effectmq/schemas/admin/Routing"
+import type { RouteStep, RouteTrial } from "@effectmq/schemas/admin/Routing"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
@@ -70,7 +70,7 @@ export const route = Command.make(
       const headers = Object.fromEntries(options.header.map((header) => header.split(/=(.*)/s, 2)))
       const destination = protocol === "amqp" && options.destination === "amq.default" ? "" : options.destination
       const body = { protocol, destination, key, payload, headers, retain, user, groups, clientId, address }
-      const trial = yield* call(options, { method: "POST", path: ["routing", "try"], body }, RouteTrial)
+      const trial = yield* call(options, "POST /routing/try", { body })
       if (options.json) return yield* json(trial)
       yield* line(table(["step", "result", "detail"], trial.steps.map(rowOf)))
       yield* line(`\n${summaryOf(trial)}${trial.more ? " The route is longer than shown." : ""}`)

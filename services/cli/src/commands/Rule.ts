@@ -2,10 +2,9 @@
  * `effectmq rule`: SQL over messages.
  */
 import * as Command from "@effect/cli/Command"
-import { actionInWords, RuleTrial, RuleView } from "@effectmq/schemas/admin/Rules"
+import { actionInWords } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, call, unchecked } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
 import { done, json, line, list, payloadOf, record } from "../Output.js"
@@ -48,12 +47,8 @@ const add = Command.make(
           catch: () => usage("--action: expected JSON")
         }))
       ]
-      const body = { sql, actions, user, deadLetterTopic, start: yield* startOf(options.start) }
-      const rule = yield* call(
-        options,
-        { method: "PUT", path: ["rules", options.name], body, mustBeNew: !options.replace },
-        RuleView
-      )
+      const body = { sql, actions: unchecked(actions), user, deadLetterTopic, start: yield* startOf(options.start) }
+      const rule = yield* call(options, "PUT /rules/:name", { params: { name: options.name }, body, mustBeNew: !options.replace })
       const what =
         actions.length === 0 ? "has no action: it only counts" : `sends to ${rule.actions.map(actionInWords).join(", ")}`
       yield* done(options.json, `The rule ${rule.name} ${what}.`, rule)
@@ -83,7 +78,7 @@ const tryRule = Command.make(
         [isBase64 ? "payloadBase64" : "payload"]: payload
       }
       const body = { [/\s/.test(rule) ? "sql" : "rule"]: rule, ...sample }
-      const trial = yield* call(options, { method: "POST", path: ["rules", "try"], body }, RuleTrial)
+      const trial = yield* call(options, "POST /rules/try", { body })
       if (options.json) return yield* json(trial)
       if (trial.reason !== undefined) return yield* Effect.fail(failed(`no output: ${trial.reason}`))
       for (const output of trial.outputs) {
@@ -97,7 +92,7 @@ const tryRule = Command.make(
 ).pipe(Command.withDescription("show the output for a sample, or why there is none"))
 
 const listRules = Command.make("list", adminOptions, (options) =>
-  Effect.flatMap(call(options, { path: ["rules"] }, Schema.Array(RuleView)), (rules) =>
+  Effect.flatMap(call(options, "GET /rules"), (rules) =>
     list(
       options.json,
       rules,
@@ -117,7 +112,7 @@ const listRules = Command.make("list", adminOptions, (options) =>
 ).pipe(Command.withDescription("list rules with their counters"))
 
 const show = Command.make("show", { name, ...adminOptions }, (options) =>
-  Effect.flatMap(call(options, { path: ["rules", options.name] }, RuleView), (rule) =>
+  Effect.flatMap(call(options, "GET /rules/:name", { params: { name: options.name } }), (rule) =>
     record(options.json, rule, [
       ["sql", rule.sql],
       ...rule.actions.map((action) => ["action", JSON.stringify(action)] as const),

@@ -6,21 +6,18 @@ import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Registry from "@effectmq/schemas/admin/Registry"
-import { TopicList } from "@effectmq/schemas/admin/Topics"
 import {
   BindingTarget,
   Compatibility,
   CompatibilityPolicy,
   Framing,
   RegistryMode,
-  SchemaBinding,
-  SchemaType,
-  SubjectConfig
+  type SchemaBinding,
+  SchemaType
 } from "@effectmq/schemas/metadata/Registry"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import * as Schema from "effect/Schema"
-import { type AdminTarget, adminOptions, call } from "../AdminClient.js"
+import { adminOptions, type AdminTarget, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
@@ -74,19 +71,17 @@ const register = Command.make(
     Effect.gen(function* () {
       const more = { normalize: options.normalize || undefined, id: given(options.id), version: given(options.version) }
       const body = { ...(yield* bodyOf(options)), ...more }
-      const found = yield* call(
-        options,
-        { method: "POST", path: ["schemas", options.subject, "versions"], body },
-        Registry.SchemaVersion
-      )
+      const found = yield* call(options, "POST /schemas/:subject/versions", { params: { subject: options.subject }, body })
       yield* done(options.json, `The schema is version ${found.version} of ${found.subject}, with the id ${found.id}.`, found)
     })
 ).pipe(Command.withDescription("add a version to a subject, if it is compatible"))
 
 const check = Command.make("check", { ...schemaOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const wish = { method: "POST", path: ["schemas", options.subject, "check"], body: yield* bodyOf(options) } as const
-    const answer = yield* call(options, wish, Registry.SchemaProblems)
+    const answer = yield* call(options, "POST /schemas/:subject/check", {
+      params: { subject: options.subject },
+      body: yield* bodyOf(options)
+    })
     if (options.json) yield* json(answer)
     if (answer.problems.length > 0) return yield* failed(`the schema is incompatible: ${answer.problems.join("; ")}`)
     if (!options.json) yield* line(`The schema is compatible with ${options.subject}.`)
@@ -95,7 +90,7 @@ const check = Command.make("check", { ...schemaOptions, ...adminOptions }, (opti
 
 const listSubjects = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const subjects = yield* call(options, { path: ["schemas"], query: namesQuery(options) }, Registry.SubjectList)
+    const subjects = yield* call(options, "GET /schemas", { query: namesQuery(options) })
     yield* list(options.json, subjects, ["subject", "type", "latest", "id", "compatibility", "mode"], (one) => [
       one.subject,
       one.type,
@@ -112,8 +107,9 @@ const show = Command.make(
   { subject, version: version("version to print; default: the latest"), ...adminOptions },
   (options) =>
     Effect.gen(function* () {
-      const path = ["schemas", options.subject, "versions", String(given(options.version) ?? "latest")]
-      const found = yield* call(options, { path }, Registry.SchemaVersion)
+      const found = yield* call(options, "GET /schemas/:subject/versions/:version", {
+        params: { subject: options.subject, version: given(options.version) ?? "latest" }
+      })
       yield* options.json ? json(found) : line(found.schema)
     })
 ).pipe(Command.withDescription("print a schema"))
@@ -130,11 +126,14 @@ const remove = Command.make(
   (options) =>
     Effect.gen(function* () {
       const one = given(options.version)
-      const path = ["schemas", options.subject, ...(one === undefined ? [] : ["versions", String(one)])]
       const what = one === undefined ? `Subject ${options.subject}` : `Version ${one} of ${options.subject}`
       if (options.permanent)
         yield* confirmLoss(options, `${what} will be deleted for good, so records that use it can no longer be decoded.`)
-      yield* call(options, { method: "DELETE", path, query: { permanent: String(options.permanent) } }, Schema.Undefined)
+      const { subject } = options
+      const query = { permanent: `${options.permanent}` } as const
+      yield* one === undefined
+        ? call(options, "DELETE /schemas/:subject", { params: { subject }, query })
+        : call(options, "DELETE /schemas/:subject/versions/:version", { params: { subject, version: one }, query })
       yield* done(options.json, `${what} is deleted${options.permanent ? " for good" : "; its ids can still be read"}.`)
     })
 ).pipe(Command.withDescription("delete a subject or a version"))
@@ -168,7 +167,7 @@ const config = Command.make(
         compatibilityPolicy: given(options.policy),
         mode: given(options.mode)
       }
-      const now = yield* call(options, { method: "PATCH", path: ["schema-config"], body }, SubjectConfig)
+      const now = yield* call(options, "PATCH /schema-config", { body })
       yield* record(options.json, now, Object.entries(now))
     })
 ).pipe(Command.withDescription("show or set a subject's settings, or the defaults"))
@@ -187,10 +186,8 @@ const targetOf = (options: Readonly<Record<BindingTarget, Option.Option<string>>
 }
 
 const ensureTopic = (target: AdminTarget, name: string) =>
-  Effect.flatMap(call(target, { path: ["topics"], query: { contains: name } }, TopicList), (topics) =>
-    topics.some((topic) => topic.name === name)
-      ? Effect.void
-      : call(target, { method: "PUT", path: ["topics", name] }, Schema.Unknown)
+  Effect.flatMap(call(target, "GET /topics", { query: { contains: name } }), (topics) =>
+    topics.some((topic) => topic.name === name) ? Effect.void : call(target, "PUT /topics/:name", { params: { name } })
   )
 
 const fateOf = ({ deadLetterTopic, onInvalid }: SchemaBinding): string =>
@@ -220,7 +217,7 @@ const bind = Command.make(
       const [target, name] = yield* targetOf(options)
       const deadLetterTopic = given(options.deadLetter)
       if (options.count && deadLetterTopic !== undefined) return yield* usage("use either --dead-letter or --count, not both")
-      yield* call(options, { path: ["schemas", options.subject] }, Registry.SubjectSummary)
+      yield* call(options, "GET /schemas/:subject", { params: { subject: options.subject } })
       if (deadLetterTopic !== undefined) yield* ensureTopic(options, deadLetterTopic)
       const onInvalid = options.count ? "count" : deadLetterTopic === undefined ? "refuse" : "dead-letter"
       const body = {
@@ -230,8 +227,8 @@ const bind = Command.make(
         framing: given(options.framing),
         message: given(options.message),
         version: given(options.version)
-      }
-      const binding = yield* call(options, { method: "PUT", path: ["schema-bindings", target, name], body }, SchemaBinding)
+      } as const
+      const binding = yield* call(options, "PUT /schema-bindings/:target/:name", { params: { target, name }, body })
       yield* done(
         options.json,
         `Messages for the ${target} ${name} must match ${binding.subject}; others are ${fateOf(binding)}.`,
@@ -245,7 +242,8 @@ const unbind = Command.make("unbind", { ...targetOptions, ...adminOptions }, (op
     const [target, name] = yield* targetOf(options)
     yield* perform(
       options,
-      { method: "DELETE", path: ["schema-bindings", target, name] },
+      "DELETE /schema-bindings/:target/:name",
+      { params: { target, name } },
       `Messages for the ${target} ${name} are no longer checked.`
     )
   })
@@ -253,8 +251,8 @@ const unbind = Command.make("unbind", { ...targetOptions, ...adminOptions }, (op
 
 const bindings = Command.make("bindings", adminOptions, (options) =>
   Effect.gen(function* () {
-    const all = yield* call(options, { path: ["schema-bindings"] }, Registry.SchemaBindingList)
-    const counts = yield* call(options, { path: ["schema-checks"] }, Registry.SchemaCheckCounts)
+    const all = yield* call(options, "GET /schema-bindings")
+    const counts = yield* call(options, "GET /schema-checks")
     const rows = all.map((binding) => ({ ...binding, ...Registry.totalOf(counts, binding) }))
     yield* list(options.json, rows, ["bound", "subject", "invalid are", "valid", "invalid", "last error"], (row) => [
       `${row.target} ${row.name}`,

@@ -1,11 +1,10 @@
 /**
  * `effectmq sealed`: which destinations take only payloads that are encrypted end to end.
  */
-import { SealedDestination, sealedTargets } from "@effectmq/schemas/metadata/Sealing"
+import { sealedTargets } from "@effectmq/schemas/metadata/Sealing"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import { adminOptions, call } from "../AdminClient.js"
 import * as Flags from "../internal/Flags.js"
 import { perform } from "../internal/perform.js"
@@ -21,17 +20,17 @@ const destination = {
 }
 
 const add = Command.make("add", destination, ({ name, target, ...options }) =>
-  Effect.flatMap(call(options, { method: "PUT", path: ["sealed", target, name] }, SealedDestination), (added) =>
+  Effect.flatMap(call(options, "PUT /sealed/:target/:name", { params: { target, name } }), (added) =>
     done(options.json, `The ${target} ${name} now accepts only sealed payloads.`, added)
   )
 ).pipe(Command.withDescription("refuse unsealed payloads there, from all protocols"))
 
 const remove = Command.make("remove", destination, ({ name, target, ...options }) =>
-  perform(options, { method: "DELETE", path: ["sealed", target, name] }, `The ${target} ${name} now accepts any payload.`)
+  perform(options, "DELETE /sealed/:target/:name", { params: { target, name } }, `The ${target} ${name} now accepts any payload.`)
 ).pipe(Command.withDescription("accept any payload again"))
 
 const listAll = Command.make("list", adminOptions, (options) =>
-  Effect.flatMap(call(options, { path: ["sealed"] }, Schema.Array(SealedDestination)), (all) =>
+  Effect.flatMap(call(options, "GET /sealed"), (all) =>
     list(options.json, all, ["target", "name"], ({ name, target }) => [target, name])
   )
 ).pipe(Command.withDescription("list destinations that require sealed payloads"))

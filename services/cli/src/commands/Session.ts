@@ -1,15 +1,7 @@
 /**
  * `effectmq session`: MQTT sessions, connected or not.
  */
-import {
-  type ClientError,
-  ClientErrorList,
-  SessionCleared,
-  SessionList,
-  SessionView,
-  SubscriptionList
-} from "@effectmq/schemas/admin/Sessions"
-import { SlowSubscriberList } from "@effectmq/schemas/admin/SlowSubscribers"
+import type { ClientError } from "@effectmq/schemas/admin/Sessions"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
@@ -44,9 +36,9 @@ const listSessions = Command.make(
         prefix: Option.getOrUndefined(options.prefix),
         ...namesQuery(options),
         after: Option.getOrUndefined(options.after),
-        connected: options.connected ? "true" : undefined
+        connected: options.connected ? ("true" as const) : undefined
       }
-      const answer = yield* call(options, { path: ["sessions"], query }, SessionList)
+      const answer = yield* call(options, "GET /sessions", { query })
       const heads = [
         "client id",
         "user",
@@ -81,7 +73,7 @@ const listSessions = Command.make(
 
 const showSession = Command.make("show", { clientId, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const session = yield* call(options, { path: ["sessions", options.clientId] }, SessionView)
+    const session = yield* call(options, "GET /sessions/:clientId", { params: { clientId: options.clientId } })
     if (options.json) return yield* json(session)
     yield* record(false, session, [
       ["client id", session.clientId],
@@ -115,7 +107,7 @@ const errorCells = ({ address, atMs, count, detail, what }: ClientError) => [dat
 
 const listErrors = Command.make("errors", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const { clients } = yield* call(options, { path: ["client-errors"], query: namesQuery(options) }, ClientErrorList)
+    const { clients } = yield* call(options, "GET /client-errors", { query: namesQuery(options) })
     const rows = clients.flatMap(({ clientId, errors }) => errors.map((error) => ({ clientId, ...error })))
     yield* list(options.json, rows, ["client id", ...errorHeads], (row) => [row.clientId, ...errorCells(row)])
   })
@@ -123,20 +115,25 @@ const listErrors = Command.make("errors", { ...nameOptions, ...adminOptions }, (
 
 const clear = Command.make("clear", { clientId, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const path = ["sessions", options.clientId, "clear"]
-    const cleared = yield* call(options, { method: "POST", path }, SessionCleared)
+    const cleared = yield* call(options, "POST /sessions/:clientId/clear", { params: { clientId: options.clientId } })
     yield* done(options.json, `Dropped ${cleared.messages} queued messages of ${options.clientId}.`, cleared)
   })
 ).pipe(Command.withDescription("drop a client's queued messages; keeps its session and subscriptions"))
 
 const kick = Command.make("kick", { clientId, ...adminOptions }, (options) =>
-  perform(options, { method: "POST", path: ["sessions", options.clientId, "kick"] }, `Disconnected ${options.clientId}.`)
+  perform(
+    options,
+    "POST /sessions/:clientId/kick",
+    { params: { clientId: options.clientId } },
+    `Disconnected ${options.clientId}.`
+  )
 ).pipe(Command.withDescription("disconnect a client; keeps its session"))
 
 const deleteSession = Command.make("delete", { clientId, yes, ...adminOptions }, (options) =>
   performConfirmed(
     options,
-    { method: "DELETE", path: ["sessions", options.clientId] },
+    "DELETE /sessions/:clientId",
+    { params: { clientId: options.clientId } },
     {
       loss: `This deletes the session of ${options.clientId} with its subscriptions and its undelivered messages.`,
       sentence: `Deleted the session of ${options.clientId}.`
@@ -159,7 +156,7 @@ const listSubscriptions = Command.make(
         clientId: Option.getOrUndefined(options.clientId),
         filter: Option.getOrUndefined(options.filter)
       }
-      const answer = yield* call(options, { path: ["subscriptions"], query }, SubscriptionList)
+      const answer = yield* call(options, "GET /subscriptions", { query })
       yield* list(options.json, answer.subscriptions, ["client id", "subscription", "qos", "no local", "id"], (each) => [
         each.clientId,
         each.filter,
@@ -173,7 +170,7 @@ const listSubscriptions = Command.make(
 
 const listSlow = Command.make("slow", adminOptions, (options) =>
   Effect.gen(function* () {
-    const slow = yield* call(options, { path: ["slow-subscribers"] }, SlowSubscriberList)
+    const slow = yield* call(options, "GET /slow-subscribers")
     yield* list(options.json, slow, ["client id", "topic", "latency, ms", "slow deliveries", "last"], (each) => [
       each.clientId,
       each.topic,

@@ -1,19 +1,18 @@
 /**
  * `effectmq cluster drain|balance|replicate`, and what `status` and `remove` say of shard groups.
  */
-import { GroupMoves, GroupStatus, type RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
+import type { GroupMoves, GroupStatus, RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
 import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { done, line, table } from "../Output.js"
 
-export const groupsOf = (target: AdminTarget) => call(target, { path: ["cluster", "groups"] }, Schema.Array(GroupStatus))
+export const groupsOf = (target: AdminTarget) => call(target, "GET /cluster/groups")
 
 const mebibytes = (bytes: number): string => `${(bytes / 2 ** 20).toFixed(1)} MiB`
 const idsOf = (groups: ReadonlyArray<GroupStatus>): string => groups.map(({ groupId }) => groupId).join(", ")
@@ -90,8 +89,8 @@ export const follow = (target: AdminTarget & { readonly json: boolean }, isPendi
     }
   })
 
-const begin = (target: AdminTarget & { readonly json: boolean }, command: string, body: object) =>
-  Effect.tap(call(target, { method: "POST", path: ["cluster", command], body }, GroupMoves), ({ moves }) => {
+const begin = <E>(target: { readonly json: boolean }, request: Effect.Effect<typeof GroupMoves.Type, E>) =>
+  Effect.tap(request, ({ moves }) => {
     const rows = moves.map(({ from, fromOwner, groupId, to, toOwner }) => [
       groupId,
       `${fromOwner} -> ${toOwner}`,
@@ -111,7 +110,7 @@ export const drain = Command.make(
   },
   ({ cancel, nodeId, ...target }) =>
     Effect.gen(function* () {
-      const moves = yield* begin(target, "drain", { nodeId, cancel })
+      const moves = yield* begin(target, call(target, "POST /cluster/drain", { body: { nodeId, cancel } }))
       if (cancel)
         return yield* done(
           target.json,
@@ -131,7 +130,7 @@ export const drain = Command.make(
 
 export const balance = Command.make("balance", { dryRun, ...nodeOptions }, ({ dryRun, ...target }) =>
   Effect.gen(function* () {
-    const moves = yield* begin(target, "balance", { dryRun })
+    const moves = yield* begin(target, call(target, "POST /cluster/balance", { body: { dryRun } }))
     if (!dryRun) yield* follow(target, () => false)
     const { connections = [], weighedBy } = moves
     if (!target.json && weighedBy !== undefined) yield* line(`Shard groups were weighed by their ${weighedBy}.`)
@@ -161,7 +160,7 @@ export const replicate = Command.make(
           : `This deletes all but ${replicas} of the replicas of the shard groups ${idsOf(reduced)}.`
       })
       yield* confirmLoss(target, loss)
-      const moves = yield* begin(target, "replicate", { replicas })
+      const moves = yield* begin(target, call(target, "POST /cluster/replicate", { body: { replicas } }))
       yield* follow(target, (group) => group.replicas.length !== group.copies)
       yield* done(
         target.json,

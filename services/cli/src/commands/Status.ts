@@ -1,7 +1,6 @@
 /**
  * `effectmq status`: what the node is and does.
  */
-import { Status } from "@effectmq/schemas/admin/Status"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { call, nodeOptions } from "../AdminClient.js"
@@ -17,7 +16,7 @@ const mebibyte = 1024 * 1024
 
 export const status = Command.make("status", nodeOptions, (options) =>
   Effect.gen(function* () {
-    const answer = yield* call(options, { path: ["status"] }, Status)
+    const answer = yield* call(options, "GET /status")
     yield* record(options.json, answer, [
       ["node", `${answer.nodeName} (number ${answer.nodeId}), version ${answer.version}`],
       ["phase", answer.phase],

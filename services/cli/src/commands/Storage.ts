@@ -1,7 +1,6 @@
 /**
  * `effectmq storage`: data that outlive the cluster which wrote them.
  */
-import { OpenedTopicList } from "@effectmq/schemas/admin/Storage"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { call, nodeOptions } from "../AdminClient.js"
@@ -9,8 +8,7 @@ import { json, line, table } from "../Output.js"
 
 const open = Command.make("open", nodeOptions, (options) =>
   Effect.gen(function* () {
-    const wish = { method: "POST", path: ["storage", "open"], answerMsMax: 600_000 } as const
-    const topics = yield* call(options, wish, OpenedTopicList)
+    const topics = yield* call(options, "POST /storage/open", { answerMsMax: 600_000 })
     if (options.json) return yield* json(topics)
     if (topics.length === 0) return yield* line("No topics found in this node's object stores.")
     const rows = topics.map(({ engine, name, reason, state, tenant }) => [tenant, name, engine, state, reason])

@@ -1,7 +1,7 @@
 /**
  * `effectmq tenant`: namespaces, and what may be used within them.
  */
-import { TenantList, TenantSummary } from "@effectmq/schemas/admin/Tenants"
+import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
 import { QueueType } from "@effectmq/schemas/metadata/Tenant"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -68,11 +68,11 @@ const show = (asJson: boolean, tenant: TenantSummary) =>
 const create = Command.make("create", { name, ...tenantOptions(true), ...nodeOptions }, (options) =>
   Effect.gen(function* () {
     const body = bodyOf(options)
-    const known = yield* call(options, { path: ["tenants"] }, TenantList)
+    const known = yield* call(options, "GET /tenants")
     if (known.some((tenant) => tenant.name === options.name)) {
       return yield* Effect.fail(failed(`tenant ${options.name} already exists. To change it, use effectmq tenant alter`))
     }
-    const tenant = yield* call(options, { method: "PUT", path: ["tenants", options.name], body, mustBeNew: true }, TenantSummary)
+    const tenant = yield* call(options, "PUT /tenants/:name", { params: { name: options.name }, body, mustBeNew: true })
     yield* done(
       options.json,
       `Created tenant ${tenant.name}. Add a user with effectmq user add NAME --tenant ${tenant.name}; its clients connect as ${tenant.name}:NAME.`,
@@ -84,17 +84,14 @@ const create = Command.make("create", { name, ...tenantOptions(true), ...nodeOpt
 const alter = Command.make("alter", { name, ...tenantOptions(false), ...nodeOptions }, (options) =>
   Effect.gen(function* () {
     const body = bodyOf(options)
-    yield* call(options, { path: ["tenants", options.name] }, TenantSummary)
-    yield* show(
-      options.json,
-      yield* call(options, { method: "PUT", path: ["tenants", options.name], body, ifMatch: "*" }, TenantSummary)
-    )
+    yield* call(options, "GET /tenants/:name", { params: { name: options.name } })
+    yield* show(options.json, yield* call(options, "PUT /tenants/:name", { params: { name: options.name }, body, ifMatch: "*" }))
   })
 ).pipe(Command.withDescription("change a tenant's limits"))
 
 const listTenants = Command.make("list", nodeOptions, (options) =>
   Effect.gen(function* () {
-    const tenants = yield* call(options, { path: ["tenants"] }, TenantList)
+    const tenants = yield* call(options, "GET /tenants")
     yield* list(options.json, tenants, ["name", "connections", "subscriptions", "messages/s", "bytes/s", "created"], (tenant) => [
       tenant.name,
       tenant.connectionsMax,
@@ -109,7 +106,8 @@ const listTenants = Command.make("list", nodeOptions, (options) =>
 const deleteTenant = Command.make("delete", { name, yes, ...nodeOptions }, (options) =>
   performConfirmed(
     options,
-    { method: "DELETE", path: ["tenants", options.name] },
+    "DELETE /tenants/:name",
+    { params: { name: options.name } },
     {
       loss: `This deletes the tenant ${options.name} with its sessions, retained messages and definitions.`,
       sentence: `Deleted tenant ${options.name}.`

@@ -1,9 +1,9 @@
 /**
  * `effectmq topic`: stored topics.
  */
-import { TopicList, TopicPartitionList, type TopicRecord, TopicRecords } from "@effectmq/schemas/admin/Topics"
+import type { TopicRecord } from "@effectmq/schemas/admin/Topics"
 import { engineNames } from "@effectmq/schemas/Ids"
-import { Topic, TopicCleanup, TopicDurability, topicSettingName } from "@effectmq/schemas/metadata/Topic"
+import { type Topic, TopicCleanup, TopicDurability, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import { formatDuration, formatSize } from "@effectmq/schemas/Units"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -143,7 +143,7 @@ const create = Command.make("create", { name, ...topicOptions(true), ...adminOpt
   Effect.gen(function* () {
     const settings = settingsOf(options)
     const body = { engine: Option.getOrUndefined(options.engine), settings, ...withoutNulls(bodyOf(options)) }
-    const topic = yield* call(options, { method: "PUT", path: ["topics", options.name], body }, Topic)
+    const topic = yield* call(options, "PUT /topics/:name", { params: { name: options.name }, body })
     yield* done(
       options.json,
       `Created topic ${topic.name}: ${topic.partitions} ${topic.partitions === 1 ? "partition" : "partitions"}, engine ${topic.engine}${topic.replicas === undefined ? "" : `, replicas: ${topic.replicas}`}.`,
@@ -154,7 +154,6 @@ const create = Command.make("create", { name, ...topicOptions(true), ...adminOpt
 
 const alter = Command.make("alter", { name, ...topicOptions(false), yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const path = ["topics", options.name]
     const { localRetentionBytes, localRetentionMs, maxMessageBytes, tier, timestampType } = options
     const isAboutSettings = [localRetentionBytes, localRetentionMs, maxMessageBytes, tier, timestampType].some(
       Option.isSome<unknown>
@@ -163,19 +162,21 @@ const alter = Command.make("alter", { name, ...topicOptions(false), yes, ...admi
     const changeOf = (before?: Topic) => ({ engine, settings: settingsOf(options, before?.settings), ...bodyOf(options) })
     yield* confirmLoss(
       options,
-      Effect.map(call(options, { path }, Topic), (topic) => lossByChange(topic, changeOf(isAboutSettings ? topic : undefined)))
+      Effect.map(call(options, "GET /topics/:name", { params: { name: options.name } }), (topic) =>
+        lossByChange(topic, changeOf(isAboutSettings ? topic : undefined))
+      )
     )
     // The request replaces all settings, so it includes those that stay.
     const change = isAboutSettings
-      ? update(options, { method: "PATCH", path }, Topic, changeOf)
-      : call(options, { method: "PATCH", path, body: changeOf() }, Topic)
+      ? update(options, "PATCH /topics/:name", { params: { name: options.name } }, changeOf)
+      : call(options, "PATCH /topics/:name", { params: { name: options.name }, body: changeOf() })
     yield* show(options.json, yield* change)
   })
 ).pipe(Command.withDescription("change a topic"))
 
 const listTopics = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const topics = yield* call(options, { path: ["topics"], query: namesQuery(options) }, TopicList)
+    const topics = yield* call(options, "GET /topics", { query: namesQuery(options) })
     yield* list(options.json, topics, ["name", "engine", "partitions", "cleanup", "durability", "mqtt filter"], (topic) => [
       topic.name,
       topic.engine,
@@ -189,8 +190,8 @@ const listTopics = Command.make("list", { ...nameOptions, ...adminOptions }, (op
 
 const showTopic = Command.make("show", { name, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const topic = yield* call(options, { path: ["topics", options.name] }, Topic)
-    const partitions = yield* call(options, { path: ["topics", options.name, "partitions"] }, TopicPartitionList)
+    const topic = yield* call(options, "GET /topics/:name", { params: { name: options.name } })
+    const partitions = yield* call(options, "GET /topics/:name/partitions", { params: { name: options.name } })
     if (options.json) return yield* json({ ...topic, partitionList: partitions })
     yield* show(false, topic)
     const hasTier = partitions.some(({ localStartOffset }) => localStartOffset !== undefined)
@@ -223,7 +224,7 @@ const readTopic = Command.make(
     Effect.gen(function* () {
       yield* wholeNumber("from", options.from, 0)
       yield* wholeNumber("count", options.count, 1)
-      const topic = yield* call(options, { path: ["topics", options.name] }, Topic)
+      const topic = yield* call(options, "GET /topics/:name", { params: { name: options.name } })
       const all = Array.from({ length: topic.partitions }, (_, index) => index)
       const records: Array<{ readonly partition: number } & TopicRecord & ReturnType<typeof payloadOf>> = []
       for (const partition of Option.match(options.partition, { onNone: () => all, onSome: (one) => [one] })) {
@@ -231,7 +232,7 @@ const readTopic = Command.make(
         let wanted = options.count
         while (wanted > 0) {
           const query = { partition, from, limit: Math.min(wanted, 1000), key: Option.getOrUndefined(options.key) }
-          const answer = yield* call(options, { path: ["topics", options.name, "records"], query }, TopicRecords)
+          const answer = yield* call(options, "GET /topics/:name/records", { params: { name: options.name }, query })
           for (const each of answer.records) records.push({ partition, ...each, ...payloadOf(each.payloadBase64) })
           wanted -= answer.records.length
           if (answer.nextOffset >= answer.endOffset || answer.nextOffset <= from) break
@@ -252,7 +253,8 @@ const readTopic = Command.make(
 const deleteTopic = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
   performConfirmed(
     options,
-    { method: "DELETE", path: ["topics", options.name] },
+    "DELETE /topics/:name",
+    { params: { name: options.name } },
     {
       loss: lossByDeletion(options),
       sentence: `Deleted topic ${options.name}.`

@@ -5,7 +5,7 @@ import { extname } from "node:path"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
 import * as FileSystem from "@effect/platform/FileSystem"
-import { ExportFormat, ExportPlan } from "@effectmq/schemas/admin/Export"
+import { ExportFormat } from "@effectmq/schemas/admin/Export"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -70,8 +70,11 @@ export const exportTopic = Command.make(
         subject: given(options.subject),
         version: given(options.version)
       }
-      const plan = yield* call(options, { path: ["topics", name, "export", "plan"], query }, ExportPlan)
-      const bytes = yield* save(yield* receive(options, { path: ["topics", name, "export"], query: { ...plan, format } }), file)
+      const plan = yield* call(options, "GET /topics/:name/export/plan", { params: { name }, query })
+      const bytes = yield* save(
+        yield* receive(options, "GET /topics/:name/export", { params: { name }, query: { ...plan, format } }),
+        file
+      )
       const again = `--range ${plan.range}${plan.subject === undefined ? "" : ` --subject ${plan.subject}`} --schema-version ${plan.version}`
       yield* done(options.json, `Wrote ${file} (${bytes} bytes). To reproduce it: ${again}`, { file, format, bytes, ...plan })
     })

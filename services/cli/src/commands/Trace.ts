@@ -56,7 +56,7 @@ export const trace = Command.make(
     Effect.gen(function* () {
       const { client, json, seconds } = options
       yield* setEnding(endings.watching)
-      const content = yield* receive(options, { path: ["trace"], query: { client, seconds } })
+      const content = yield* receive(options, "GET /trace", { query: { client, seconds } })
       let hasEnded = false
       yield* Stream.fromReadableStream(() => content, cutOff).pipe(
         Stream.decodeText(),

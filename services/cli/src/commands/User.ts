@@ -1,8 +1,7 @@
 /**
  * `effectmq user`: who may connect. Works on a running broker, also for its first user.
  */
-import { Status } from "@effectmq/schemas/admin/Status"
-import { UserImportReport, UserList, UserSummary } from "@effectmq/schemas/admin/Users"
+import type { Status } from "@effectmq/schemas/admin/Status"
 import { UserName } from "@effectmq/schemas/Ids"
 import { AdminRole } from "@effectmq/schemas/metadata/User"
 import * as Args from "@effect/cli/Args"
@@ -29,7 +28,7 @@ const roles = AdminRole.literals
 const role = Flags.optionalChoice("role", roles, "what the user may do in the dashboard and the admin API; default: no access")
 
 /** Only for a hint. Undefined for the administrator of a tenant, who may not see the node. */
-const statusOf = (target: AdminTarget) => Effect.orElseSucceed(call(target, { path: ["status"] }, Status), () => undefined)
+const statusOf = (target: AdminTarget) => Effect.orElseSucceed(call(target, "GET /status"), () => undefined)
 
 /** `before`: how the broker was when there was no user yet, if there was none in any tenant. */
 const tellOfFirst = (before: Status | undefined) => {
@@ -67,7 +66,7 @@ const add = Command.make(
       }
       yield* oneAtMost(options)
       const before = yield* statusOf(options)
-      const known = yield* call(options, { path: ["users"] }, UserList)
+      const known = yield* call(options, "GET /users")
       if (known.some((user) => user.name === options.name)) {
         return yield* Effect.fail(failed(`user ${options.name} already exists. To change the password, use effectmq user passwd`))
       }
@@ -78,7 +77,7 @@ const add = Command.make(
         ...(options.noScram ? { scram: false } : {}),
         ...(Option.isSome(options.role) ? { role: options.role.value } : {})
       }
-      const user = yield* call(options, { method: "PUT", path: ["users", options.name], body, mustBeNew: true }, UserSummary)
+      const user = yield* call(options, "PUT /users/:name", { params: { name: options.name }, body, mustBeNew: true })
       yield* done(options.json, `Added user ${user.name}.`, user)
       if (!options.json) yield* tellOfFirst(before)
     })
@@ -96,8 +95,7 @@ const importFile = Command.make(
     Effect.gen(function* () {
       const mosquitto = yield* textOf(...options.file)
       const before = yield* statusOf(options)
-      const wish = { method: "POST", path: ["users", "import"], body: { mosquitto }, answerMsMax: 600_000 } as const
-      const report = yield* call(options, wish, UserImportReport)
+      const report = yield* call(options, "POST /users/import", { body: { mosquitto }, answerMsMax: 600_000 })
       const { added, known, skipped } = report
       if (options.json) yield* json(report)
       else {
@@ -114,9 +112,9 @@ const importFile = Command.make(
 const passwd = Command.make("passwd", { name, ...passwordOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     yield* oneAtMost(options)
-    yield* call(options, { path: ["users", options.name] }, UserSummary)
+    yield* call(options, "GET /users/:name", { params: { name: options.name } })
     const body = { password: yield* passwordOf(options) }
-    const user = yield* call(options, { method: "PUT", path: ["users", options.name], body, ifMatch: "*" }, UserSummary)
+    const user = yield* call(options, "PUT /users/:name", { params: { name: options.name }, body, ifMatch: "*" })
     yield* done(options.json, `Password changed for ${user.name}.`, user)
   })
 ).pipe(Command.withDescription("change a user's password"))
@@ -135,9 +133,9 @@ const setRole = Command.make(
   },
   (options) =>
     Effect.gen(function* () {
-      const known = yield* call(options, { path: ["users", options.name] }, UserSummary)
+      const known = yield* call(options, "GET /users/:name", { params: { name: options.name } })
       const body = { role: options.role === "none" ? null : options.role }
-      const user = yield* call(options, { method: "PUT", path: ["users", known.name], body }, UserSummary)
+      const user = yield* call(options, "PUT /users/:name", { params: { name: known.name }, body })
       const now = user.role === undefined ? "no role" : `the role ${user.role}`
       yield* done(options.json, `User ${user.name} has ${now} in the dashboard and the admin API.`, user)
     })
@@ -145,7 +143,7 @@ const setRole = Command.make(
 
 const listUsers = Command.make("list", { ...nameOptions, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    const users = yield* call(options, { path: ["users"], query: namesQuery(options) }, UserList)
+    const users = yield* call(options, "GET /users", { query: namesQuery(options) })
     const hasQuotas = users.some(({ kafkaQuota }) => kafkaQuota !== undefined)
     const heads = ["name", "superuser", "password", "scram", "role", "changed", ...(hasQuotas ? ["kafka quota"] : [])]
     yield* list(options.json, users, heads, (user) => [
@@ -168,7 +166,7 @@ const listUsers = Command.make("list", { ...nameOptions, ...adminOptions }, (opt
 
 const deleteUser = Command.make("delete", { name, ...adminOptions }, (options) =>
   Effect.gen(function* () {
-    yield* perform(options, { method: "DELETE", path: ["users", options.name] }, `Deleted user ${options.name}.`)
+    yield* perform(options, "DELETE /users/:name", { params: { name: options.name } }, `Deleted user ${options.name}.`)
     if (options.json) return
     const after = yield* statusOf(options)
     if (after?.users === 0) yield* line(`That was the last user. ${withoutUsers[after.authentication]}`)

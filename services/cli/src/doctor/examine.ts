@@ -1,9 +1,6 @@
 /**
  * Collects the facts for the checks of `effectmq doctor` from the admin API, and runs the checks.
  */
-import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
-import { CompatibilityStatus } from "@effectmq/schemas/admin/Compatibility"
-import { Diagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { type AdminTarget, call } from "../AdminClient.js"
@@ -26,13 +23,13 @@ export const examine = (
 ): Effect.Effect<Report, CliFailure> =>
   Effect.gen(function* () {
     // This call comes first so that the next one, whose duration limits the precision of the clock check, has an open connection.
-    const cluster = yield* call(target, { path: ["cluster"] }, ClusterStatus)
+    const cluster = yield* call(target, "GET /cluster")
     const askedAtMs = yield* Clock.currentTimeMillis
-    const all = yield* Effect.mapError(call(target, { path: ["diagnostics"] }, Diagnostics), (failure) =>
+    const all = yield* Effect.mapError(call(target, "GET /diagnostics"), (failure) =>
       isUnknownRoute(failure) ? failed("this node runs a release without doctor: upgrade it first") : failure
     )
     const answeredAtMs = yield* Clock.currentTimeMillis
-    const compatibility = yield* call(target, { path: ["cluster", "compatibility"] }, CompatibilityStatus).pipe(
+    const compatibility = yield* call(target, "GET /cluster/compatibility").pipe(
       Effect.catchIf(isUnknownRoute, () => Effect.succeed(undefined))
     )
     const isProcess = ({ processOfNodeId }: (typeof all)[number]) => all.some(({ nodeId }) => nodeId === processOfNodeId)

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
-import { type AdminCall, type AdminTarget, call, receive } from "../AdminClient.js"
+import { type AdminTarget, type CallInput, callAs, receive } from "../AdminClient.js"
 import { type CliFailure, failed } from "../CliFailure.js"
 
 export interface NodeArchive {
@@ -21,9 +21,9 @@ export const cutOff = failed("backup failed: the broker stopped sending data. Se
 
 const Identity = Schema.Struct({ nodeId: Schema.Int, version: Schema.String })
 
-const download = (target: AdminTarget, query: NonNullable<AdminCall["query"]>): NodeArchive["content"] =>
+const download = (target: AdminTarget, query: NonNullable<CallInput<"GET /backup">["query"]>): NodeArchive["content"] =>
   Stream.unwrap(
-    Effect.map(receive(target, { path: ["backup"], query }), (content) =>
+    Effect.map(receive(target, "GET /backup", { query }), (content) =>
       Stream.fromReadableStream(
         () => content,
         () => cutOff
@@ -41,7 +41,7 @@ export const backupArchives = (
     if (urls.length === 0) return [{ content: download(target, { bytesPerSecond }) }]
     const nodes = yield* Effect.forEach(urls, (url) => {
       const node = { ...target, admin: Option.some(url) }
-      return Effect.map(call(node, { path: ["status"] }, Identity), (identity) => ({ ...node, ...identity }))
+      return Effect.map(callAs(node, "GET /status", {}, Identity), (identity) => ({ ...node, ...identity }))
     })
     if (nodes.length === 1) return nodes.map((node) => ({ nodeId: node.nodeId, content: download(node, { bytesPerSecond }) }))
     const nodeIds = nodes.map(({ nodeId }) => nodeId)

@@ -1,8 +1,7 @@
 /**
  * What the deletion or a change of a topic loses, as a sentence for the confirmation.
  */
-import { TopicPartitionList } from "@effectmq/schemas/admin/Topics"
-import { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { formatDuration, formatSize } from "@effectmq/schemas/Units"
 import * as Effect from "effect/Effect"
 import { type AdminTarget, call } from "../AdminClient.js"
@@ -10,9 +9,8 @@ import { type AdminTarget, call } from "../AdminClient.js"
 /** A topic must also be deletable while its partitions are offline, so their size is optional. */
 export const lossByDeletion = (target: AdminTarget & { readonly name: string }) =>
   Effect.gen(function* () {
-    const { name } = yield* call(target, { path: ["topics", target.name] }, Topic)
-    const request = { path: ["topics", name, "partitions"], answerMsMax: 3_000 }
-    const size = yield* Effect.match(call(target, request, TopicPartitionList), {
+    const { name } = yield* call(target, "GET /topics/:name", { params: { name: target.name } })
+    const size = yield* Effect.match(call(target, "GET /topics/:name/partitions", { params: { name }, answerMsMax: 3_000 }), {
       onSuccess: (partitions) => ` (${partitions.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)} bytes)`,
       onFailure: () => ""
     })

@@ -1,6 +1,8 @@
 /**
  * The custom resources. The API server has validated them and filled in the defaults, by the definitions in `chart/crds`.
  */
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import type { AdminRole } from "@effectmq/schemas/metadata/User"
 import type { Condition, Container, KubeObject, PodOverride, Strings, Variable } from "./Objects.js"
 
 export const poolNames = ["nodes", "meta", "journals", "brokers"] as const
@@ -114,8 +116,8 @@ export interface TopicResource extends Declaration {
     readonly engine?: string
     readonly retentionMs?: number
     readonly retentionBytes?: number
-    readonly cleanup?: string
-    readonly durability?: string
+    readonly cleanup?: Topic["cleanup"]
+    readonly durability?: Topic["durability"]
     readonly mqttFilter?: string
     readonly settings?: Strings
   }
@@ -125,6 +127,6 @@ export interface UserResource extends Declaration {
   readonly spec: Declaration["spec"] & {
     readonly passwordSecret?: { readonly name: string; readonly key: string }
     readonly superuser: boolean
-    readonly role?: string
+    readonly role?: AdminRole
   }
 }

@@ -49,7 +49,7 @@ const acting = (reason: Change["reason"], message: string, what: Pick<Change, "s
 })
 
 const drain = ({ id, pool }: NodeView): ReadonlyArray<Step> =>
-  pool === "meta" ? [] : [call({ method: "POST", path: "/cluster/drain", body: { nodeId: id }, mayBeMissing: true })]
+  pool === "meta" ? [] : [call("POST /cluster/drain", { body: { nodeId: id }, mayBeMissing: true })]
 
 const resize = ({ cluster: { spec }, roster, takenIds }: Situation, live: Live): Change | undefined => {
   const sizes = acceptedSizes(spec, roster, live)
@@ -98,7 +98,7 @@ const join = ({ cluster, nodes, roster }: Situation): Change | undefined => {
   for (const node of nodes.filter(({ phase }) => phase === "joining")) {
     const { id, listed, pod, pool } = node
     const add = (voter: boolean) => [
-      call({ method: "POST", path: "/cluster/nodes", body: { nodeId: id, address: rpcAddress(cluster, node), voter } })
+      call("POST /cluster/nodes", { body: { nodeId: id, address: rpcAddress(cluster, node), voter } })
     ]
     if (votes(pool) && listed?.part !== "voter") {
       if (listed === undefined && pod?.status?.podIP !== undefined)
@@ -115,7 +115,10 @@ const join = ({ cluster, nodes, roster }: Situation): Change | undefined => {
 const dismantle = ({ roster }: Situation, node: NodeView): Change => {
   const { claim, id, listed, pod, pool, set } = node
   const removing = (message: string, ...steps: ReadonlyArray<Step>): Change => ({ reason: "Removing", message, steps })
-  const unlist = removing(`removing node ${id}`, call({ method: "DELETE", path: `/cluster/nodes/${id}`, mayBeMissing: true }))
+  const unlist = removing(
+    `removing node ${id}`,
+    call("DELETE /cluster/nodes/:nodeId", { params: { nodeId: id }, mayBeMissing: true })
+  )
   if (listed !== undefined && votes(pool)) return unlist
   if (set !== undefined || pod !== undefined) return removing(`stopping node ${id}`, ...(set === undefined ? [] : [remove(set)]))
   if (listed !== undefined) return unlist
@@ -183,11 +186,11 @@ const upgrade = ({ cluster, nodes }: Situation, live: Live | undefined, problem:
 const spread = ({ cluster, roster }: Situation, live: Live): Change | undefined => {
   const copies = copiesFor(cluster.spec, roster.sizes)
   if (copies !== roster.copies) {
-    const steps = [call({ method: "POST", path: "/cluster/replicate", body: { replicas: copies } })]
+    const steps = [call("POST /cluster/replicate", { body: { replicas: copies } })]
     return acting("Balancing", `changing the number of replicas to ${copies}`, { steps, roster: { ...roster, copies } })
   }
   if (!roster.needsBalance) return undefined
-  const steps = live.nodes.length > 1 ? [call({ method: "POST", path: "/cluster/balance", body: {} })] : []
+  const steps = live.nodes.length > 1 ? [call("POST /cluster/balance", { body: {} })] : []
   return acting("Balancing", "balancing the shard groups", { steps, roster: { ...roster, needsBalance: false } })
 }
 

@@ -1,10 +1,11 @@
 /**
  * From a `Topic` or `User` resource, and what the broker has under its name, to what is to be done.
  */
+import type { BodyOf } from "@effectmq/schemas/admin/RouteCall"
 import { apiGroup, condition, isDeleted, isSameJson, type KubeObject } from "./Objects.js"
 import type { Plan } from "./reconcileCluster.js"
 import type { Declaration, TopicResource, UserResource } from "./Resources.js"
-import { type AdminRequest, call, event, remove, type Step } from "./Step.js"
+import { type AdminRequest, adminRequest, call, event, remove, type Step } from "./Step.js"
 
 const finalizer = `${apiGroup}/delete-from-cluster`
 /** On a password Secret that the operator generated: the name of the `User`. */
@@ -15,8 +16,13 @@ export type Found = Readonly<Record<string, unknown>> | undefined
 
 export const nameOf = ({ metadata, spec }: Declaration): string => spec.name ?? metadata.name
 
-export const pathOf = (resource: Declaration): string =>
-  `/${resource.kind.toLowerCase()}s/${encodeURIComponent(nameOf(resource))}?tenant=${encodeURIComponent(resource.spec.tenant)}`
+const pathOf = ({ kind }: Declaration) => (kind === "Topic" ? "/topics/:name" : "/users/:name")
+
+const inputOf = (resource: Declaration) => ({ params: { name: nameOf(resource) }, query: { tenant: resource.spec.tenant } })
+
+/** The request that reads the declared object from the cluster. */
+export const lookupOf = (resource: Declaration): AdminRequest =>
+  adminRequest(`GET ${pathOf(resource)}`, { ...inputOf(resource), mayBeMissing: true })
 
 const plan = (isReady: boolean, reason: string, message: string, steps: ReadonlyArray<Step> = [], status: object = {}): Plan => ({
   upkeep: [],
@@ -53,7 +59,8 @@ export const reconcileLifecycle = (
   const rival = rivalOf(resource, all)
   const deletes = resource.spec.deletionPolicy === "Delete" && rival === undefined
   if (isDeleted(resource)) {
-    const deletion = deletes && hasCluster ? [call({ method: "DELETE", path: pathOf(resource), mayBeMissing: true })] : []
+    const deletion =
+      deletes && hasCluster ? [call(`DELETE ${pathOf(resource)}`, { ...inputOf(resource), mayBeMissing: true })] : []
     const isOwn = secret?.metadata.annotations?.[generatedFor] === resource.metadata.name
     const password = deletes && isOwn ? [remove(secret)] : []
     return plan(false, "Deleting", "", isHeld ? [...deletion, ...password, { _tag: "Finalizers", finalizers: others }] : [])
@@ -66,8 +73,15 @@ export const reconcileLifecycle = (
   return hasCluster ? undefined : waiting("NoCluster", `there is no EffectMQCluster ${resource.spec.cluster} in this namespace`)
 }
 
-const sending = (resource: Declaration, found: Found, method: AdminRequest["method"], body: object): ReadonlyArray<Step> => [
-  call({ method, path: pathOf(resource), body }),
+type ChangeRoute = "PUT /topics/:name" | "PATCH /topics/:name" | "PUT /users/:name"
+
+const sending = <Name extends ChangeRoute>(
+  resource: Declaration,
+  found: Found,
+  route: Name,
+  body: BodyOf<Name> & object
+): ReadonlyArray<Step> => [
+  call<ChangeRoute>(route, { ...inputOf(resource), body }),
   found === undefined
     ? event("Created", `created ${nameOf(resource)}`)
     : event("Changed", `changed ${Object.keys(body).join(", ")}`)
@@ -82,7 +96,7 @@ export const reconcileTopic = (resource: TopicResource, found: Found): Plan => {
       .toSorted()
       .map((key) => ({ key, value: settings[key] }))
   const wanted = { ...fields, ...(pairs && { settings: pairs }) }
-  if (found === undefined) return plan(true, "Ready", "", sending(resource, found, "PUT", wanted))
+  if (found === undefined) return plan(true, "Ready", "", sending(resource, found, "PUT /topics/:name", wanted))
   if ((wanted.partitions ?? Number.POSITIVE_INFINITY) < Number(found.partitions)) {
     return waiting("WouldLoseData", `the topic has ${found.partitions} partitions, and partitions cannot be removed`)
   }
@@ -90,7 +104,12 @@ export const reconcileTopic = (resource: TopicResource, found: Found): Plan => {
   const isSame = (key: string, value: unknown) =>
     isSameJson(key === "engine" && value === "journal" ? "file" : value, found[key] ?? (key === "settings" ? [] : null))
   const changes = Object.entries(wanted).filter(([key, value]) => !isSame(key, value))
-  return plan(true, "Ready", "", changes.length === 0 ? [] : sending(resource, found, "PATCH", Object.fromEntries(changes)))
+  return plan(
+    true,
+    "Ready",
+    "",
+    changes.length === 0 ? [] : sending(resource, found, "PATCH /topics/:name", Object.fromEntries(changes))
+  )
 }
 
 export const passwordSecretOf = ({ metadata, spec }: UserResource) =>
@@ -115,5 +134,7 @@ export const reconcileUser = (resource: UserResource, found: Found, secret: Kube
     ...(superuser !== (found?.superuser ?? false) && { superuser }),
     ...(role !== (found?.role ?? null) && { role })
   }
-  return plan(true, "Ready", "", Object.keys(body).length === 0 ? [] : sending(resource, found, "PUT", body), { passwordVersion })
+  return plan(true, "Ready", "", Object.keys(body).length === 0 ? [] : sending(resource, found, "PUT /users/:name", body), {
+    passwordVersion
+  })
 }

@@ -6,7 +6,8 @@ import { levelOf, upgradeNeededFor } from "@effectmq/metadata/core/compatibility
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type CompatibilityStatus, type PendingChange, RaiseLevelBody } from "@effectmq/schemas/admin/Compatibility"
+import type { CompatibilityStatus, PendingChange } from "@effectmq/schemas/admin/Compatibility"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { atStartReason } from "@effectmq/schemas/config/AtStart"
 import { type Change, changes, newestLevel, olderDefaultsAt, oldestLevel } from "@effectmq/schemas/config/Compatibility"
 import { defaults, type KeyName, type Resolved } from "@effectmq/schemas/config/Settings"
@@ -14,8 +15,9 @@ import { isConfigured } from "@effectmq/schemas/config/withDefaultsAt"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import * as Effect from "effect/Effect"
-import { AdminError, audited, badRequest, body, ofMetadata, ok } from "../../http/AdminRequest.js"
+import { AdminError, audited, badRequest, ofMetadata, ok } from "../../http/AdminRequest.js"
 import { ServerSettings } from "../../ServerSettings.js"
+import { handle } from "../../http/handle.js"
 
 const pendingChange = (name: string, { defaultsBefore = {}, description, level }: Change, running: Resolved): PendingChange => {
   const after = { ...defaults, ...olderDefaultsAt(level) }
@@ -53,8 +55,8 @@ const decideRaise = (image: Image, level: number) =>
     return { steps: [Definitions.put(compatibilityLevel, compatibilityLevelName, { level }, revision)], result: before }
   })
 
-const raise = Effect.gen(function* () {
-  const { level } = yield* body(RaiseLevelBody)
+const raise = handle(coreRoutes, "PUT /cluster/compatibility", function* (request) {
+  const { level } = yield* request.body()
   if (level < oldestLevel || level > newestLevel) {
     return yield* Effect.fail(
       badRequest(`this node knows the compatibility levels ${oldestLevel} to ${newestLevel}, not ${level}`)
@@ -68,7 +70,7 @@ const raise = Effect.gen(function* () {
   return yield* status
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/cluster/compatibility", status),
-  HttpRouter.put("/cluster/compatibility", raise)
+export const router = HttpRouter.concatAll(
+  handle(coreRoutes, "GET /cluster/compatibility", () => status),
+  raise
 )

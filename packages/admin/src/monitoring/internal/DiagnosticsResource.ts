@@ -2,12 +2,12 @@
  * `GET /diagnostics`: the facts about this node and its machine that `effectmq doctor` checks. `OtherNodes` adds those of the other nodes.
  */
 import { resolve } from "node:path"
-import * as HttpRouter from "@effect/platform/HttpRouter"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { isLoopback } from "@effectmq/network/Loopback"
 import { expiryOf } from "@effectmq/network/TlsCertificates"
 import { type NameSample, NodeDiagnostics } from "@effectmq/schemas/admin/Diagnostics"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { type Topic, topicSettingName } from "@effectmq/schemas/metadata/Topic"
@@ -23,6 +23,7 @@ import { faultOf, NodeState } from "../../NodeState.js"
 import { parentNodeOf } from "../../cluster/ProcessLayout.js"
 import { ServerSettings } from "../../ServerSettings.js"
 import { lastBackupAtMs } from "../../backup/internal/lastBackup.js"
+import { handle } from "../../http/handle.js"
 
 const reportedSettings = Struct.keys(NodeDiagnostics.fields.settings.fields)
 
@@ -53,7 +54,7 @@ const canFillDisk = (topic: Topic, settings: Settings): boolean =>
   !isReservedTopic(topic.name) &&
   !isTiered(topic, settings)
 
-const own = Effect.gen(function* () {
+export const router = handle(coreRoutes, "GET /diagnostics", function* () {
   const settings = (yield* ServerSettings).live.current
   const state = yield* NodeState
   const dataDir = resolve(settings["data.dir"])
@@ -89,5 +90,3 @@ const own = Effect.gen(function* () {
   }
   return ok([node])
 })
-
-export const router = HttpRouter.empty.pipe(HttpRouter.get("/diagnostics", own))

@@ -6,6 +6,7 @@
  * - Within a partition the order is that of the offsets, whatever the timestamps say.
  * - A request reads a bounded number of records and bytes, and keeps no more than one page.
  */
+import type { BrowseQuery } from "@effectmq/schemas/admin/Queries"
 import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import { type BrowsedRecord, type DecodedValue, type RecordPage, shownBytesMax } from "@effectmq/schemas/admin/Records"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -14,7 +15,6 @@ import { makePause, nextTurnOf, pauseOf, Steps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import { finds } from "../../http/NamePages.js"
 import type { RecordCodecs } from "../../Protocol.js"
-import type { BrowseQuery } from "../../http/Queries.js"
 import { shownHeaders } from "../TopicShards.js"
 
 type Wanted = typeof BrowseQuery.Type

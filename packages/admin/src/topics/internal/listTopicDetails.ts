@@ -5,6 +5,7 @@ import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
 import type { TopicDetails } from "@effectmq/schemas/admin/Topics"
+import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { Cache } from "@effectmq/schemas/limits/Cache"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -13,9 +14,9 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { type PartitionEnds, type TopicPartition, topicPartitions } from "@effectmq/topics/TopicPartitions"
 import { shardOf } from "@effectmq/topics/TopicReader"
 import * as Effect from "effect/Effect"
-import { badRequest, knownTenant, ok, query } from "../../http/AdminRequest.js"
+import { badRequest, knownTenant, ok } from "../../http/AdminRequest.js"
 import { pageOf } from "../../http/NamePages.js"
-import { TopicDetailsQuery } from "../../http/Queries.js"
+import { handle } from "../../http/handle.js"
 import { Samples } from "../../monitoring/Rates.js"
 
 /** The most partitions that one request measures. */
@@ -90,8 +91,8 @@ const measure = (topics: ReadonlyArray<Topic>) =>
     return figuresByTopic
   })
 
-export const listTopicDetails = Effect.gen(function* () {
-  const { order = "name", ...page } = yield* query(TopicDetailsQuery)
+export const listTopicDetails = handle(coreRoutes, "GET /topic-details", function* (request) {
+  const { order = "name", ...page } = yield* request.query()
   const tenant = yield* knownTenant(page.tenant)
   if (order !== "name" && page.after !== undefined) return yield* badRequest("after needs the order of names")
   const image = (yield* Metadata).image()

@@ -2,12 +2,14 @@
  * `/amqp-hosts`: the virtual hosts that the caller may see. `/amqp-limits`: the limits of a virtual host that its tenant's quota does not have.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, body, done, knownTenant, ofMetadata, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
+import { audited, done, knownTenant, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { forbidden } from "@effectmq/admin/callers/CallerRights"
+import { handle } from "@effectmq/admin/http/handle"
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type AmqpHostSummary, PatchAmqpHostLimitsBody } from "@effectmq/schemas/admin/AmqpCluster"
+import type { AmqpHostSummary } from "@effectmq/schemas/admin/AmqpCluster"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { type AmqpLimits, amqpLimits } from "@effectmq/schemas/metadata/AmqpLimits"
 import * as Effect from "effect/Effect"
 import { hostLimitsOf } from "../../access/internal/storedLimits.js"
@@ -37,28 +39,24 @@ const summaryOf = (image: Image, tenantId: string): AmqpHostSummary => {
   return { tenant: tenantId, defaultQueueType, connectionsMax: quota?.connectionsMax, queuesMax }
 }
 
-const listHosts = Effect.gen(function* () {
+const listHosts = handle(amqpRoutes, "GET /amqp-hosts", function* () {
   const image = (yield* Metadata).image()
   const visible = yield* Effect.filter([...image.tenantsById.keys()].sort(), maySeeHost)
   return ok(visible.map((tenantId) => summaryOf(image, tenantId)))
 })
 
-const showHost = Effect.gen(function* () {
-  const name = yield* pathPart("name")
+const showHost = handle(amqpRoutes, "GET /amqp-hosts/:name", function* (request) {
+  const { name } = request.params
   if (!(yield* maySeeHost(name))) return yield* forbidden("the caller has no access to that virtual host")
   return ok(summaryOf((yield* Metadata).image(), yield* knownTenant(name)))
 })
 
-const patchLimits = Effect.gen(function* () {
+const patchLimits = handle(amqpRoutes, "PATCH /amqp-limits", function* (request) {
   const tenantId = yield* tenant
-  const change = yield* body(PatchAmqpHostLimitsBody)
+  const change = yield* request.body()
   yield* changeLimits(tenantId, "host", change)
   yield* audited(tenantId, "amqp-limits-put", tenantId, JSON.stringify(change))
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/amqp-hosts", listHosts),
-  HttpRouter.get("/amqp-hosts/:name", showHost),
-  HttpRouter.patch("/amqp-limits", patchLimits)
-)
+export const router = HttpRouter.concatAll(listHosts, showHost, patchLimits)

@@ -5,7 +5,8 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
-import { notFound, ok, query } from "@effectmq/admin/http/AdminRequest"
+import { notFound, ok } from "@effectmq/admin/http/AdminRequest"
+import { handle } from "@effectmq/admin/http/handle"
 import { ratesOf } from "@effectmq/admin/monitoring/Rates"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -14,10 +15,10 @@ import { expiryOf } from "@effectmq/network/TlsCertificates"
 import type { AmqpCertificate, AmqpChurn, AmqpNodeSummary, AmqpOverview } from "@effectmq/schemas/admin/AmqpCluster"
 import { memoryByPart, memoryGauge } from "@effectmq/schemas/admin/Memory"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { diskSpace } from "@effectmq/storage/disk/DiskSpace"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import { AmqpServer } from "../../AmqpServer.js"
 import type { AmqpCounters } from "../../server/ConnectionContext.js"
 import { ownRabbitNodeName } from "../../server/internal/rabbitNodeName.js"
@@ -25,7 +26,7 @@ import { clusterNameOf } from "../../access/internal/storedLimits.js"
 
 const settings = Effect.map(ServerSettings, ({ live }) => live.current)
 
-const overview = Effect.gen(function* () {
+const overview = handle(amqpRoutes, "GET /amqp-overview", function* () {
   const image = (yield* Metadata).image()
   const { external, tenant, user } = yield* AdminCaller
   const hasTags = user !== undefined && tenant === undefined && external === undefined
@@ -66,24 +67,15 @@ const ownNode = Effect.gen(function* () {
   return { node, counters }
 })
 
-const certificates = Effect.gen(function* () {
+const certificates = handle(amqpRoutes, "GET /amqp-certificates", function* () {
   const files = Object.entries(yield* settings).filter(([key, file]) => key.endsWith(".tls.certFile") && file !== undefined)
   const read = ([setting, file]: readonly [string, unknown]) =>
     Effect.map(expiryOf(String(file)), (expiresAtMs): AmqpCertificate => ({ setting, expiresAtMs: expiresAtMs ?? null }))
   return ok(yield* Effect.forEach(files, read))
 })
 
-const names = Schema.optional(Schema.Union(Schema.String, Schema.Array(Schema.String).pipe(Schema.maxItems(1000))))
-
-export const MetricsQuery = Schema.Struct({
-  form: Schema.optionalWith(Schema.Literal("aggregated", "per-object", "detailed"), { default: () => "aggregated" }),
-  /** For `detailed`: RabbitMQ's groups of metrics, and the virtual hosts to report. */
-  family: names,
-  vhost: names
-})
-
-const metrics = Effect.gen(function* () {
-  const { family = [], form, vhost } = yield* query(MetricsQuery)
+const metrics = handle(amqpRoutes, "GET /amqp-metrics", function* (request) {
+  const { family = [], form, vhost } = yield* request.query()
   const { rabbitMetrics } = yield* Effect.promise(() => import("../../metrics/internal/rabbitMetrics.js"))
   const sources = { ...(yield* ownNode), server: yield* AmqpServer, image: (yield* Metadata).image(), settings: yield* settings }
   const text = yield* rabbitMetrics(sources, {
@@ -94,12 +86,9 @@ const metrics = Effect.gen(function* () {
   return HttpServerResponse.text(text, { contentType: "text/plain; version=0.0.4; charset=utf-8" })
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/amqp-overview", overview),
-  HttpRouter.get(
-    "/amqp-nodes",
-    Effect.map(ownNode, ({ node }) => ok([node]))
-  ),
-  HttpRouter.get("/amqp-certificates", certificates),
-  HttpRouter.get("/amqp-metrics", metrics)
+export const router = HttpRouter.concatAll(
+  overview,
+  handle(amqpRoutes, "GET /amqp-nodes", () => Effect.map(ownNode, ({ node }) => ok([node]))),
+  certificates,
+  metrics
 )

@@ -2,12 +2,14 @@
  * `/amqp-parameters`: RabbitMQ's global parameters. The broker reads `cluster_name`, and stores the others for tools.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, badRequest, body, done, notFound, ofMetadata, ok, pathPart } from "@effectmq/admin/http/AdminRequest"
+import { audited, badRequest, done, notFound, ofMetadata, ok } from "@effectmq/admin/http/AdminRequest"
+import { handle } from "@effectmq/admin/http/handle"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type AmqpParameter, PutAmqpParameterBody } from "@effectmq/schemas/admin/AmqpCluster"
+import type { AmqpParameter } from "@effectmq/schemas/admin/AmqpCluster"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { amqpParameters, clusterNameParameter } from "@effectmq/schemas/metadata/AmqpLimits"
 import * as Effect from "effect/Effect"
 
@@ -43,15 +45,15 @@ const list = Effect.map(Metadata, (metadata) => {
   )
 })
 
-const put = Effect.gen(function* () {
-  const name = yield* pathPart("name")
-  yield* putParameter(name, (yield* body(PutAmqpParameterBody, { hasBigInts: true })).value)
+const put = handle(amqpRoutes, "PUT /amqp-parameters/:name", function* (request) {
+  const { name } = request.params
+  yield* putParameter(name, (yield* request.body({ hasBigInts: true })).value)
   yield* audited(defaultTenant, "amqp-parameter-put", name)
   return done
 })
 
-const remove = Effect.gen(function* () {
-  const name = yield* pathPart("name")
+const remove = handle(amqpRoutes, "DELETE /amqp-parameters/:name", function* (request) {
+  const { name } = request.params
   if (Definitions.get((yield* Metadata).image(), amqpParameters, defaultTenant, name) === undefined)
     return yield* notFound(`there is no stored parameter ${name}`)
   yield* Effect.mapError(Definitions.change(defaultTenant, [Definitions.remove(amqpParameters, name)]), ofMetadata)
@@ -59,8 +61,8 @@ const remove = Effect.gen(function* () {
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/amqp-parameters", list),
-  HttpRouter.put("/amqp-parameters/:name", put),
-  HttpRouter.del("/amqp-parameters/:name", remove)
+export const router = HttpRouter.concatAll(
+  handle(amqpRoutes, "GET /amqp-parameters", () => list),
+  put,
+  remove
 )

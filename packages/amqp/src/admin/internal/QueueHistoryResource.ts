@@ -1,9 +1,10 @@
 /**
  * `/amqp/details/queues/:name/history`, and the sampling that fills it.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import { ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
+import { ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
+import { handle } from "@effectmq/admin/http/handle"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { AmqpServerService } from "../../AmqpServer.js"
@@ -35,12 +36,7 @@ export const sampleQueues = (server: AmqpServerService, history: QueueHistory, t
   })
 
 export const router = (history: QueueHistory) =>
-  HttpRouter.empty.pipe(
-    HttpRouter.get(
-      "/amqp/details/queues/:name/history",
-      Effect.gen(function* () {
-        const { queue } = yield* queueNamed(yield* hostOf(yield* tenant), yield* pathPart("name"))
-        return ok({ samples: history.samplesOf(queue) })
-      })
-    )
-  )
+  handle(amqpRoutes, "GET /amqp/details/queues/:name/history", function* (request) {
+    const { queue } = yield* queueNamed(yield* hostOf(yield* tenant), request.params.name)
+    return ok({ samples: history.samplesOf(queue) })
+  })

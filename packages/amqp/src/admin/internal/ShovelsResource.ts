@@ -5,12 +5,14 @@
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller, mayAs } from "@effectmq/admin/callers/AdminCaller"
-import { audited, badRequest, body, done, notFound, ofMetadata, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
+import { audited, badRequest, done, notFound, ofMetadata, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
+import { handle } from "@effectmq/admin/http/handle"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type AmqpShovel, PutAmqpShovelBody } from "@effectmq/schemas/admin/AmqpCluster"
+import type { AmqpShovel } from "@effectmq/schemas/admin/AmqpCluster"
 import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { anyConnectors, type ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import * as Effect from "effect/Effect"
@@ -60,7 +62,7 @@ export const shownValue = (value: AmqpShovel["value"]): AmqpShovel["value"] => (
   "dest-uri": withoutSecrets(value["dest-uri"])
 })
 
-const list = Effect.gen(function* () {
+const list = handle(amqpRoutes, "GET /amqp-shovels", function* () {
   const caller = yield* AdminCaller
   const shovels = (yield* allShovels).map(({ shovel }) => shovel)
   // Terraform compares what it reads with what it wrote, and an export must be complete.
@@ -78,9 +80,9 @@ const target = Effect.gen(function* () {
 
 const change = (tenantId: string, step: Definitions.Step) => Effect.mapError(Definitions.change(tenantId, [step]), ofMetadata)
 
-const put = Effect.gen(function* () {
+const put = handle(amqpRoutes, "PUT /amqp-shovels/:name", function* (request) {
   const { known, name, tenantId } = yield* target
-  const { value } = yield* body(PutAmqpShovelBody, { hasBigInts: true })
+  const { value } = yield* request.body({ hasBigInts: true })
   const shovel = shovelOf(value)
   if (typeof shovel === "string") return yield* badRequest(shovel)
   const runsIn = shovel.host === undefined ? tenantId : tenantOfHost(shovel.host, yield* tenantOfRoot)
@@ -96,7 +98,7 @@ const existing = Effect.flatMap(target, ({ known, name, tenantId }) =>
   known === undefined ? notFound(`there is no shovel ${name}`) : Effect.succeed({ known, name, tenantId })
 )
 
-const remove = Effect.gen(function* () {
+const remove = handle(amqpRoutes, "DELETE /amqp-shovels/:name", function* () {
   const { known, name, tenantId } = yield* existing
   yield* change(known.tenant, Definitions.remove(anyConnectors, known.name, known.revision))
   yield* audited(tenantId, "amqp-shovel-delete", name)
@@ -104,7 +106,7 @@ const remove = Effect.gen(function* () {
 })
 
 /** It also resumes a paused shovel. */
-const restart = Effect.gen(function* () {
+const restart = handle(amqpRoutes, "POST /amqp-shovels/:name/restart", function* () {
   const { known, name, tenantId } = yield* existing
   const value = { ...known.value, options: { ...known.value.options, isPaused: false }, run: newRun() }
   yield* change(known.tenant, Definitions.put(anyConnectors, known.name, value, known.revision))
@@ -112,9 +114,4 @@ const restart = Effect.gen(function* () {
   return done
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/amqp-shovels", list),
-  HttpRouter.put("/amqp-shovels/:name", put),
-  HttpRouter.del("/amqp-shovels/:name", remove),
-  HttpRouter.post("/amqp-shovels/:name/restart", restart)
-)
+export const router = HttpRouter.concatAll(list, put, remove, restart)

@@ -1,12 +1,13 @@
 /**
  * `/amqp-unroutable`. A routing key is a part of a message, so a caller sees it only if it may read such messages.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
 import { ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerPermissions } from "@effectmq/admin/callers/CallerRights"
 import type { MergedList } from "@effectmq/admin/forwarding/ListOrder"
+import { handle } from "@effectmq/admin/http/handle"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AmqpUnroutable } from "@effectmq/schemas/admin/AmqpDetails"
+import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
 import { AmqpServer } from "../../AmqpServer.js"
@@ -33,7 +34,7 @@ const mayRead = (permissions: Permissions, exchange: string, routingKey: string)
   return rights.read(exchange || routingKey) && rights.readTopic(exchange, routingKey)
 }
 
-const listUnroutable = Effect.gen(function* () {
+export const router = handle(amqpRoutes, "GET /amqp-unroutable", function* () {
   const tenantId = yield* tenant
   const context = (yield* AmqpServer).operatorAccess?.context
   const permissions = yield* Effect.orElseSucceed(callerPermissions(tenantId), () => "none" as const)
@@ -44,5 +45,3 @@ const listUnroutable = Effect.gen(function* () {
   const entries = (context === undefined ? [] : unroutableIn(context, tenantId)).filter(({ lastAtMs }) => lastAtMs >= sinceMs)
   return ok(combined(entries.map((one) => (isShown(one.exchange, one.routingKey) ? one : { ...one, routingKey: undefined }))))
 })
-
-export const router = HttpRouter.get(HttpRouter.empty, "/amqp-unroutable", listUnroutable)

@@ -6,31 +6,25 @@ import {
   AdminError,
   audited,
   badRequest,
-  body,
   done,
   knownTenant,
   notFound,
   ofMetadata,
   ok,
   pathPart,
-  query,
   tenant
 } from "@effectmq/admin/http/AdminRequest"
-import { NamesQuery } from "@effectmq/admin/http/Queries"
+import { handle } from "@effectmq/admin/http/handle"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { PutRocketMqGroupBody } from "@effectmq/schemas/admin/RocketMq"
+import { rocketMqRoutes } from "@effectmq/schemas/admin/routes/rocketMqRoutes"
 import { defaultGroupSettings, rocketMqGroups } from "@effectmq/schemas/metadata/RocketMqGroup"
 import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
-import * as Schema from "effect/Schema"
 import type { Broker } from "../Broker.js"
 import { checkGroup } from "../core/names.js"
 import { localPage, reset, viewOf } from "./Groups.js"
-
-export const GroupsQuery = Schema.Struct({ ...NamesQuery.fields, topic: Schema.optional(Schema.String) })
 
 const ofConsumers = ({ message, reason }: ConsumerRefused) =>
   new AdminError(
@@ -54,15 +48,15 @@ export const groupsResource = (broker: Broker) => {
     return yield* Effect.fail(notFound(`RocketMQ group ${group} not found`))
   })
 
-  const list = Effect.gen(function* () {
-    const wanted = yield* query(GroupsQuery)
+  const list = handle(rocketMqRoutes, "GET /rocketmq-groups", function* (request) {
+    const wanted = yield* request.query()
     const topic = wanted.topic?.replaceAll("%", ".")
     return ok(yield* localPage(broker, yield* knownTenant(wanted.tenant), { ...wanted, topic }))
   })
 
-  const put = Effect.gen(function* () {
+  const put = handle(rocketMqRoutes, "PUT /rocketmq-groups/:group", function* (request) {
     const [tenantId, group] = yield* named
-    const wished = yield* body(PutRocketMqGroupBody)
+    const wished = yield* request.body()
     const change = Definitions.update(tenantId, (image) => {
       const before = Definitions.get(image, rocketMqGroups, tenantId, group)
       const { ordered, retriesMax } = before?.value ?? defaultGroupSettings
@@ -74,9 +68,9 @@ export const groupsResource = (broker: Broker) => {
     return ok(yield* view(tenantId, group))
   })
 
-  const resetGroup = Effect.gen(function* () {
+  const resetGroup = handle(rocketMqRoutes, "POST /rocketmq-groups/:group/reset", function* (request) {
     const [tenantId, group] = yield* named
-    const wished = yield* body(ResetGroupBody)
+    const wished = yield* request.body()
     if ((wished.to === undefined) === (wished.timeMs === undefined))
       return yield* Effect.fail(badRequest("give one of to and timeMs"))
     const names =
@@ -89,7 +83,7 @@ export const groupsResource = (broker: Broker) => {
     return ok(yield* view(tenantId, group))
   })
 
-  const remove = Effect.gen(function* () {
+  const remove = handle(rocketMqRoutes, "DELETE /rocketmq-groups/:group", function* () {
     const { group, tenant: tenantId } = yield* existing
     yield* Effect.mapError(broker.consumers.Reset({ tenant: tenantId, group }), ofConsumers)
     yield* Effect.mapError(Definitions.change(tenantId, [Definitions.remove(rocketMqGroups, group)]), ofMetadata)
@@ -97,11 +91,11 @@ export const groupsResource = (broker: Broker) => {
     return done
   })
 
-  return HttpRouter.empty.pipe(
-    HttpRouter.get("/rocketmq-groups", list),
-    HttpRouter.get("/rocketmq-groups/:group", Effect.map(existing, ok)),
-    HttpRouter.put("/rocketmq-groups/:group", put),
-    HttpRouter.post("/rocketmq-groups/:group/reset", resetGroup),
-    HttpRouter.del("/rocketmq-groups/:group", remove)
+  return HttpRouter.concatAll(
+    list,
+    handle(rocketMqRoutes, "GET /rocketmq-groups/:group", () => Effect.map(existing, ok)),
+    put,
+    resetGroup,
+    remove
   )
 }

@@ -2,18 +2,19 @@
  * `/access-keys`. A secret is shown once, when its key is created.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, body, created, done, notFound, ofMetadata, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
+import { audited, created, done, notFound, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
+import { handle } from "@effectmq/admin/http/handle"
 import { userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { CreateAccessKeyBody } from "@effectmq/schemas/admin/RocketMq"
+import { rocketMqRoutes } from "@effectmq/schemas/admin/routes/rocketMqRoutes"
 import { accessKeys } from "@effectmq/schemas/metadata/AccessKey"
 import * as AccessKeys from "@effectmq/security/AccessKeys"
 import * as Effect from "effect/Effect"
 
 const synced = Effect.flatMap(Metadata, ({ sync }) => Effect.mapError(sync, ofMetadata))
 
-const list = Effect.gen(function* () {
+const list = handle(rocketMqRoutes, "GET /access-keys", function* () {
   const image = (yield* Metadata).image()
   const keys = Definitions.list(image, accessKeys, yield* tenant)
   return ok(
@@ -26,9 +27,9 @@ const list = Effect.gen(function* () {
   )
 })
 
-const create = Effect.gen(function* () {
+const create = handle(rocketMqRoutes, "POST /access-keys", function* (request) {
   const tenantId = yield* tenant
-  const wished = yield* body(CreateAccessKeyBody)
+  const wished = yield* request.body()
   const user = userOf(yield* synced, tenantId, wished.user)
   if (user === undefined) return yield* Effect.fail(notFound(`user ${wished.user} not found`))
   const { id, key } = AccessKeys.generate(user, Date.now())
@@ -37,9 +38,9 @@ const create = Effect.gen(function* () {
   return created({ accessKey: id, secretKey: key.secret, user: user.name })
 })
 
-const remove = Effect.gen(function* () {
+const remove = handle(rocketMqRoutes, "DELETE /access-keys/:id", function* (request) {
   const tenantId = yield* tenant
-  const id = yield* pathPart("id")
+  const { id } = request.params
   if (Definitions.get(yield* synced, accessKeys, tenantId, id) === undefined)
     return yield* Effect.fail(notFound(`access key ${id} not found`))
   yield* Effect.mapError(Definitions.change(tenantId, [Definitions.remove(accessKeys, id)]), ofMetadata)
@@ -47,8 +48,4 @@ const remove = Effect.gen(function* () {
   return done
 })
 
-export const keysResource = HttpRouter.empty.pipe(
-  HttpRouter.get("/access-keys", list),
-  HttpRouter.post("/access-keys", create),
-  HttpRouter.del("/access-keys/:id", remove)
-)
+export const keysResource = HttpRouter.concatAll(list, create, remove)

@@ -5,47 +5,17 @@ import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
-import { TenantQuery as query } from "@effectmq/admin/http/Queries"
-import { administrator, operator, type Routes, viewer } from "@effectmq/admin/Routes"
 import { Meters } from "@effectmq/metrics/Meters"
-import { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import * as RocketMq from "@effectmq/schemas/admin/RocketMq"
+import type * as RocketMq from "@effectmq/schemas/admin/RocketMq"
+import { rocketMqRoutes } from "@effectmq/schemas/admin/routes/rocketMqRoutes"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Broker } from "../Broker.js"
 import { storedName } from "../core/names.js"
 import { localViews } from "./Groups.js"
-import { GroupsQuery, groupsResource } from "./groupsResource.js"
+import { groupsResource } from "./groupsResource.js"
 import { keysResource } from "./keysResource.js"
 import { storedGauge } from "@effectmq/metrics/StoredGauges"
-
-const answer = RocketMq.RocketMqGroupView
-
-const routes: Routes = {
-  "GET /rocketmq-groups": viewer("RocketMQ's consumer groups with their lag", {
-    query: GroupsQuery,
-    answer: RocketMq.RocketMqGroupList
-  }),
-  "GET /rocketmq-groups/:group": viewer("One group: members, offsets and lag", { query, answer }),
-  "PUT /rocketmq-groups/:group": operator("Sets order and retries of a group", {
-    query,
-    body: RocketMq.PutRocketMqGroupBody,
-    answer
-  }),
-  "POST /rocketmq-groups/:group/reset": operator("Moves the offsets of a group without members", {
-    query,
-    body: ResetGroupBody,
-    answer
-  }),
-  "DELETE /rocketmq-groups/:group": operator("Deletes a group without members", { query }),
-  "GET /access-keys": administrator("Access keys, without their secrets", { query, answer: RocketMq.AccessKeyList }),
-  "POST /access-keys": administrator("Generates an access key for a user", {
-    query,
-    body: RocketMq.CreateAccessKeyBody,
-    answer: RocketMq.CreatedAccessKey
-  }),
-  "DELETE /access-keys/:id": administrator("Deletes an access key, and disconnects its clients", { query })
-}
 
 /** Groups are named by clients, so the metrics have only those that lag most. */
 const laggingMax = 100
@@ -74,7 +44,7 @@ export const rocketMqAdmin = (broker: Broker) =>
 
     const admin: ProtocolAdmin = {
       resources: {
-        routes,
+        routes: rocketMqRoutes,
         router: HttpRouter.concat(groupsResource(broker), keysResource),
         lists: {
           "rocketmq-groups": {

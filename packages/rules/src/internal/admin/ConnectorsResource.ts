@@ -4,6 +4,7 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerMay } from "@effectmq/admin/callers/CallerRights"
+import { handle } from "@effectmq/admin/http/handle"
 import * as TopicShards from "@effectmq/admin/topics/TopicShards"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
@@ -11,6 +12,7 @@ import { identityOf, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AnyConnectorView, PutAnyConnectorBody } from "@effectmq/schemas/admin/Rules"
+import { ruleRoutes } from "@effectmq/schemas/admin/routes/ruleRoutes"
 import {
   type AnyConnector,
   type AnyConnectorOptions,
@@ -70,7 +72,7 @@ const decodeBody = (given: unknown) =>
     return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
   })
 
-const putConnector = Effect.gen(function* () {
+const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
   const { before, keepsPause, name, tenantId } = yield* target(anyConnectors)
   const { start, ...given } = yield* decodeBody(yield* body(Schema.Unknown))
   const options = keepsPause && before !== undefined ? { ...given, isPaused: before.value.options.isPaused } : given
@@ -121,7 +123,7 @@ const pause = (isPaused: boolean) =>
     return done
   })
 
-const deleteConnector = Effect.gen(function* () {
+const deleteConnector = handle(ruleRoutes, "DELETE /connectors/:name", function* () {
   const { name, revision, tenant: tenantId, value } = yield* named(anyConnectors)
   const own = topicOf((yield* Metadata).image(), tenantId, ownTopicOf(name))
   yield* refuseIfUsed(tenantId, name)
@@ -135,7 +137,7 @@ const deleteConnector = Effect.gen(function* () {
   return done
 })
 
-const listConnectors = Effect.gen(function* () {
+const listConnectors = handle(ruleRoutes, "GET /connectors", function* () {
   return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), anyConnectors, yield* tenant), viewOf))
 })
 
@@ -143,12 +145,12 @@ const showHistory = Effect.zipWith(NodeRules, named(anyConnectors), ({ tallies }
   ok(tallies.connectorHistories.of(connector.tenant, connector.name, agreedNowMs()))
 )
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/connectors", listConnectors),
-  HttpRouter.get("/connectors/:name", Effect.map(Effect.flatMap(named(anyConnectors), viewOf), ok)),
-  HttpRouter.get("/connectors/:name/history", showHistory),
-  HttpRouter.put("/connectors/:name", putConnector),
-  HttpRouter.del("/connectors/:name", deleteConnector),
-  HttpRouter.post("/connectors/:name/pause", pause(true)),
-  HttpRouter.post("/connectors/:name/resume", pause(false))
+export const router = HttpRouter.concatAll(
+  listConnectors,
+  handle(ruleRoutes, "GET /connectors/:name", () => Effect.map(Effect.flatMap(named(anyConnectors), viewOf), ok)),
+  handle(ruleRoutes, "GET /connectors/:name/history", () => showHistory),
+  putConnector,
+  deleteConnector,
+  handle(ruleRoutes, "POST /connectors/:name/pause", () => pause(true)),
+  handle(ruleRoutes, "POST /connectors/:name/resume", () => pause(false))
 )

@@ -2,11 +2,13 @@
  * `/rules`.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import { audited, badRequest, body, done, ok, tenant } from "@effectmq/admin/http/AdminRequest"
+import { audited, badRequest, done, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerMay } from "@effectmq/admin/callers/CallerRights"
+import { handle } from "@effectmq/admin/http/handle"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { PutRuleBody, type RuleView, TryRuleBody } from "@effectmq/schemas/admin/Rules"
+import type { RuleView } from "@effectmq/schemas/admin/Rules"
+import { ruleRoutes } from "@effectmq/schemas/admin/routes/ruleRoutes"
 import { anyConnectors, ownTopicOf, sentTopicOf } from "@effectmq/schemas/metadata/Connector"
 import { type Rule, type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
 import * as Effect from "effect/Effect"
@@ -46,9 +48,9 @@ const checkAction = (tenantId: string, action: RuleAction, hasSubject: (subject:
     return yield* Effect.fail(badRequest(`the connector ${name} has a source of its own`))
   })
 
-const putRule = Effect.gen(function* () {
+const putRule = handle(ruleRoutes, "PUT /rules/:name", function* (request) {
   const { before, keepsPause, name, tenantId } = yield* target(rules)
-  const { start, ...given } = yield* body(PutRuleBody)
+  const { start, ...given } = yield* request.body()
   const wished = keepsPause && before !== undefined ? { ...given, isPaused: before.value.isPaused } : given
   const { engine, rule } = yield* compiled(wished)
   yield* checkUser(tenantId, wished.user)
@@ -74,16 +76,16 @@ const pause = (isPaused: boolean) =>
     return done
   })
 
-const deleteRule = Effect.gen(function* () {
+const deleteRule = handle(ruleRoutes, "DELETE /rules/:name", function* () {
   const { name, revision, tenant: tenantId } = yield* named(rules)
   yield* write(tenantId, Definitions.remove(rules, name, revision))
   yield* audited(tenantId, "rule-delete", name)
   return done
 })
 
-const tryRule = Effect.gen(function* () {
+const tryRule = handle(ruleRoutes, "POST /rules/try", function* (request) {
   const tenantId = yield* tenant
-  const sample = yield* body(TryRuleBody)
+  const sample = yield* request.body()
   const { actions = [], rule: name, sql } = sample
   if ((name === undefined) === (sql === undefined)) return yield* Effect.fail(badRequest("give either a rule's name or SQL"))
   const { engine, rule } = yield* compiled(
@@ -92,16 +94,16 @@ const tryRule = Effect.gen(function* () {
   return ok(yield* engine.tryRule(tenantId, rule, sample))
 })
 
-const listRules = Effect.gen(function* () {
+const listRules = handle(ruleRoutes, "GET /rules", function* () {
   return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), rules, yield* tenant), viewOf))
 })
 
-export const router = HttpRouter.empty.pipe(
-  HttpRouter.get("/rules", listRules),
-  HttpRouter.get("/rules/:name", Effect.map(Effect.flatMap(named(rules), viewOf), ok)),
-  HttpRouter.put("/rules/:name", putRule),
-  HttpRouter.del("/rules/:name", deleteRule),
-  HttpRouter.post("/rules/try", tryRule),
-  HttpRouter.post("/rules/:name/pause", pause(true)),
-  HttpRouter.post("/rules/:name/resume", pause(false))
+export const router = HttpRouter.concatAll(
+  listRules,
+  handle(ruleRoutes, "GET /rules/:name", () => Effect.map(Effect.flatMap(named(rules), viewOf), ok)),
+  putRule,
+  deleteRule,
+  tryRule,
+  handle(ruleRoutes, "POST /rules/:name/pause", () => pause(true)),
+  handle(ruleRoutes, "POST /rules/:name/resume", () => pause(false))
 )

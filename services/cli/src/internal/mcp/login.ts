@@ -4,11 +4,9 @@
  * Invariant: a server that was given a user or a token never gets the rights that a broker grants to anonymous programs on its machine.
  */
 import process from "node:process"
-import { Caller, SignedIn } from "@effectmq/schemas/admin/SignIn"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
-import * as Schema from "effect/Schema"
 import type * as Scope from "effect/Scope"
 import { type AdminTarget, adminToken, call } from "../../AdminClient.js"
 import { type CliFailure, failed, usage } from "../../CliFailure.js"
@@ -20,7 +18,6 @@ export interface LoginOptions extends AdminTarget {
 /** Returns the target for one tool call. */
 export type Login = Effect.Effect<AdminTarget, CliFailure>
 
-const path = ["sign-in"]
 const signOutMsMax = 1000
 
 const isRefusal = ({ status }: CliFailure): boolean => status === 401 || status === 403
@@ -33,7 +30,7 @@ const withToken = (target: AdminTarget, token: string): AdminTarget => ({
 
 /** A caller whose role is limited to one tenant acts on that tenant, unless `--tenant` names another. */
 const checked = (target: AdminTarget): Login =>
-  Effect.map(call(target, { path }, Caller), ({ tenant }) =>
+  Effect.map(call(target, "GET /sign-in"), ({ tenant }) =>
     tenant !== undefined && target.tenant === "default" ? { ...target, tenant } : target
   )
 
@@ -45,15 +42,13 @@ const byToken = (target: AdminTarget, token: string): Login =>
 const byPassword = (target: AdminTarget, body: { readonly user: string; readonly password: string }) =>
   Effect.gen(function* () {
     let current: AdminTarget | undefined
-    const signIn = Effect.flatMap(call(target, { method: "POST", path, body }, SignedIn), ({ token }) => {
+    const signIn = Effect.flatMap(call(target, "POST /sign-in", { body }), ({ token }) => {
       current = withToken(target, token)
       return checked(current)
     })
     // A sign-in that cannot be ended now expires by itself.
     yield* Effect.addFinalizer(() =>
-      current === undefined
-        ? Effect.void
-        : Effect.ignore(call(current, { method: "DELETE", path, answerMsMax: signOutMsMax }, Schema.Unknown))
+      current === undefined ? Effect.void : Effect.ignore(call(current, "DELETE /sign-in", { answerMsMax: signOutMsMax }))
     )
     const lock = yield* Effect.makeSemaphore(1)
     return lock.withPermits(1)(

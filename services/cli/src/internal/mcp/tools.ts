@@ -1,26 +1,17 @@
 /**
  * The tools of the MCP server. Each calls fixed routes of the admin API, and the broker checks the rights of the login.
  */
-import { AclVerdict, TryAclBody } from "@effectmq/schemas/admin/Acl"
-import { AlarmList } from "@effectmq/schemas/admin/Alarms"
-import { AmqpBindingList, AmqpExchangeList, AmqpQueueList } from "@effectmq/schemas/admin/Amqp"
-import { AmqpExchangeDetails, AmqpMessageView, AmqpQueueDetails, AmqpUnroutableList } from "@effectmq/schemas/admin/AmqpDetails"
-import { Backlog } from "@effectmq/schemas/admin/Backlog"
-import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
-import { GroupList, GroupView } from "@effectmq/schemas/admin/Groups"
-import { MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import { TryAclBody } from "@effectmq/schemas/admin/Acl"
+import type { AmqpMessageView } from "@effectmq/schemas/admin/AmqpDetails"
+import type { MirrorView } from "@effectmq/schemas/admin/Mirrors"
 import { problemsOfMirror, remedyFor } from "@effectmq/schemas/admin/problemAdvice"
 import { RecordPage } from "@effectmq/schemas/admin/Records"
-import { RouteTrial, TryRouteBody } from "@effectmq/schemas/admin/Routing"
-import { AnyConnectorView } from "@effectmq/schemas/admin/Rules"
-import { ClientErrorList } from "@effectmq/schemas/admin/Sessions"
+import { TryRouteBody } from "@effectmq/schemas/admin/Routing"
 import { Status } from "@effectmq/schemas/admin/Status"
-import { TopicList, TopicPartitionList } from "@effectmq/schemas/admin/Topics"
 import { stringifyExact } from "@effectmq/schemas/ExactJson"
-import { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { type AdminTarget, call } from "../../AdminClient.js"
+import { type AdminTarget, call, callAs } from "../../AdminClient.js"
 import { type CliFailure, usage } from "../../CliFailure.js"
 import { examine } from "../../doctor/examine.js"
 import { makeTool, type Tool } from "./Tool.js"
@@ -50,16 +41,14 @@ const limitField = optional(integer(1, 100), `The most items to return. Default:
 type Page = { readonly contains?: string; readonly after?: string; readonly limit: number }
 type List = (target: AdminTarget, page: Page) => Effect.Effect<ReadonlyArray<unknown>, CliFailure>
 
-const pagedList =
-  <A, I>(path: ReadonlyArray<string>, schema: Schema.Schema<ReadonlyArray<A>, I>): List =>
-  (target, query) =>
-    call(target, { path, query }, schema)
-
 /** For a route that returns all its objects, in the order of their names. */
 const wholeList =
-  <A extends { readonly name: string }, I>(resource: string, schema: Schema.Schema<A, I>, summaryOf: (item: A) => object): List =>
+  <A extends { readonly name: string }>(
+    listAll: (target: AdminTarget) => Effect.Effect<ReadonlyArray<A>, CliFailure>,
+    summaryOf: (item: A) => object
+  ): List =>
   (target, { after = "", contains = "", limit }) =>
-    Effect.map(call(target, { path: [resource] }, Schema.Array(schema)), (all) =>
+    Effect.map(listAll(target), (all) =>
       all
         .filter(({ name }) => name > after && name.toLowerCase().includes(contains.toLowerCase()))
         .slice(0, limit)
@@ -115,9 +104,9 @@ const health = makeTool({
   input: noArguments,
   run: (target) =>
     Effect.all({
-      node: call(target, { path: ["status"] }, Status.omit("meters")),
-      alarms: Effect.map(call(target, { path: ["alarms"] }, AlarmList), ({ active }) => active),
-      cluster: call(target, { path: ["cluster"] }, ClusterStatus)
+      node: callAs(target, "GET /status", {}, Status.omit("meters")),
+      alarms: Effect.map(call(target, "GET /alarms"), ({ active }) => active),
+      cluster: call(target, "GET /cluster")
     })
 })
 
@@ -131,22 +120,22 @@ const doctor = makeTool({
 const topics = catalogTool({
   name: "topics",
   description: "Lists stored topics, or shows one with the offsets and the size of each partition.",
-  list: pagedList(["topics"], TopicList),
+  list: (target, query) => call(target, "GET /topics", { query }),
   show: (target, name) =>
     Effect.all({
-      topic: call(target, { path: ["topics", name] }, Topic),
-      partitions: call(target, { path: ["topics", name, "partitions"] }, TopicPartitionList)
+      topic: call(target, "GET /topics/:name", { params: { name } }),
+      partitions: call(target, "GET /topics/:name/partitions", { params: { name } })
     })
 })
 
 const queues = catalogTool({
   name: "queues",
   description: "Lists AMQP queues with their numbers of messages and consumers, or shows one with its policy and bindings.",
-  list: pagedList(["amqp", "queues"], AmqpQueueList),
+  list: (target, query) => call(target, "GET /amqp/queues", { query }),
   show: (target, name) =>
     Effect.all({
-      queue: call(target, { path: ["amqp", "details", "queues", name] }, AmqpQueueDetails),
-      bindings: Effect.map(call(target, { path: ["amqp", "bindings"], query: { destination: name } }, AmqpBindingList), (all) =>
+      queue: call(target, "GET /amqp/details/queues/:name", { params: { name } }),
+      bindings: Effect.map(call(target, "GET /amqp/bindings", { query: { destination: name } }), (all) =>
         all.filter(({ destinationKind }) => destinationKind === "queue")
       )
     })
@@ -155,20 +144,20 @@ const queues = catalogTool({
 const groups = catalogTool({
   name: "groups",
   description: "Lists Kafka consumer groups with their lag, or shows one with its members and the lag of each partition.",
-  list: pagedList(["groups"], GroupList),
-  show: (target, name) => call(target, { path: ["groups", name] }, GroupView)
+  list: (target, query) => call(target, "GET /groups", { query }),
+  show: (target, name) => call(target, "GET /groups/:group", { params: { group: name } })
 })
 
 const exchanges = catalogTool({
   name: "exchanges",
   description: "Lists AMQP exchanges, or shows one with its policy and its first 1,000 bindings.",
-  list: pagedList(["amqp", "exchanges"], AmqpExchangeList),
+  list: (target, query) => call(target, "GET /amqp/exchanges", { query }),
   show: (target, name) =>
     name === ""
       ? usage("the default exchange has no bindings: it routes a message to the queue that its routing key names")
       : Effect.all({
-          exchange: call(target, { path: ["amqp", "details", "exchanges", name] }, AmqpExchangeDetails),
-          bindings: call(target, { path: ["amqp", "bindings"], query: { source: name, limit: 1000 } }, AmqpBindingList)
+          exchange: call(target, "GET /amqp/details/exchanges/:name", { params: { name } }),
+          bindings: call(target, "GET /amqp/bindings", { query: { source: name, limit: 1000 } })
         })
 })
 
@@ -179,7 +168,7 @@ const unroutable = makeTool({
     "publisher. Their payloads are not kept. Give the exchange and the key to the tool route to see why.",
   input: Schema.Struct({ limit: limitField }),
   run: (target, { limit = limitDefault }) =>
-    Effect.map(call(target, { path: ["amqp-unroutable"] }, AmqpUnroutableList), (all) => ({
+    Effect.map(call(target, "GET /amqp-unroutable"), (all) => ({
       unroutable: all.slice(0, limit),
       more: all.length > limit
     }))
@@ -190,8 +179,7 @@ const connectors = catalogTool({
   description:
     "Lists connectors with their lag, their current problem and its remedy, or shows one with its options and last errors.",
   list: wholeList(
-    "connectors",
-    AnyConnectorView,
+    (target) => call(target, "GET /connectors"),
     ({ options: { isPaused, type }, status: { errors: _, ...status }, ...named }) => ({
       ...named,
       type,
@@ -201,7 +189,7 @@ const connectors = catalogTool({
     })
   ),
   show: (target, name) =>
-    Effect.map(call(target, { path: ["connectors", name] }, AnyConnectorView), (connector) => ({
+    Effect.map(call(target, "GET /connectors/:name", { params: { name } }), (connector) => ({
       ...connector,
       remedy: remedyFor(connector.status.problem ?? "")
     }))
@@ -226,9 +214,9 @@ const mirrors = catalogTool({
   description:
     "Lists the mirrors of other clusters with their lag, or shows one with its problems and their remedies, its topics, and the " +
     "differences from its source that applications would find after a switch.",
-  list: wholeList("mirrors", MirrorView, mirrorSummaryOf),
+  list: wholeList((target) => call(target, "GET /mirrors"), mirrorSummaryOf),
   show: (target, name) =>
-    Effect.map(call(target, { path: ["mirrors", name] }, MirrorView), (mirror) => ({
+    Effect.map(call(target, "GET /mirrors/:name", { params: { name } }), (mirror) => ({
       ...mirror,
       warnings: undefined,
       problems: problemsOfMirror(mirror),
@@ -241,8 +229,7 @@ const backlog = makeTool({
   name: "backlog",
   description: "Lists the MQTT sessions, AMQP queues, and Kafka and RocketMQ consumer groups with the most waiting messages.",
   input: Schema.Struct({ limit: limitField }),
-  run: (target, { limit = limitDefault }) =>
-    Effect.all({ backlog: call(target, { path: ["backlog"], query: { limit } }, Backlog) })
+  run: (target, { limit = limitDefault }) => Effect.all({ backlog: call(target, "GET /backlog", { query: { limit } }) })
 })
 
 const readRecords = makeTool({
@@ -262,8 +249,13 @@ const readRecords = makeTool({
   run: (target, { topic, ...range }) =>
     Effect.gen(function* () {
       const isForward = range.offset !== undefined || range.sinceMs !== undefined
-      const query = { limit: limitDefault, ...range, end: isForward ? "oldest" : "newest" }
-      const { records, ...page } = yield* call(target, { path: ["records", topic], query }, RecordPage.omit("from", "to"))
+      const query = { limit: limitDefault, ...range, end: isForward ? "oldest" : "newest" } as const
+      const { records, ...page } = yield* callAs(
+        target,
+        "GET /records/:name",
+        { params: { name: topic }, query },
+        RecordPage.omit("from", "to")
+      )
       const views = records.map(({ valueBase64, valueBytes, ...record }) => ({
         ...record,
         ...payloadView(valueBase64, valueBytes)
@@ -294,10 +286,9 @@ const peekQueue = makeTool({
   description: "Reads the next messages of an AMQP queue without changing the queue.",
   input: Schema.Struct({ queue: required(shortText, "The name of the queue."), limit: limitField }),
   run: (target, { limit = limitDefault, queue }) =>
-    Effect.map(
-      call(target, { path: ["amqp", "queues", queue, "messages"], query: { limit } }, Schema.Array(AmqpMessageView)),
-      (messages) => ({ messages: messages.map(queueMessageView) })
-    )
+    Effect.map(call(target, "GET /amqp/queues/:name/messages", { params: { name: queue }, query: { limit } }), (messages) => ({
+      messages: messages.map(queueMessageView)
+    }))
 })
 
 const route = makeTool({
@@ -307,14 +298,14 @@ const route = makeTool({
     '("" is the default exchange). key is the record key or routing key. user, groups, clientId and address describe the publisher, ' +
     "which is anonymous by default. Schemas and SQL rules are checked only if there is a payload.",
   input: TryRouteBody,
-  run: (target, body) => call(target, { method: "POST", path: ["routing", "try"], body }, RouteTrial)
+  run: (target, body) => call(target, "POST /routing/try", { body })
 })
 
 const clientErrors = makeTool({
   name: "client_errors",
   description: "Shows why clients were recently refused, denied an action or disconnected, newest first.",
   input: Schema.Struct({ contains: optional(shortText, "List only client ids that contain this text."), limit: limitField }),
-  run: (target, query) => call(target, { path: ["client-errors"], query: { limit: limitDefault, ...query } }, ClientErrorList)
+  run: (target, query) => call(target, "GET /client-errors", { query: { limit: limitDefault, ...query } })
 })
 
 const checkAccess = makeTool({
@@ -323,7 +314,7 @@ const checkAccess = makeTool({
     "Shows whether the ACL allows an action, and which rule decides. target is a topic or a topic filter, or with isName the name of " +
     "an AMQP exchange or queue. Without user, it checks an anonymous client.",
   input: TryAclBody,
-  run: (target, body) => call(target, { method: "POST", path: ["acl", "try"], body }, AclVerdict)
+  run: (target, body) => call(target, "POST /acl/try", { body })
 })
 
 export const readingTools: ReadonlyArray<Tool> = [
@@ -366,5 +357,5 @@ export const publishTool: Tool = makeTool({
     // The admin API takes a record without a payload for a tombstone, which would delete the key from a compacted topic.
     body.payload === undefined && body.payloadBase64 === undefined
       ? usage("give either payload or payloadBase64")
-      : Effect.as(call(target, { method: "POST", path: ["records", topic], body }, Schema.Unknown), { published: true })
+      : Effect.as(call(target, "POST /records/:name", { params: { name: topic }, body }), { published: true })
 })

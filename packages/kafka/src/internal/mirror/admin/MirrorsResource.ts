@@ -1,6 +1,7 @@
 /**
  * `/mirrors`. A mirror reaches the node's network and secrets, so only administrators of the cluster define one.
  */
+import { handle } from "@effectmq/admin/http/handle"
 import { clusterHas, versionOf } from "@effectmq/schemas/Features"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
@@ -18,13 +19,11 @@ import {
 } from "@effectmq/admin/http/AdminRequest"
 import { type LagHistories, summedWithHistories } from "@effectmq/admin/monitoring/LagHistories"
 import type { Resources } from "@effectmq/admin/Protocol"
-import { TenantQuery as query } from "@effectmq/admin/http/Queries"
-import { administrator, type Routes, viewer } from "@effectmq/admin/Routes"
 import { randomId } from "@effectmq/metadata/Controller"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { LagHistory } from "@effectmq/schemas/admin/LagHistory"
-import { MirrorView, PromoteMirrorBody, ResumeMirrorBody } from "@effectmq/schemas/admin/Mirrors"
+import type { MirrorView } from "@effectmq/schemas/admin/Mirrors"
+import { mirrorRoutes } from "@effectmq/schemas/admin/routes/mirrorRoutes"
 import { type ClusterMirror, clusterMirrors, MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { jobNamePattern } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
@@ -37,30 +36,6 @@ import type { MirrorEngine } from "../MirrorEngine.js"
 import { sumViews } from "./sumViews.js"
 
 type Mirror = Definitions.Defined<ClusterMirror>
-
-const routes: Routes = {
-  "GET /mirrors": viewer("Mirrors of other clusters, with their lag", { query, answer: Schema.Array(MirrorView) }),
-  "GET /mirrors/:name": viewer("One mirror, without its secrets", { query, answer: MirrorView }),
-  "GET /mirrors/:name/history": viewer("Its lag in the last half hour", { query, answer: LagHistory }),
-  "PUT /mirrors/:name": administrator("Creates a mirror, or replaces its options", {
-    scope: "cluster",
-    query,
-    body: MirrorOptions,
-    answer: MirrorView
-  }),
-  "POST /mirrors/:name/promote": administrator("Makes its topics writable, if the source is quiet and fully copied", {
-    query,
-    body: PromoteMirrorBody,
-    answer: MirrorView
-  }),
-  "POST /mirrors/:name/failover": administrator("Makes its topics writable without the source", { query, answer: MirrorView }),
-  "POST /mirrors/:name/resume": administrator("Continues to copy the partitions of a topic whose history could not be checked", {
-    query,
-    body: ResumeMirrorBody,
-    answer: MirrorView
-  }),
-  "DELETE /mirrors/:name": administrator("Deletes a mirror; its topics stay, and become writable", { query })
-}
 
 const promoteSecondsDefault = 20
 /** A partition whose shard group is offline is sealed later. The answer then has the state `promoting`. */
@@ -109,8 +84,8 @@ export const mirrorResources = (
 ): Resources => {
   const viewOf = (mirror: Mirror) => Effect.map(load, (engine) => engine.viewOf(mirror))
 
-  const put = Effect.gen(function* () {
-    const [tenantId, name, options] = [yield* tenant, yield* pathPart("name"), yield* optionsInBody]
+  const put = handle(mirrorRoutes, "PUT /mirrors/:name", function* (request) {
+    const [tenantId, name, options] = [yield* tenant, request.params.name, yield* optionsInBody]
     const mustBeNew = (yield* HttpServerRequest.HttpServerRequest).headers["if-none-match"] === "*"
     const { user } = options
     if (!jobNamePattern.test(name)) return yield* badRequest("a name has 1 to 100 letters, digits, - and _")
@@ -145,8 +120,8 @@ export const mirrorResources = (
       return ok({ ...view, warnings: [...view.warnings, ...warnings], differences })
     })
 
-  const promote = Effect.gen(function* () {
-    const { acceptsOpenRights = false, timeoutSeconds = promoteSecondsDefault } = yield* body(PromoteMirrorBody)
+  const promote = handle(mirrorRoutes, "POST /mirrors/:name/promote", function* (request) {
+    const { acceptsOpenRights = false, timeoutSeconds = promoteSecondsDefault } = yield* request.body()
     const mirror = yield* named
     if (mirror.value.ending !== undefined) return yield* afterEnd(mirror, [])
     const promotion = (yield* load).promote(mirror, { timeoutMs: timeoutSeconds * 1000, acceptsOpenRights })
@@ -158,7 +133,7 @@ export const mirrorResources = (
     return yield* afterEnd(mirror, warnings, differences)
   })
 
-  const failover = Effect.gen(function* () {
+  const failover = handle(mirrorRoutes, "POST /mirrors/:name/failover", function* () {
     const mirror = yield* named
     yield* update(mirror, (current) =>
       current === undefined
@@ -169,15 +144,15 @@ export const mirrorResources = (
     return yield* afterEnd(mirror, [])
   })
 
-  const resume = Effect.gen(function* () {
-    const { topic } = yield* body(ResumeMirrorBody)
+  const resume = handle(mirrorRoutes, "POST /mirrors/:name/resume", function* (request) {
+    const { topic } = yield* request.body()
     const mirror = yield* named
     yield* Effect.mapError((yield* load).resume(mirror, topic), conflict)
     yield* audited(mirror.tenant, "mirror-resume", mirror.name, `topic ${topic}`)
     return ok(yield* viewOf(mirror))
   })
 
-  const remove = Effect.gen(function* () {
+  const remove = handle(mirrorRoutes, "DELETE /mirrors/:name", function* () {
     const mirror = yield* named
     yield* update(mirror, (current) =>
       current === undefined || current.value.isPromoted === true ? null : { ...current.value, ending: "delete" }
@@ -190,21 +165,21 @@ export const mirrorResources = (
     return yield* new AdminError({ status: 503, error: "NodeUnavailable", message })
   })
 
-  const list = Effect.gen(function* () {
+  const list = handle(mirrorRoutes, "GET /mirrors", function* () {
     return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), clusterMirrors, yield* tenant), viewOf))
   })
 
   const history = Effect.map(named, (mirror) => ok(histories.of(mirror.tenant, mirror.name, agreedNowMs())))
 
-  const router = HttpRouter.empty.pipe(
-    HttpRouter.get("/mirrors", list),
-    HttpRouter.get("/mirrors/:name", Effect.map(Effect.flatMap(named, viewOf), ok)),
-    HttpRouter.get("/mirrors/:name/history", history),
-    HttpRouter.put("/mirrors/:name", put),
-    HttpRouter.post("/mirrors/:name/promote", promote),
-    HttpRouter.post("/mirrors/:name/failover", failover),
-    HttpRouter.post("/mirrors/:name/resume", resume),
-    HttpRouter.del("/mirrors/:name", remove)
+  const router = HttpRouter.concatAll(
+    list,
+    handle(mirrorRoutes, "GET /mirrors/:name", () => Effect.map(Effect.flatMap(named, viewOf), ok)),
+    handle(mirrorRoutes, "GET /mirrors/:name/history", () => history),
+    put,
+    promote,
+    failover,
+    resume,
+    remove
   )
-  return { routes, router, lists: { mirrors: summedWithHistories(sumViews) } }
+  return { routes: mirrorRoutes, router, lists: { mirrors: summedWithHistories(sumViews) } }
 }

@@ -1,10 +1,10 @@
 /**
  * What requests may ask for behind the `?`: one schema per shape, shared by the routes that check it and the document that tells of it.
  */
-import { ConnectionProtocol } from "@effectmq/schemas/admin/Connections"
-import { watchesMax } from "@effectmq/schemas/admin/Events"
-import { traceSecondsMax } from "@effectmq/schemas/admin/Trace"
-import { defaultTenant } from "@effectmq/schemas/Ids"
+import { ConnectionProtocol } from "./Connections.js"
+import { watchesMax } from "./Events.js"
+import { traceSecondsMax } from "./Trace.js"
+import { defaultTenant } from "../Ids.js"
 import * as Schema from "effect/Schema"
 
 /** How many at most. */

@@ -1,0 +1,15 @@
+/**
+ * The routes of Kafka's consumer groups.
+ */
+import * as Groups from "../Groups.js"
+import * as Queries from "../Queries.js"
+import { operator, viewer } from "../Route.js"
+
+const query = Queries.TenantQuery
+
+export const kafkaRoutes = {
+  "GET /groups": viewer("Consumer groups with their lag", { query: Queries.NamesQuery, answer: Groups.GroupList }),
+  "GET /groups/:group": viewer("One group with its members and offsets", { query, answer: Groups.GroupView }),
+  "POST /groups/:group/reset": operator("Resets the offsets of an empty group", { query, body: Groups.ResetGroupBody }),
+  "DELETE /groups/:group": operator("Deletes an empty group", { query })
+}

@@ -1,0 +1,40 @@
+/**
+ * The routes of rules and connectors.
+ */
+import * as Schema from "effect/Schema"
+import { LagHistory } from "../LagHistory.js"
+import * as Queries from "../Queries.js"
+import { administrator, operator, viewer } from "../Route.js"
+import * as Rules from "../Rules.js"
+
+const query = Queries.TenantQuery
+
+export const ruleRoutes = {
+  "GET /rules": viewer("Rules, with counters and last errors", { query, answer: Schema.Array(Rules.RuleView) }),
+  "GET /rules/:name": viewer("One rule", { query, answer: Rules.RuleView }),
+  "PUT /rules/:name": administrator("Creates or replaces a rule", { query, body: Rules.PutRuleBody, answer: Rules.RuleView }),
+  "DELETE /rules/:name": administrator("Deletes a rule", { query }),
+  "POST /rules/try": operator("A rule's output for a sample, or why there is none; publishes nothing", {
+    query,
+    body: Rules.TryRuleBody,
+    answer: Rules.RuleTrial
+  }),
+  "POST /rules/:name/pause": operator("Pauses a rule", { query }),
+  "POST /rules/:name/resume": operator("Resumes it", { query }),
+  "GET /connectors": viewer("Connectors, with lag, counters and last errors", {
+    query,
+    answer: Schema.Array(Rules.AnyConnectorView)
+  }),
+  "GET /connectors/:name": viewer("One connector, without its secrets", { query, answer: Rules.AnyConnectorView }),
+  "GET /connectors/:name/history": viewer("Its lag and traffic in the last half hour", { query, answer: LagHistory }),
+  "PUT /connectors/:name": administrator("Creates or replaces a connector", {
+    // A connector reaches the node's network, disks, secrets and AWS identity.
+    scope: "cluster",
+    query,
+    body: Rules.PutAnyConnectorBody,
+    answer: Rules.AnyConnectorView
+  }),
+  "DELETE /connectors/:name": administrator("Deletes a connector, and what waits in its own topic", { query }),
+  "POST /connectors/:name/pause": operator("Pauses a connector", { query }),
+  "POST /connectors/:name/resume": operator("Resumes it", { query })
+}
