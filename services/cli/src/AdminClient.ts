@@ -5,8 +5,7 @@ import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJ
 import process from "node:process"
 import { AdminErrorBody, staleHeader } from "@effectmq/schemas/admin/AdminError"
 import * as Options from "@effect/cli/Options"
-import type { RouteName } from "@effectmq/schemas/admin/AdminRoutes"
-import type { Routes } from "@effectmq/schemas/admin/Route"
+import { loadRoute, type RouteName } from "@effectmq/schemas/admin/AdminRoutes"
 import { type AnswerOf, type AnyInput, type BodyOf, requestLineOf, type RouteInput } from "@effectmq/schemas/admin/RouteCall"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -170,11 +169,10 @@ const decoded = <A, I>(bytes: Buffer, answer: Schema.Schema<A, I>): Effect.Effec
     catch: (error) => failed(`unexpected response from the admin API: ${causeToString(error)}`)
   })
 
-/** The tables are loaded by the first call, so the help and the commands without calls do not build their schemas. */
 const answerSchemaOf = <Name extends RouteName>(route: Name) =>
   Effect.promise(async () => {
-    const routes: Routes = (await import("@effectmq/schemas/admin/AdminRoutes")).adminRoutes
-    return (routes[route].answer ?? Schema.Undefined) as Schema.Schema<AnswerOf<Name>, unknown>
+    const { answer = Schema.Undefined } = await loadRoute(route)
+    return answer as Schema.Schema<AnswerOf<Name>, unknown>
   })
 
 /** Calls a route, and decodes the answer with the caller's own schema, for instance to read only some fields. */

@@ -2,6 +2,7 @@
  * The description of the admin API and the API itself say the same.
  */
 import { describe, expect, it } from "@effect/vitest"
+import { loadRoute, type RouteName } from "@effectmq/schemas/admin/AdminRoutes"
 import * as Effect from "effect/Effect"
 import { withResources } from "@effectmq/admin/AdminApi"
 import { ServedProtocols } from "@effectmq/admin/Protocol"
@@ -21,6 +22,7 @@ describe("the description of the admin API", () => {
       const { router, routes } = yield* whole
       const served = Array.from(router.routes, ({ method, path }) => `${method} ${path}`)
       expect(Object.keys(routes).sort()).toEqual(served.sort())
+      for (const name of served) expect(yield* Effect.promise(() => loadRoute(name as RouteName)), name).toBe(routes[name])
       const { body } = yield* api("/openapi.json")
       expect(body.openapi).toBe("3.1.0")
       const operations = Object.values(body.paths).flatMap((path) => Object.keys(path as object))
