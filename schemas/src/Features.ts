@@ -73,6 +73,8 @@ const versionByFeature = {
   "will-records": "0.8.1",
   /** Connected MQTT sessions move with their shard group. */
   handover: "0.9.0",
+  /** A shard group that has missed a tenant's deletion removes its copies, so the other groups need not keep the tenant's shards. */
+  "tenant-removal": "0.9.0",
   /** The mirror of a virtual host outlives its home. */
   "lasting-mirrors": "0.9.0",
   /** A node passes on a list of queues that lacks counts. */

@@ -53,3 +53,9 @@ export const isReservedTopic = (name: string): boolean =>
 /** Whether the topic is reserved for anything but the messages of a queue. The number of such topics does not grow with queues or partitions. */
 export const holdsBrokerState = (name: string): boolean =>
   !queuePrefixes.some((prefix) => name.startsWith(prefix)) && isReservedTopic(name)
+
+/** The log of a tenant's messages for persistent MQTT sessions. */
+export const logTopic = "__mqtt"
+
+/** The compacted topics of a tenant's space in one shard group. */
+export const spaceStateTopics: ReadonlyArray<string> = ["__retained", "__delayed", "__groups", "__streams", "__peers"]

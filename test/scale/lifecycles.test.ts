@@ -17,12 +17,9 @@ const histories = [
   "Removals.atMsByTopic",
   "Wire.read",
   "Wire.written",
-  // The samples for the dashboard's charts, and the latest sign-ins, which stay after their end unless their token is used again.
+  // The samples for the dashboard's charts.
   "Context.samples",
   "QueueHistory.frames",
-  "SignIns.byKey",
-  // Records that wait for a checkpoint.
-  "BatchTail.#batches",
   // Recent changes, errors, log lines, slow subscribers and Node's timings of HTTP requests.
   "Context.changes",
   "ErrorTable.entriesByKey",
@@ -45,9 +42,6 @@ const workingMemory = [
   "SegmentTables.#tableBySegment"
 ]
 
-/** docs/architecture/deleted-tenants.md says what remains of a tenant. */
-const ignoredKinds = ["tenant"]
-
 /** Reused scratch objects still name the last few objects that they served. */
 const lastUsersMax = 4
 
@@ -58,7 +52,6 @@ it.concurrent.for([1, 3])(
     const results = await measureRounds({
       nodeCount,
       countPerKind: 18,
-      ignoredKinds,
       ignoredFields: [...histories, ...workingMemory]
     })
     for (const { bytesPerObject, largestGrowth, reachable } of results) {

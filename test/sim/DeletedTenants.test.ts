@@ -216,12 +216,13 @@ it.each([1, 3])(
       await tenants.submit("DeleteTenant", "shop")
       tenants.disconnect()
       const before = counted()
-      const shards = await tenants.shards("shop")
       await tenants.retired("shop")
       expect(await isCollected(run, references)).toEqual([])
-      expect(await tenants.shards("shop")).toEqual(nodeCount === 1 ? ["__mqtt"] : shards)
+      expect(await tenants.shards("shop")).toEqual([])
       expect(counted()).toEqual(before)
 
+      // Another tenant takes the vacant index on the links.
+      await tenants.use("other", "between")
       await tenants.use("shop", "new")
       const kafka = new KafkaConnection(tenants.client(0))
       const readers = await Promise.all(run.nodes.map((_, index) => tenants.mqtt("shop", `reader-${index}`, index)))
@@ -378,8 +379,8 @@ const encryptionFlags = (): ReadonlyArray<string> => {
 }
 
 it.each([
-  { isEncrypted: false, removalCounts: [1, 2, 5] },
-  { isEncrypted: true, removalCounts: [3, 4] }
+  { isEncrypted: false, removalCounts: [1, 2, 6, 7] },
+  { isEncrypted: true, removalCounts: [3, 4, 5] }
 ])(
   "serves a successor after a crash during the removal of shards (encrypted: $isEncrypted)",
   ({ isEncrypted, removalCounts }) => {

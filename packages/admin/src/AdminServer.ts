@@ -20,6 +20,8 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { currentRequester } from "@effectmq/schemas/limits/FairQueue"
 import { requesterOf } from "@effectmq/security/core/Address"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { repeatEvery } from "@effectmq/schemas/Ticks"
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -208,6 +210,8 @@ const make = (options: AdminServerOptions) =>
       signIns: new SignIns(),
       guesses: new WrongGuesses()
     }
+    const sweep = Effect.map(Clock.currentTimeMillis, (nowMs) => gate.signIns.sweep(nowMs))
+    yield* sweep.pipe(repeatEvery(60_000), Effect.interruptible, Effect.forkScoped)
     let api: ApiApp | undefined
     const metrics = liveOf<boolean>(options.metrics)
     const dashboard = options.dashboard === false ? undefined : yield* Effect.provide(Dashboard.make, NodeFileSystem.layer)

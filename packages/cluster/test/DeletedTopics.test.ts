@@ -222,6 +222,23 @@ it.live("removes the sessions of a tenant that was replaced before a recovery, a
   }).pipe(Effect.provide(services))
 )
 
+it.live(
+  "removes the messages of a tenant whose deletion the group has missed, but not of one that the metadata do not know yet",
+  () =>
+    Effect.gen(function* () {
+      const before = (yield* Metadata).image()
+      const image = apply(before, { _tag: "TenantCreated", tenant: "other", quota: {}, createdAtMs: 1 }, before.version + 1)
+      const [engine, owners] = [yield* memory, yield* open("__topics")]
+      for (const [tenant, version] of Object.entries({ deleted: image.version, newer: image.version + 1 })) {
+        for (const topic of ["__mqtt", "__retained"])
+          yield* engine.open({ tenant, topic, partition: 0 }, { durability: "os", cleanup: "compact" })
+        yield* append(owners, `${tenant}/`, { history: `${image.cluster?.clusterId}/`, createdAtMs: 1, version })
+      }
+      yield* runningWith(image)
+      expect((yield* engine.list).flatMap(({ tenant }) => (tenant === "default" ? [] : tenant))).toEqual(["newer", "newer"])
+    }).pipe(Effect.provide(services))
+)
+
 it.live.each(["__consumer_offsets", "__effectmq_transactions"])(
   "removes the %s of a replaced tenant, and never of a live one",
   (topic) =>

@@ -132,7 +132,7 @@ it("no snapshot has a merged entry while a node of an earlier release may read i
 
 it("batches may be merged once the last node has been upgraded", async () => {
   const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: nodeId === 1 ? "0.8.1" : "0.8.0" }]))
-  const metadata = { image: () => ({ nodesById }) as unknown as Image, onChange: () => () => {} }
+  const metadata = { image: () => ({ nodesById }) as unknown as Image, sync: Effect.never }
   const active = { groupId: 2, epoch: 0, isLost: () => false } as ActiveGroup
   const store = await activatePartitions(active, "memory", liveOf(defaultProducerLimits), metadata).pipe(
     Effect.flatMap((group) => group.producers("default")),

@@ -20,6 +20,7 @@ import type { Durability, ShardOptions } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import { nextTurnOf, sleepUntilTick } from "@effectmq/schemas/Ticks"
+import { logTopic } from "@effectmq/schemas/ReservedTopics"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
@@ -327,19 +328,15 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
       time,
       opening,
       arePeersIdle: (tenant) => peers?.isIdle(tenant) !== false,
+      engines,
+      engineName: options.engine,
       close: (space) => {
         spacesByTenant.delete(space.tenant)
         unbound.delete(space)
         space.stop()
         peers?.retire(space.tenant)
         keepCounts(space)
-      },
-      // The log stays, because MQTT's checkpoint refers to its offsets.
-      removeShards: (tenant) =>
-        Effect.gen(function* () {
-          const engine = yield* engines.engine(options.engine)
-          if (engine.isShared !== true) for (const topic of compactedTopics) yield* engine.remove({ tenant, topic, partition: 0 })
-        })
+      }
     })
     yield* Effect.forkScoped(Effect.interruptible(retirement.run))
 
@@ -450,7 +447,6 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
     return service
   })
 
-const logTopic = "__mqtt"
 /** Of a node among others. */
 export const peersTopic = "__peers"
 

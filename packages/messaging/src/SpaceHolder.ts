@@ -18,6 +18,6 @@ export interface SpaceHolder {
   isIdle(tenant: string): boolean
   /** The space is closed, so the holder must drop it. This call follows `isIdle` without a pause. */
   forget(tenant: string): void
-  /** Removes the holder's empty shards after `forget`. It is not called in a cluster. No space of the tenant is opened meanwhile. */
+  /** Removes the holder's empty shards after `forget`. No space of the tenant is opened meanwhile. */
   removeShards?(tenant: string): Effect<void, StorageError>
 }

@@ -6,7 +6,7 @@ import { expect, it, vi } from "vitest"
 import { OutboundLink } from "../src/internal/peers/OutboundLink.js"
 import { encodeMessage } from "../src/internal/peers/PeerMessages.js"
 
-const welcomed = (log: string, routes: number | undefined) => {
+const welcomed = (log: string, routes: number | undefined, reusesIndexes?: boolean) => {
   const time = new ManualTime()
   const link = { send: () => {}, close: vi.fn() }
   const forwarder = { acknowledged: vi.fn(), hasUnacknowledged: false }
@@ -23,9 +23,9 @@ const welcomed = (log: string, routes: number | undefined) => {
     after: (delayMs: number, task: () => void) => time.after(delayMs, task)
   }
   const outbound = new OutboundLink(link as never, group as never, peers as never)
-  outbound.onFrame(encodeMessage({ is: "welcome", start: "s2", live: 0, logs: [["t", log, [900]]], routes }))
+  outbound.onFrame(encodeMessage({ is: "welcome", start: "s2", live: 0, logs: [["t", log, [900]]], routes, reusesIndexes }))
   outbound.onFrame(encodeMessage({ is: "acks", logs: [["t", 0, 900]] }))
-  return { forwarder, link, time }
+  return { forwarder, link, outbound, time }
 }
 
 it("ignores such positions, and asks for a new welcome once it has sent messages under the new name", () => {
@@ -45,4 +45,20 @@ it.each([
   forwarder.hasUnacknowledged = true
   time.advance(1000)
   expect([forwarder.acknowledged.mock.calls, link.close.mock.calls]).toEqual([[[0, 900]], []])
+})
+
+it("does not apply a position in a retired tenant's log to the log of its successor", () => {
+  const { forwarder, outbound } = welcomed("current", 1, true)
+  forwarder.acknowledged.mockClear()
+  outbound.retire("t", 0)
+  outbound.onFrame(encodeMessage({ is: "acks", logs: [["t", 0, 900]] }))
+  outbound.onFrame(encodeMessage({ is: "retired", tenant: "t", index: 0 }))
+  outbound.onFrame(encodeMessage({ is: "acks", logs: [["t", 0, 1]] }))
+  expect(forwarder.acknowledged.mock.calls).toEqual([[0, 1]])
+})
+
+it("closes the link to a group that cannot reuse the index of a retired tenant", () => {
+  const { link, outbound } = welcomed("current", 1)
+  outbound.retire("t", 0)
+  expect(link.close).toHaveBeenCalledOnce()
 })

@@ -36,6 +36,7 @@ const begin = () => {
       routeNumber: 0,
       namedTenants: [],
       uptimeMs: () => 0,
+      isOpen: () => true,
       tenants: () => [],
       feedFor: () => new Set()
     }

@@ -320,7 +320,6 @@ const make = (live: Live<Partial<SessionStoreOptions>>, time: Time) =>
     const remove = (tenant: string) =>
       Effect.gen(function* () {
         const engine = yield* engines.engine(first.engine)
-        if (engine.isShared === true) return
         const count = shardCountsByTenant.get(tenant) ?? 0
         shardCountsByTenant.delete(tenant)
         for (let partition = 0; partition < count; partition++) yield* engine.remove({ tenant, topic, partition })

@@ -292,6 +292,11 @@ export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authori
         decisionsMax: options.current.decisionsMax ?? decisionsMaxDefault,
         latest: { image: undefined, identity: 0 }
       }
+      // An earlier image would keep deleted objects in memory until the next check.
+      const stopReleasing = metadata.onChange(() => {
+        shared.latest.image = undefined
+      })
+      yield* Effect.addFinalizer(() => Effect.sync(stopReleasing))
       return {
         permissions: (subject) => new AclPermissions(shared, subject),
         trial: (subject, denied) => {

@@ -2,6 +2,7 @@
  * The port that says what a tenant may use. Adapters: `layer` (quotas in metadata over defaults), `layerNone`, `fixed` for the same for all.
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { makeTenantMap, type TenantMap } from "@effectmq/metadata/TenantMap"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Context from "effect/Context"
@@ -22,26 +23,22 @@ export class TenantQuotas extends Context.Tag("@effectmq/security/TenantQuotas")
 
 const noQuota: TenantQuota = {}
 
-/** Limiters by tenant, made when they are asked for. Tenants are made by administrators, so they are few. */
-const limiters = (limitsOf: (tenant: string) => RateLimits) => {
-  const byTenant = new Map<string, RateLimiter>()
-  return {
-    byTenant,
-    rate: (tenant: string): RateLimiter => {
-      let limiter = byTenant.get(tenant)
-      if (limiter === undefined) {
-        limiter = new RateLimiter(limitsOf(tenant))
-        byTenant.set(tenant, limiter)
-      }
-      return limiter
+/** Returns a function that creates each tenant's limiter on first use. */
+const limiters =
+  (byTenant: TenantMap<RateLimiter>, limitsOf: (tenant: string) => RateLimits) =>
+  (tenant: string): RateLimiter => {
+    let limiter = byTenant.get(tenant)
+    if (limiter === undefined) {
+      limiter = new RateLimiter(limitsOf(tenant))
+      byTenant.set(tenant, limiter)
     }
+    return limiter
   }
-}
 
 /** No quota but these rates, for every tenant. */
 export const fixed = (defaults: RateLimits = {}): TenantQuotasService => ({
   quota: () => noQuota,
-  rate: limiters(() => defaults).rate
+  rate: limiters(new Map(), () => defaults)
 })
 
 /** `loginPorts` recognizes this object and skips the accounting. */
@@ -68,9 +65,10 @@ export const layer = (
           bytesPerSecond: publishBytesPerSecondMax ?? defaults.current.bytesPerSecond
         }
       }
-      const { byTenant, rate } = limiters(limitsOf)
+      const byTenant = yield* makeTenantMap<RateLimiter>(metadata)
+      const rate = limiters(byTenant, limitsOf)
       const configureAll = () => {
-        for (const [tenant, limiter] of byTenant) limiter.configure(limitsOf(tenant))
+        for (const [tenant, limiter] of byTenant.entries()) limiter.configure(limitsOf(tenant))
       }
       const stopFollowing = metadata.onChange((delta) => {
         if (delta.before.tenantsById !== delta.after.tenantsById) configureAll()

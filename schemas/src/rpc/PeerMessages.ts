@@ -53,7 +53,10 @@ export const PeerMessage = orLaterKinds(
   Schema.Union(
     /** The caller's first message. `start` identifies its activation, and `router` its process. Release 0.6.0 sends no `router`. */
     kind("hello", { start: Text, tenants: Schema.Array(NamedTenant), router: optional(Text) }),
-    kind("tenant", { tenant: NamedTenant }),
+    /** Names the next index, or a vacant one. In the list of `hello`, a vacant index has an empty name. */
+    kind("tenant", { tenant: NamedTenant, index: optional(Int) }),
+    /** The caller has retired the tenant, whose index is now vacant. The host repeats this message after its last `acks` for the tenant's log. */
+    kind("retired", { tenant: Text, index: Int }),
     /** The caller's process routes by all changes up to the number. */
     kind("confirmed", { number: Int }),
     /** The caller has the routes that `welcome` named. From now on the confirmations of its process count for it. */
@@ -82,6 +85,8 @@ export const PeerMessage = orLaterKinds(
       tenants: optional(Schema.Array(NamedTenant)),
       /** The number of the host's latest route change. Only one link of each process carries the routes. Release 0.6.0 sends them on every link, and omits this. */
       routes: optional(Int),
+      /** The host understands `retired`, and the `index` of `tenant`. */
+      reusesIndexes: Flag,
       /** The cluster went on without the caller. */
       wasLost: Flag,
       /** The host has also published the wills of all the caller's clients. */

@@ -7,7 +7,7 @@ class LoggedInClient extends KafkaClient {
   #loginsByNode = new Map()
 
   async #logIn(nodeId) {
-    const authBytes = Buffer.from(`\0${login.username}\0${login.password}`)
+    const authBytes = Buffer.from(`\0${this.run.username}\0${login.password}`)
     await super.call("SaslHandshake", { mechanism: "PLAIN" }, nodeId, 1)
     checked([await super.call("SaslAuthenticate", { authBytes }, nodeId, 0)])
   }
@@ -19,8 +19,8 @@ class LoggedInClient extends KafkaClient {
   }
 }
 
-export const connectKafka = ({ defer, node, nodes }) =>
-  new LoggedInClient({ nodes: [node], cluster: { nodes }, closers: { push: defer } })
+export const connectKafka = ({ defer, node, nodes, username = login.username }) =>
+  new LoggedInClient({ nodes: [node], cluster: { nodes }, closers: { push: defer }, username })
 
 /** Writes a record to each partition, and returns the partitions. */
 export const produce = (kafka, topic, producerId) =>

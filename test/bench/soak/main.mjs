@@ -20,7 +20,7 @@ const sampleCount = 240
 const objectPauseMs = 400
 const messagePauseMs = 500
 const objectsAtOnceMax = 16
-/** A deleted tenant leaves its empty internal shards behind, so tenants take part only in every tenth round. */
+/** A tenant opens shards in every group, and is retired only after a minute, so tenants take part in every tenth round. */
 const rareKind = "tenant"
 
 /** A curve is level if the median of the last quarter exceeds that of the third by at most a twentieth, plus this slack. */

@@ -9,7 +9,6 @@ export interface NodeResult {
 export declare const measureRounds: (options: {
   readonly nodeCount: number
   readonly countPerKind: number
-  readonly ignoredKinds: ReadonlyArray<string>
   /** References that are not followed, as `Class.field`. */
   readonly ignoredFields: ReadonlyArray<string>
 }) => Promise<ReadonlyArray<NodeResult>>

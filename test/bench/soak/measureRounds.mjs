@@ -8,16 +8,13 @@ import { Heap } from "./Heap.mjs"
 import { kinds, liveOnce, namePattern } from "./kinds.mjs"
 import { startSite } from "./Site.mjs"
 
-/** The longest time for which a cache or a protocol keeps the state of a removed object. */
-const keptMs = 75_000
+/** The longest time for which a cache, a protocol or the wait for a checkpoint keeps the state of a removed object. */
+const keptMs = 135_000
 
-export const measureRounds = async ({ countPerKind, ignoredFields, ignoredKinds, nodeCount }) => {
+export const measureRounds = async ({ countPerKind, ignoredFields, nodeCount }) => {
   const site = await startSite(nodeCount)
-  const chosen = kinds.filter((kind) => !ignoredKinds.includes(kind))
   const live = (first, count, atOnce) =>
-    pooled(count * chosen.length, atOnce, (at) =>
-      liveOnce(site, chosen[at % chosen.length], first + Math.floor(at / chosen.length))
-    )
+    pooled(count * kinds.length, atOnce, (at) => liveOnce(site, kinds[at % kinds.length], first + Math.floor(at / kinds.length)))
   const round = async (number) => {
     await live(number * countPerKind, countPerKind, 8)
     await sleep(keptMs)
@@ -37,7 +34,7 @@ export const measureRounds = async ({ countPerKind, ignoredFields, ignoredKinds,
       const growth = new Map(bytesByPath)
       for (const [path, bytes] of first[at].bytesByPath) growth.set(path, (growth.get(path) ?? 0) - bytes)
       return {
-        bytesPerObject: [...growth.values()].reduce((sum, bytes) => sum + bytes, 0) / (chosen.length * countPerKind),
+        bytesPerObject: [...growth.values()].reduce((sum, bytes) => sum + bytes, 0) / (kinds.length * countPerKind),
         largestGrowth: [...growth].sort((left, right) => right[1] - left[1]).slice(0, 15),
         reachable: names.map(({ match: [name, serial], path }) => ({ name, path, round: Math.floor(serial / countPerKind) }))
       }

@@ -6,6 +6,7 @@ import { createServer, get } from "node:http"
 import { join } from "node:path"
 import { folderUntilExit } from "../kafka/brokers.mjs"
 import { connectAmqp, passMessage } from "./amqpKinds.mjs"
+import { kafkaKinds } from "./kafkaKinds.mjs"
 import { connectMqtt } from "./mqttKinds.mjs"
 import { cheapHashes, eventually, login, remoteTenant } from "./Site.mjs"
 
@@ -59,11 +60,19 @@ export const operatorKinds = {
   tenant: async (life) => {
     await life.node.rabbitApi("PUT", `/vhosts/${life.name}`, {})
     await life.node.api("PUT", `/password-policy?tenant=${life.name}`, cheapHashes)
-    await life.node.api("PUT", `/users/${login.username}?tenant=${life.name}`, { password })
+    await life.node.api("PUT", `/users/${login.username}?tenant=${life.name}`, { password, superuser: true })
     const { channel, connection } = await connectAmqp(life, life.name)
     await channel.assertQueue(life.name, { durable: true })
     await passMessage(channel, life)
     if (!life.isAbrupt) await connection.close()
+
+    const username = `${life.name}:${login.username}`
+    const device = await connectMqtt(life, { username, password, clean: false, properties: { sessionExpiryInterval: 3600 } })
+    await device.subscribeAsync("#", { qos: 1 })
+    const publisher = await connectMqtt(life, { username, password, clientId: "publisher" })
+    await Promise.all([once(device, "message"), publisher.publishAsync("state", "x", { qos: 1, retain: true })])
+    if (!life.isAbrupt) await Promise.all([device.endAsync(), publisher.endAsync()])
+    for (const kind of ["kafka-consumer-group", "kafka-transaction"]) await kafkaKinds[kind]({ ...life, username })
     await life.node.rabbitApi("DELETE", `/vhosts/${life.name}`)
   },
   user: resource(

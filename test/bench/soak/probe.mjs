@@ -6,8 +6,18 @@
  */
 import { createServer } from "node:http"
 import { constants, PerformanceObserver } from "node:perf_hooks"
-import { writeHeapSnapshot } from "node:v8"
+import { setTimeout as sleep } from "node:timers/promises"
+import { setFlagsFromString, writeHeapSnapshot } from "node:v8"
+import { runInNewContext } from "node:vm"
 import { isMainThread } from "node:worker_threads"
+
+/** The finalizers of a collection run after it, and release more. */
+const snapshot = async () => {
+  setFlagsFromString("--expose-gc")
+  runInNewContext("gc")()
+  await sleep(500)
+  return writeHeapSnapshot(process.env.PROBE_SNAPSHOT)
+}
 
 if (isMainThread) {
   let liveBytes = Number.POSITIVE_INFINITY
@@ -21,9 +31,9 @@ if (isMainThread) {
       liveBytes = Number.POSITIVE_INFINITY
     usage()
   }).observe({ entryTypes: ["gc"] })
-  createServer(({ url }, response) => {
+  createServer(async ({ url }, response) => {
     response.setHeader("connection", "close")
-    response.end(JSON.stringify(url === "/snapshot" ? writeHeapSnapshot(process.env.PROBE_SNAPSHOT) : usage()))
+    response.end(JSON.stringify(url === "/snapshot" ? await snapshot() : usage()))
   })
     .listen(Number(process.env.PROBE_PORT), "127.0.0.1")
     .unref()

@@ -72,6 +72,12 @@ export class SignIns {
     return { ...caller, endsAtMs: signedIn.endsAtMs }
   }
 
+  /** Removes the sign-ins that have ended. A refresh may still restore the rights of one that belongs to an identity provider. */
+  sweep(nowMs: number): void {
+    for (const [key, { caller, endsAtMs, refresh }] of this.byKey)
+      if (nowMs >= endsAtMs || (refresh === undefined && caller() === undefined)) this.remove(key)
+  }
+
   close(token: string): void {
     this.remove(keyOf(token))
   }

@@ -1,20 +1,21 @@
 /**
- * Removes what the clients of a tenant left in a shard group, if the tenant was deleted and created again while the group was not served.
- * In all other cases the tenant is missing from the metadata at some moment of an activation, and `TenantRemoval` in admin clears it then.
+ * Removes what the clients of a tenant left in a shard group, if the tenant was deleted while the group was not served. The other
+ * groups may have retired the tenant, and would then accept its old messages as new ones. `TenantRemoval` in admin clears a group that is served.
  */
 import { historyOf, includesHistory } from "@effectmq/metadata/core/histories"
 import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import { offsetsTopic, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { isDeletedTenant } from "@effectmq/metadata/TenantRetirement"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
+import { logTopic, spaceStateTopics, transactionsTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import { isRecoveredSince, isTenantKey, type NameOwners, type OwnerChange } from "./NameOwners.js"
 
-/** MQTT sessions, retained messages and delayed messages. */
-const clientTopics = ["__sessions", "__retained", "__delayed"]
+/** MQTT sessions, and the messages and positions of the tenant's space. */
+const clientTopics = ["__sessions", logTopic, ...spaceStateTopics]
 /** Kafka's groups and transactional ids. */
 const coordinatorTopics = [offsetsTopic, transactionsTopic]
 
@@ -53,14 +54,14 @@ export const tenantChanges = (
 /** To be run before any shard of a tenant is opened. */
 export const removeReplacedTenants = (image: Image, groupId: number, owners: NameOwners, engines: ShardEnginesService) =>
   Effect.gen(function* () {
-    const changes = tenantChanges(image, groupId, owners, image.tenantsById.keys())
-    const replaced = changes.filter(([key, now]) => {
+    const replaced = tenantChanges(image, groupId, owners).filter(([key, now]) => {
       const known = owners.byKey.get(key)
-      if (now === undefined || known === undefined || known.createdAtMs === now.createdAtMs) return false
+      if (known === undefined || known.createdAtMs === now?.createdAtMs) return false
+      if (now === undefined && !isDeletedTenant(image, key.slice(0, -1))) return false
       const { history, version = Number.POSITIVE_INFINITY } = known
-      return (
-        history === now.history || includesHistory(image, history, version) || isRecoveredSince(image, groupId, known, version)
-      )
+      // Metadata that are older than the record may lack the tenant because it is new.
+      if (history === historyOf(image, groupId)) return now !== undefined || version <= image.version
+      return includesHistory(image, history, version) || isRecoveredSince(image, groupId, known, version)
     })
     if (replaced.length === 0) return
     const tenants = new Set(replaced.map(([key]) => key.slice(0, -1)))

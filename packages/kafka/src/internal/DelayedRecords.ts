@@ -16,6 +16,7 @@ import { Messaging } from "@effectmq/messaging/Messaging"
 import { systemTime } from "@effectmq/messaging/Time"
 import { ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { makeTenantRetirement } from "@effectmq/metadata/TenantRetirement"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
@@ -35,7 +36,6 @@ import * as FiberSet from "effect/FiberSet"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
-import * as Scope from "effect/Scope"
 import type { Call } from "../Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import type { KafkaOptions } from "../KafkaOptions.js"
@@ -80,19 +80,25 @@ interface Delay {
 const activate = (engineName: EngineName, parts: Omit<HeldPorts, "run">) =>
   Effect.gen(function* () {
     const engine = (yield* ShardEngines).engine(engineName)
-    const scope = yield* Effect.scope
     const ports: HeldPorts = { ...parts, run: yield* FiberSet.makeRuntime<never>() }
     const heldByTenant = new Map<string, HeldRecords>()
     const opening = inTurns(1)
+    const retirement = yield* makeTenantRetirement({
+      metadata: parts.metadata,
+      opening,
+      forget: (tenant) => heldByTenant.delete(tenant),
+      remove: (tenant) => Effect.flatMap(engine, (one) => one.remove({ tenant, topic: delayedTopic, partition: 0 }))
+    })
     const open = (tenant: string) =>
       Effect.gen(function* () {
+        retirement.used(tenant)
         const known = heldByTenant.get(tenant)
         if (known !== undefined) return known
         const shard = yield* (yield* engine).open(
           { tenant, topic: delayedTopic, partition: 0 },
           { durability: "fsync", cleanup: "compact" }
         )
-        const held = yield* Scope.extend(HeldRecords.open(tenant, shard, ports), scope)
+        const held = yield* retirement.scoped(tenant, HeldRecords.open(tenant, shard, ports))
         heldByTenant.set(tenant, held)
         return held
       }).pipe(opening, Effect.uninterruptible)

@@ -3,6 +3,8 @@
  */
 import { clusterHas } from "@effectmq/schemas/Features"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { makeTenantRetirement } from "@effectmq/metadata/TenantRetirement"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 import { HeapWatch } from "@effectmq/metrics/HeapWatch"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Ownership } from "@effectmq/cluster/Ownership"
@@ -29,6 +31,10 @@ export interface PartitionGroup {
 /** Producer ids that one group can give: those of other groups lie beyond. */
 const producerIdsPerGroup = 2 ** 32
 
+const producersTopic = "__producers"
+const shardOptions = { durability: "fsync", cleanup: "compact" } as const
+const shardOf = (tenant: string) => ({ tenant, topic: producersTopic, partition: 0 })
+
 /** Runs a job of a `ProducerStore`. A job of one step does not pause. */
 export const runSteps = (steps: Iterable<void>): Effect.Effect<void> =>
   Effect.gen(function* () {
@@ -40,50 +46,63 @@ export const activatePartitions = (
   active: ActiveGroup,
   engineName: EngineName,
   limits: Live<ProducerLimits>,
-  metadata?: Pick<MetadataService, "image" | "onChange">
+  metadata?: Pick<MetadataService, "image" | "sync">
 ) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     const producersByTenant = new Map<string, ProducerStore>()
     const heap = yield* HeapWatch
     const opening = inTurns(1)
-    const open = (tenant: string) =>
+    /** The caller must hold the lock. */
+    const open: PartitionGroup["producers"] = (tenant) =>
       Effect.gen(function* () {
         const known = producersByTenant.get(tenant)
         if (known !== undefined) return known
         const engine = yield* engines.engine(engineName)
-        const shard = yield* engine.open(
-          { tenant, topic: "__producers", partition: 0 },
-          { durability: "fsync", cleanup: "compact" }
-        )
+        const shard = yield* engine.open(shardOf(tenant), shardOptions)
         // A shard group that has lost its data must not give the ids again that a shared store or another group's partitions remember.
         const mayBeginAnew = active.epoch > 0 || engines.all.some(({ isShared }) => isShared)
         const skipped = mayBeginAnew ? yield* Random.nextIntBetween(0, producerIdsPerGroup / 4) : 0
+        const usedEnd = tenant === defaultTenant ? 0 : (yield* open(defaultTenant)).ids.usedEnd
         const store = yield* ProducerStore.open(shard, systemTime, {
-          firstProducerId: (active.groupId % 2 ** 20) * producerIdsPerGroup + skipped
+          firstProducerId: Math.max(usedEnd, (active.groupId % 2 ** 20) * producerIdsPerGroup + skipped)
         })
         store.configure(limits.current)
         store.isHeapFull = () => heap.nearlyFull() !== undefined
         store.mayMerge = () => metadata === undefined || clusterHas(metadata.image(), "merged-batches")
         producersByTenant.set(tenant, store)
         return store
-      }).pipe(opening)
+      })
+    // A producer of a deleted tenant can continue in a successor, so its id must never be given again. The default tenant's mark covers it.
+    const remove = (tenant: string) =>
+      Effect.gen(function* () {
+        const engine = yield* engines.engine(engineName)
+        if (engine.isShared === true) return
+        const shard = yield* engine.open(shardOf(tenant), shardOptions)
+        const { ids } = yield* ProducerStore.open(shard, systemTime)
+        yield* (yield* open(defaultTenant)).ids.raiseMark(ids.usedEnd)
+        yield* engine.remove(shard.id)
+      })
+    const forget = (tenant: string) => producersByTenant.delete(tenant)
+    const retirement = metadata && (yield* makeTenantRetirement({ metadata, opening, forget, remove }))
+    const findStored = Effect.gen(function* () {
+      const engine = yield* engines.engine(engineName)
+      if (engine.isShared === true) return
+      for (const { tenant, topic } of yield* engine.list) if (topic === producersTopic) retirement?.used(tenant)
+    })
+    yield* findStored.pipe(Effect.ignoreLogged, Effect.interruptible, Effect.forkScoped)
     const producers: PartitionGroup["producers"] = (tenant) =>
       Effect.suspend(() => {
+        retirement?.used(tenant)
         const known = producersByTenant.get(tenant)
-        return known === undefined ? open(tenant) : Effect.succeed(known)
+        return known === undefined ? opening(open(tenant)) : Effect.succeed(known)
       })
     const stopFollowing = limits.onChange((now) => {
       for (const store of producersByTenant.values()) store.configure(now)
     })
-    // The shard of a deleted tenant stays. It holds only the mark of the used ids, which must never be given again.
-    const stopForgetting = metadata?.onChange(({ after, tenants }) => {
-      for (const tenant of tenants.removed.keys()) if (!after.tenantsById.has(tenant)) producersByTenant.delete(tenant)
-    })
     yield* Effect.addFinalizer(() =>
       Effect.gen(function* () {
         stopFollowing()
-        stopForgetting?.()
         for (const store of producersByTenant.values()) if (!active.isLost()) yield* runSteps(store.flushInSteps())
       })
     )

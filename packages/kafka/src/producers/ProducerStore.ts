@@ -7,26 +7,22 @@
  * A partition in a shared store also keeps its snapshot there, for a node that takes it over without this topic.
  *
  * Invariants
- * - An id is given once, ever: a range of ids is marked as used, durably, before the first of them is given. If the newest mark cannot
- *   be read, no id is given, because a partition would drop the records of a producer with a reused id as duplicates.
  * - Between a snapshot and the end of the log lie `bytesPerSnapshot`, and what other protocols appended since `maintain` last looked at
  *   the partition.
  * - Retention waits for the snapshot. A snapshot also covers a producer's batch long before retention can remove it. If retention is too short for that, the snapshot is
  *   written as soon as the batch has committed.
  */
-import { BytesError } from "@effectmq/bytes/BytesError"
 import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/replayState"
 import { limits as metadataLimits } from "@effectmq/metadata/core/limits"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import type { Time } from "@effectmq/messaging/Time"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { OpeningTurns } from "../internal/OpeningTurns.js"
+import { ProducerIds, unreadableMark } from "../internal/ProducerIds.js"
 import {
   abridge,
   isSnapshotDue,
@@ -48,8 +44,6 @@ import {
 } from "../internal/recoverProducers.js"
 import { UrgentSnapshots } from "../internal/UrgentSnapshots.js"
 import {
-  decodeNextProducerId,
-  encodeNextProducerId,
   encodeProducerSnapshot,
   producerIdsKey,
   readProducerSnapshotInSteps,
@@ -58,8 +52,6 @@ import {
 import { defaultProducerLimits, type ProducerLimits, ProducerSequences } from "./ProducerSequences.js"
 import { ProducerTable, type ProducerTableHost } from "./ProducerTable.js"
 
-/** Ids marked as used at once. */
-const idsPerRange = 1000
 const batchBytesMax = 1024 * 1024
 /** While the heap is nearly full, each partition keeps only this many producers. */
 const fewProducersMax = 10_000
@@ -70,7 +62,6 @@ const entriesPerStep = 256
 /** Each replay reads ahead, and together they have to fit the cache of the object engine. */
 const replaysAtOnce = 8
 const tierPauseMs = 5000
-const unreadableMark = "the record of used producer ids cannot be read, so no producer gets a new id"
 
 export interface ProducerStoreOptions {
   readonly limits?: ProducerLimits
@@ -99,13 +90,9 @@ export class ProducerStore implements ProducerTableHost {
   private readonly evicting = new Set<ProducerTable>()
   private readonly recovering = new Set<Kept>()
   private readonly opening = new OpeningTurns(replaysAtOnce)
-  private readonly giving = inTurns(1)
   private readonly builder = new RecordBatchBuilder()
   private readonly urgent: UrgentSnapshots<ProducerTable>
-  private nextId: number
-  /** One past the last id that is marked as used. */
-  private idsEnd: number
-  private isMarkUnreadable = false
+  readonly ids: ProducerIds
   private tierRetryMs = Number.NEGATIVE_INFINITY
   isHeapFull: () => boolean = () => false
   /** False while a snapshot may be read by a node that does not understand merged batches. */
@@ -118,8 +105,7 @@ export class ProducerStore implements ProducerTableHost {
     firstProducerId: number
   ) {
     this.urgent = new UrgentSnapshots(time, (tables, done) => this.save(tables, done))
-    this.nextId = firstProducerId
-    this.idsEnd = firstProducerId
+    this.ids = new ProducerIds(firstProducerId, (mark) => this.appendRecord(producerIdsKey, mark))
   }
 
   static open(
@@ -131,7 +117,7 @@ export class ProducerStore implements ProducerTableHost {
       const { limits = defaultProducerLimits, firstProducerId = 0 } = options
       const store = new ProducerStore(shard, time, limits, firstProducerId)
       yield* replayState(shard, (record) => store.take(recordKeyOf(record), record.value))
-      if (store.isMarkUnreadable) yield* Effect.annotateLogs(Effect.logError(unreadableMark), { tenant: shard.id.tenant })
+      if (store.ids.isMarkUnreadable) yield* Effect.annotateLogs(Effect.logError(unreadableMark), { tenant: shard.id.tenant })
       return store
     })
   }
@@ -166,17 +152,7 @@ export class ProducerStore implements ProducerTableHost {
   }
 
   /** An id that no producer ever had. */
-  readonly giveProducerId: Effect.Effect<number, StorageError> = this.giving(
-    Effect.suspend(() => {
-      if (this.isMarkUnreadable) return Effect.fail(definiteError({ reason: "corrupt", message: unreadableMark }))
-      if (this.nextId < this.idsEnd) return Effect.succeed(this.nextId++)
-      const end = this.idsEnd + idsPerRange
-      return Effect.map(this.appendRecord(producerIdsKey, encodeNextProducerId(end)), () => {
-        this.idsEnd = end
-        return this.nextId++
-      })
-    })
-  )
+  readonly giveProducerId: Effect.Effect<number, StorageError> = Effect.suspend(() => this.ids.give)
 
   begins(table: ProducerTable): void {
     table.isKept = true
@@ -485,14 +461,8 @@ export class ProducerStore implements ProducerTableHost {
   }
 
   private take(key: string, value: Buffer | undefined): void {
-    if (key === producerIdsKey) {
-      this.isMarkUnreadable = true
-      const next = value === undefined ? undefined : decodeNextProducerId(value)
-      if (next === undefined) throw new BytesError("the record of used producer ids has an unknown version")
-      this.isMarkUnreadable = false
-      this.nextId = next
-      this.idsEnd = next
-    } else if (value === undefined) this.snapshotsByKey.delete(key)
+    if (key === producerIdsKey) this.ids.replayMark(value)
+    else if (value === undefined) this.snapshotsByKey.delete(key)
     else this.snapshotsByKey.set(key, Buffer.from(value))
   }
 }

@@ -11,6 +11,7 @@ import { groupsOf, haveGroupsChanged } from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { makeTenantMap } from "@effectmq/metadata/TenantMap"
 import { topicPartitions } from "@effectmq/topics/TopicPartitions"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -55,10 +56,10 @@ const make = (given: Options<TopicsOptions>) =>
 
     const elsewhere = yield* topicPartitions
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
-    const topicsByTenant = new Map<string, TenantTopics>()
+    const topicsByTenant = yield* makeTenantMap<TenantTopics>(metadata)
     const groups = yield* register((group) => {
       group.onLeave(() => {
-        for (const topics of topicsByTenant.values()) topics.closeDeparted(undefined, group.ownership)
+        for (const [, topics] of topicsByTenant.entries()) topics.closeDeparted(undefined, group.ownership)
       })
       return activatePartitions(group, options.engine, limits, metadata)
     }, options.nodeId)
@@ -92,10 +93,10 @@ const make = (given: Options<TopicsOptions>) =>
         if (namesByTenant.get(tenant)?.push(name) === undefined) namesByTenant.set(tenant, [name])
       }
       const mayAllDepart = haveGroupsChanged(before, after) && placementOf(before) !== placementOf(after)
-      for (const topics of topicsByTenant.values()) topics.follow(delta)
+      for (const [, topics] of topicsByTenant.entries()) topics.follow(delta)
       // The rest waits behind partitions that are being opened. Records for a new topic must not reach its predecessor meanwhile.
       for (const [tenant, names] of namesByTenant) topicsByTenant.get(tenant)?.closeDeparted(names)
-      if (mayAllDepart) for (const topics of topicsByTenant.values()) topics.closeRegrouped()
+      if (mayAllDepart) for (const [, topics] of topicsByTenant.entries()) topics.closeRegrouped()
       if (isMoving || sharesPartitions(after)) for (const topic of delta.topics.removed.values()) runFork(forgotten(topic))
       for (const [tenant, names] of namesByTenant) {
         const follow = Effect.catchAll(topicsByTenant.get(tenant)?.applyChanges(names) ?? Effect.void, (error) =>

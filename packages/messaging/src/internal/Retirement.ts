@@ -6,6 +6,11 @@
  * - The last check and the detachment of all holders are one synchronous step. That step and the removal of shards hold the lock that opens spaces.
  */
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { isDeletedTenant } from "@effectmq/metadata/TenantRetirement"
+import { clusterHas } from "@effectmq/schemas/Features"
+import { logTopic, spaceStateTopics } from "@effectmq/schemas/ReservedTopics"
+import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
+import type { EngineName } from "@effectmq/schemas/Ids"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { SpaceHolder } from "../SpaceHolder.js"
@@ -20,7 +25,9 @@ export interface RetirementParts {
   /** Whether nothing is on its way to or from other shard groups. */
   readonly arePeersIdle: (tenant: string) => boolean
   readonly close: (space: TenantSpace) => void
-  readonly removeShards: (tenant: string) => Effect.Effect<void, StorageError>
+  readonly engines: ShardEnginesService
+  /** The engine of the spaces' shards. */
+  readonly engineName: EngineName
 }
 
 interface Usage {
@@ -89,18 +96,28 @@ export class Retirement {
       this.due.delete(space)
       parts.close(space)
       for (const holder of holders) holder.forget(tenant)
-      // Another group may be rolled back. The tombstones of retained messages must then reject its old copies, and this group's first
-      // welcome must have its positions in that group's log (see `LogName`). So the shards stay, and the next start opens the tenant.
-      if (space.peers !== undefined) return
-      // MQTT's shards go last: after a crash in between, they make the next start open the tenant and retire it again.
-      yield* parts.removeShards(tenant)
-      for (const holder of holders) yield* holder.removeShards?.(tenant) ?? Effect.void
+      yield* this.removeShards(space, holders)
     }).pipe(
       parts.opening,
       Effect.catchAll(({ message, reason }) =>
         Effect.annotateLogs(Effect.logWarning("empty shards of a deleted tenant remain"), { tenant, reason, error: message })
       )
     )
+  }
+
+  /** A crash can end this at any step. The log goes last, because the other shards refer to its offsets. */
+  private removeShards({ log, tenant }: TenantSpace, holders: Iterable<SpaceHolder>): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
+      const { engineName, engines } = this.parts
+      const engine = yield* engines.engine(engineName)
+      if (engine.isShared === true) return
+      for (const topic of spaceStateTopics) yield* engine.remove({ tenant, topic, partition: 0 })
+      for (const holder of holders) yield* holder.removeShards?.(tenant) ?? Effect.void
+      // A node that does not serve MQTT leaves the sessions in place.
+      if ((yield* engine.list).some((id) => id.tenant === tenant && id.topic === "__sessions")) return
+      for (let partition = 0; partition < log.sourceCount; partition++)
+        yield* engine.remove({ tenant, topic: logTopic, partition })
+    })
   }
 
   /** Restarts the quiet period if the space is in use. */
@@ -120,9 +137,8 @@ export class Retirement {
 
   private isIdle(space: TenantSpace, { holders }: Usage): boolean {
     const { tenant } = space
-    const { tenantsById } = this.parts.metadata.image()
-    // Metadata without any tenant say nothing about deletions.
-    if (tenantsById.size === 0 || tenantsById.has(tenant)) return false
+    const image = this.parts.metadata.image()
+    if (!isDeletedTenant(image, tenant) || !clusterHas(image, "tenant-removal")) return false
     return isEmpty(space) && this.parts.arePeersIdle(tenant) && [...holders].every((holder) => holder.isIdle(tenant))
   }
 

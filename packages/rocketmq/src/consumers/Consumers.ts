@@ -11,6 +11,7 @@ import { generalGroupsOf } from "@effectmq/metadata/core/Groups"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { consumerShardGroupOf, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { makeTenantRetirement } from "@effectmq/metadata/TenantRetirement"
 import { repeatEvery } from "@effectmq/schemas/Ticks"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
@@ -31,7 +32,6 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
-import * as Scope from "effect/Scope"
 import { admitCall, type SlotCall } from "../internal/admitCall.js"
 import { type Calls, type ConsumerPorts, type ConsumerRules, refused, unavailable } from "./ConsumerPorts.js"
 import { Coordinator, type GroupCall } from "./Coordinator.js"
@@ -67,21 +67,31 @@ type NodeParts = Omit<ConsumerPorts, "ownership" | "run">
 const activate = (parts: NodeParts, ownership: Ownership) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
-    const scope = yield* Effect.scope
     const ports: ConsumerPorts = { ...parts, ownership, run: yield* FiberSet.makeRuntime<never>() }
     const engine = engines.engine(engines.all.some(({ name }) => name === "file") ? "file" : "memory")
     const homesByTenant = new Map<string, ConsumerHome>()
     const opening = inTurns(1)
+    const retirement = yield* makeTenantRetirement({
+      metadata: parts.metadata,
+      opening,
+      forget: (tenant) => homesByTenant.delete(tenant),
+      // The held records go last, because their shard makes the next activation open the tenant.
+      remove: (tenant) =>
+        Effect.gen(function* () {
+          for (const topic of [cursorsTopic, heldTopic]) yield* (yield* engine).remove({ tenant, topic, partition: 0 })
+        })
+    })
 
     const openAnew = (tenant: string) =>
       Effect.gen(function* () {
+        retirement.used(tenant)
         const known = homesByTenant.get(tenant)
         if (known !== undefined) return known
         const shardOf = (topic: string) =>
           Effect.flatMap(engine, (one) => one.open({ tenant, topic, partition: 0 }, { durability: "fsync", cleanup: "compact" }))
         const cursors = yield* Cursors.open(yield* shardOf(cursorsTopic), () => ports.rules.offsetsMax?.())
         const coordinator = new Coordinator(tenant, cursors, ports)
-        const held = yield* Scope.extend(HeldRecords.open(tenant, yield* shardOf(heldTopic), ports), scope)
+        const held = yield* retirement.scoped(tenant, HeldRecords.open(tenant, yield* shardOf(heldTopic), ports))
         const home = { tenant, coordinator, held }
         homesByTenant.set(tenant, home)
         return home
@@ -103,6 +113,7 @@ const activate = (parts: NodeParts, ownership: Ownership) =>
     yield* Effect.forkScoped(maintain.pipe(repeatEvery(1000)))
     yield* Effect.forkScoped(Effect.zipRight(openStored, sweep.pipe(repeatEvery(10_000))))
     const open = (tenant: string) => {
+      retirement.used(tenant)
       const home = homesByTenant.get(tenant)
       return home === undefined ? openAnew(tenant) : Effect.succeed(home)
     }

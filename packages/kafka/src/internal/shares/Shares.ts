@@ -6,6 +6,7 @@ import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
 import { systemTime } from "@effectmq/messaging/Time"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { makeTenantMap } from "@effectmq/metadata/TenantMap"
 import { Meters } from "@effectmq/metrics/Meters"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
@@ -60,7 +61,7 @@ const make = Effect.gen(function* () {
     "effectmq_kafka_share_dropped_total",
     "Records that share groups dropped at their delivery limit"
   )
-  const homesByTenant = new Map<string, ShareHome>()
+  const homesByTenant = yield* makeTenantMap<ShareHome>(metadata)
   const outstandingByTenant = new Map<string, number>()
   /** Tenants that use the same group id share an entry. Their partitions differ. */
   const sharesByGroup = new Map<string, Map<Partition, SharePartition>>()

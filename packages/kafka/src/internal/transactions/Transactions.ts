@@ -7,6 +7,7 @@ import { type Activations, register } from "@effectmq/cluster/ShardGroups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { makeTenantMap } from "@effectmq/metadata/TenantMap"
 import { Meters } from "@effectmq/metrics/Meters"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
@@ -68,8 +69,8 @@ const make = (live: Live<KafkaOptions>) =>
     const groups = yield* Groups
     const run = yield* FiberSet.makeRuntime<never>()
     const options = () => live.current.transactions ?? defaultTransactionOptions
-    const fencesByTenant = new Map<string, TransactionFence>()
-    const participantsByTenant = new Map<string, Participants>()
+    const fencesByTenant = yield* makeTenantMap<TransactionFence>(metadata)
+    const participantsByTenant = yield* makeTenantMap<Participants>(metadata)
     let local: Activations<TransactionGroup> | undefined
 
     const hostOf: TransactionsService["hostOf"] = (tenant, name) => {

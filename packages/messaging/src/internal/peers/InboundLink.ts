@@ -17,7 +17,8 @@ import {
   isRetained,
   isJsonMessage,
   type PeerMessage,
-  type NamedTenant
+  type NamedTenant,
+  vacant
 } from "./PeerMessages.js"
 import type { RouteFeed } from "./RouteFeed.js"
 
@@ -63,8 +64,11 @@ export class InboundLink implements NodeLinkHandler {
 
   onFrame(frame: Uint8Array): void {
     if (this.isClosed) return
-    if (isJsonMessage(frame)) this.onWord(decodeMessage(frame))
-    else if (this.peers.isDeferring) this.deferred.push([frame, this.hold?.()])
+    const word = isJsonMessage(frame) ? decodeMessage(frame) : undefined
+    // Deferred messages refer to their tenant by its index, so a change of the indexes must not overtake them.
+    const mustWait = this.deferred.length > 0 && (word?.is === "retired" || word?.is === "tenant")
+    if (word !== undefined && !mustWait) this.onWord(word)
+    else if (mustWait || this.peers.isDeferring) this.deferred.push([frame, this.hold?.()])
     else if (isOffsets(frame)) this.offsets = decodeOffsets(frame)
     else this.onMessages(Buffer.from(frame.buffer, frame.byteOffset, frame.byteLength))
   }
@@ -117,6 +121,7 @@ export class InboundLink implements NodeLinkHandler {
     const { areWillsPublished, groupId, inbox, wasLost } = group
     if (feed === undefined || this.isClosed) return
     inbox.rewind()
+    for (const tenant of inbox.tenants()) this.forgetIfUnused(tenant)
     this.isWelcome = true
     this.toldLive = inbox.liveValue
     this.toldFailed = inbox.lastFailed
@@ -130,6 +135,7 @@ export class InboundLink implements NodeLinkHandler {
       logs: [...inbox.positions()],
       tenants: peers.namedTenants,
       routes: peers.routeNumber,
+      reusesIndexes: true,
       ...(reached.length > 0 ? { reached } : {}),
       ...(wasLost ? { wasLost, areWillsPublished } : {}),
       ...(delayedMs > 0 ? { delayedMs } : {})
@@ -243,7 +249,13 @@ export class InboundLink implements NodeLinkHandler {
         for (const tenant of word.tenants) this.named(tenant)
         return peers.isRestored ? this.welcome() : this.sayStarting()
       case "tenant":
-        return this.named(word.tenant)
+        return this.named(word.tenant, word.index)
+      case "retired":
+        this.tenants[word.index] = vacant
+        this.logsByTenant.delete(word.tenant)
+        this.toldByTenant.delete(word.tenant)
+        this.forgetIfUnused(word.tenant)
+        return this.say(word)
       case "synced":
         return peers.callerSynced(group)
       case "copied":
@@ -260,8 +272,14 @@ export class InboundLink implements NodeLinkHandler {
     if (word.lineage !== undefined) peers.after(slowStartMs, () => this.isWelcomeBegun || this.say({ ...word, isSlow: true }))
   }
 
-  private named(tenant: NamedTenant): void {
-    this.tenants.push(tenant)
+  /** Drops the positions in the log of a tenant that neither group has open. */
+  forgetIfUnused(tenant: string): void {
+    if (this.isWelcomeBegun && !this.logsByTenant.has(tenant) && !this.peers.isOpen(tenant)) this.group.inbox.forget(tenant)
+  }
+
+  private named(tenant: NamedTenant, index = this.tenants.length): void {
+    this.tenants[index] = tenant
+    if (tenant.name === vacant.name) return
     this.logsByTenant.set(tenant.name, tenant.log)
     this.group.inbox.named(tenant)
   }
@@ -270,7 +288,7 @@ export class InboundLink implements NodeLinkHandler {
     const { offsets, group, peers } = this
     const isCompact = isForwardFrame(frame)
     const tenant = this.tenants[isCompact ? forwardTenant(frame) : batchTenant(frame)]
-    if (tenant === undefined) return this.close("messages of a tenant that was not named")
+    if (tenant === undefined || tenant.name === vacant.name) return this.close("messages of a tenant that was not named")
     this.offsets = undefined
     const source = isCompact ? -1 : batchSource(frame)
     const release = peers.isOpen(tenant.name) ? undefined : this.hold?.()

@@ -17,6 +17,8 @@ export class OutboundLink implements NodeLinkHandler {
   private report: RouteReport | undefined
   private isSynced = false
   private isClosed = false
+  /** The tenants whose retirement the other group has not confirmed. Its acknowledgements may still refer to their former logs. */
+  private readonly retiring: Array<string> = []
 
   constructor(
     private readonly link: NodeLink,
@@ -29,8 +31,21 @@ export class OutboundLink implements NodeLinkHandler {
   }
 
   /** This group has opened another tenant. */
-  tell(tenant: NamedTenant): void {
-    this.say({ is: "tenant", tenant: this.peers.withEnds(tenant) })
+  tell(tenant: NamedTenant, vacantIndex?: number): void {
+    const message = { is: "tenant", tenant: this.peers.withEnds(tenant), index: vacantIndex } as const
+    if (vacantIndex === undefined) this.say(message)
+    else this.changeIndex(message)
+  }
+
+  retire(tenant: string, index: number): void {
+    this.retiring.push(tenant)
+    this.changeIndex({ is: "retired", tenant, index })
+  }
+
+  /** A group that misread the message would deliver to the wrong tenant. In doubt, a new link gives it the whole list. */
+  private changeIndex(message: PeerMessage): void {
+    if (this.welcome?.reusesIndexes === true) this.say(message)
+    else this.close("the tenants have new indexes")
   }
 
   onFrame(frame: Uint8Array): void {
@@ -42,8 +57,12 @@ export class OutboundLink implements NodeLinkHandler {
         group.failed(message.failed)
         if (message.live !== undefined) group.queue.acknowledged(message.live)
         for (const [tenant, source, position] of message.logs ?? []) {
-          if (!this.hasFormerName(tenant)) group.forwarders.get(peers.indexOf(tenant))?.acknowledged(source, position)
+          if (this.hasFormerName(tenant) || this.retiring.includes(tenant)) continue
+          group.forwarders.get(peers.indexOf(tenant))?.acknowledged(source, position)
         }
+        return
+      case "retired":
+        this.retiring.shift()
         return
       case "routes":
       case "whole":

@@ -22,7 +22,7 @@ import { OwnOutage } from "./OwnOutage.js"
 import { PeerCounters, PeerGroup } from "./PeerGroup.js"
 import type { GroupRetained, OutgoingLink, PeerGroupsParts, RouteWaiter } from "./PeerGroupsParts.js"
 import type { PeerOrigin } from "./PeerInbox.js"
-import { encodeMessage, type NamedTenant } from "./PeerMessages.js"
+import { encodeMessage, type NamedTenant, vacant } from "./PeerMessages.js"
 import type { PeerStore } from "./PeerStore.js"
 import { everyGroup, noGroup } from "./PeerWills.js"
 import { PublishGate } from "./PublishGate.js"
@@ -56,8 +56,6 @@ export class PeerGroups implements TenantHost, RouterMember {
   retained: GroupRetained | undefined
   readonly groupsById = new Map<number, PeerGroup>()
   private readonly tenantsByName = new Map<string, TenantPeers>()
-  /** A tenant that is opened again keeps its index and the name of its log, so the links need not hear of its retirement. */
-  private readonly indexesByName = new Map<string, number>()
   private readonly openingByName = new Map<string, Array<(tenant: TenantPeers) => void>>()
   private readonly feedsByRouter = new Map<string, RouteFeed>()
   private readonly changedRoutes = new Set<TenantPeers>()
@@ -232,17 +230,15 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   /** A tenant is open in this group. */
   join(space: TenantSpace, store: PeerStore, found: ReadonlyArray<PeerOrigin>): TenantPeers {
-    const index = this.indexesByName.get(space.tenant) ?? this.namedTenants.length
-    const announced = this.namedTenants[index]
-    this.indexesByName.set(space.tenant, index)
+    const vacantIndex = this.namedTenants.includes(vacant) ? this.namedTenants.indexOf(vacant) : undefined
+    const index = vacantIndex ?? this.namedTenants.length
     this.namedTenants[index] = { name: space.tenant, log: store.log }
     const tenant = new TenantPeers(space, index, this, this.router.table(space.tenant), store, found)
     space.peers = tenant
     this.tenantsByName.set(space.tenant, tenant)
     this.retained?.opened(tenant)
     for (const { group, welcome } of this.outbound) if (welcome !== undefined) this.renameIfLost(tenant, group, welcome)
-    if (announced === undefined) for (const link of this.outbound) link.tell(this.namedTenants[index] as NamedTenant)
-    else if (announced.log !== store.log) for (const link of this.outbound) link.close("a log has a new name")
+    for (const link of this.outbound) link.tell(this.namedTenants[index] as NamedTenant, vacantIndex)
     for (const group of this.groupsById.values()) {
       tenant.add(group)
       if (group.link !== undefined) tenant.copyRetained(group, [])?.begin()
@@ -263,6 +259,9 @@ export class PeerGroups implements TenantHost, RouterMember {
     const tenant = this.tenantsByName.get(name) as TenantPeers
     this.tenantsByName.delete(name)
     tenant.retire()
+    this.namedTenants[tenant.index] = vacant
+    for (const link of this.outbound) link.retire(name, tenant.index)
+    for (const { host } of this.groupsById.values()) host?.forgetIfUnused(name)
     this.retained?.forget(tenant)
     this.router.release(name)
   }

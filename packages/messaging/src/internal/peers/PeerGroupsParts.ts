@@ -26,7 +26,8 @@ export interface PeerGroupsParts extends GateParts {
 export interface OutgoingLink {
   readonly group: PeerGroup
   readonly welcome: LogPositions | undefined
-  tell(tenant: NamedTenant): void
+  tell(tenant: NamedTenant, vacantIndex?: number): void
+  retire(tenant: string, index: number): void
   checkSynced(): void
   close(reason: string): void
 }

@@ -161,6 +161,15 @@ export class PeerInbox {
     this.firstEndsByTenant.set(name, { log, ends: first?.map((end, source) => Math.min(end, ends[source] ?? end)) ?? ends })
   }
 
+  tenants(): ReadonlySet<string> {
+    return new Set([...this.logsByTenant.keys(), ...this.firstEndsByTenant.keys()])
+  }
+
+  forget(tenant: string): void {
+    this.logsByTenant.delete(tenant)
+    this.firstEndsByTenant.delete(tenant)
+  }
+
   /** Everything up to this number is here. */
   get liveValue(): number {
     return this.live.value

@@ -9,6 +9,9 @@ import { PeerMessage } from "@effectmq/schemas/rpc/PeerMessages"
 
 export { brokerChannel, type PeerMessage, type NamedTenant } from "@effectmq/schemas/rpc/PeerMessages"
 
+/** Takes the place of a retired tenant among those that a group has named. */
+export const vacant = { name: "", log: "" }
+
 export const encodeMessage = (message: PeerMessage): Buffer => Buffer.from(JSON.stringify(message))
 
 /** Throws if the frame is invalid, which ends the connection. */

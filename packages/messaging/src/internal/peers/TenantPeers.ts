@@ -161,7 +161,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     return isEmpty && this.store.isIdle && [...this.forwarders.values()].every(({ isIdle }) => isIdle)
   }
 
-  /** Detaches an idle tenant from the other groups. Their inboxes keep its positions. */
+  /** Detaches an idle tenant from the other groups. */
   retire(): void {
     this.stop()
     for (const forwarder of this.forwarders.values()) {
