@@ -21,7 +21,6 @@ import { currentRequester } from "@effectmq/schemas/limits/FairQueue"
 import { requesterOf } from "@effectmq/security/core/Address"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import { repeatEvery } from "@effectmq/schemas/Ticks"
-import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
@@ -210,7 +209,7 @@ const make = (options: AdminServerOptions) =>
       signIns: new SignIns(),
       guesses: new WrongGuesses()
     }
-    const sweep = Effect.map(Clock.currentTimeMillis, (nowMs) => gate.signIns.sweep(nowMs))
+    const sweep = Effect.sync(() => gate.signIns.sweep(Date.now()))
     yield* sweep.pipe(repeatEvery(60_000), Effect.interruptible, Effect.forkScoped)
     let api: ApiApp | undefined
     const metrics = liveOf<boolean>(options.metrics)

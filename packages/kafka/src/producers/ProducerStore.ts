@@ -43,12 +43,7 @@ import {
   withoutHistory
 } from "../internal/recoverProducers.js"
 import { UrgentSnapshots } from "../internal/UrgentSnapshots.js"
-import {
-  encodeProducerSnapshot,
-  producerIdsKey,
-  readProducerSnapshotInSteps,
-  topicIdOfSnapshot
-} from "./ProducerRecords.js"
+import { encodeProducerSnapshot, producerIdsKey, readProducerSnapshotInSteps, topicIdOfSnapshot } from "./ProducerRecords.js"
 import { defaultProducerLimits, type ProducerLimits, ProducerSequences } from "./ProducerSequences.js"
 import { ProducerTable, type ProducerTableHost } from "./ProducerTable.js"
 
