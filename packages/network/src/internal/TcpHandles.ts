@@ -2,11 +2,12 @@
  * The only file of the broker that uses Node's internals: the TCP handle below `net.Socket`, and the requests that write to it.
  * `testedHandles` decides whether they may be used.
  *
- * Node allocates a new buffer for each read, so no chunk ever points into memory that is reused.
+ * All connections read into one buffer. Each chunk is copied out of it at once, so no chunk ever points into memory that is reused.
  */
 import { Buffer } from "node:buffer"
 import type { AddressInfo, Server, Socket } from "node:net"
 import process from "node:process"
+import { copyBytes } from "@effectmq/bytes/CopyBytes"
 
 /** None of these is called from within a method of `TcpHandles`. */
 export interface HandleOwner {
@@ -29,8 +30,9 @@ interface Request {
 /** The numbers that the methods return are 0, or an error code of libuv. */
 export interface TcpHandle {
   effectmqOwner: HandleOwner
-  onread: (this: TcpHandle, bytes: ArrayBuffer) => void
+  onread: (this: TcpHandle) => void
   onconnection: (error: number, client: TcpHandle) => void
+  useUserBuffer(buffer: Buffer): void
   readStart(): number
   readStop(): number
   writeBuffer(request: Request, bytes: Buffer): number
@@ -49,11 +51,36 @@ interface StreamBinding {
   readonly ShutdownWrap: new () => Request
   readonly streamBaseState: Int32Array
   readonly kReadBytesOrError: number
-  readonly kArrayBufferOffset: number
   readonly kLastWriteWasAsync: number
 }
 
 const endOfFile = -4095
+
+/** Node keeps only the address of this buffer, so it must never be collected. */
+const readBuffer = Buffer.allocUnsafeSlow(64 * 1024)
+
+/** An allocation costs more than handling a short packet, so short chunks share one. A waiting message may keep this much alive without a copy. */
+const blockBytes = 1024
+const shortBytesMax = blockBytes / 4
+let block = Buffer.allocUnsafeSlow(blockBytes)
+let blockMemory = block.buffer
+let blockEnd = 0
+
+const copyOfRead = (length: number): Buffer => {
+  if (length > shortBytesMax) {
+    const chunk = Buffer.allocUnsafeSlow(length)
+    copyBytes(chunk, 0, readBuffer, 0, length)
+    return chunk
+  }
+  if (blockEnd + length > blockBytes) {
+    block = Buffer.allocUnsafeSlow(blockBytes)
+    blockMemory = block.buffer
+    blockEnd = 0
+  }
+  const start = blockEnd
+  blockEnd = copyBytes(block, start, readBuffer, 0, length)
+  return Buffer.from(blockMemory, start, length)
+}
 
 function onWritten(this: Request, status: number): void {
   if (status < 0) this.handle?.effectmqOwner.onFailed()
@@ -81,10 +108,10 @@ export class TcpHandles {
   private readonly onRead: TcpHandle["onread"]
 
   constructor() {
-    const { kArrayBufferOffset, kReadBytesOrError, streamBaseState } = this.binding
-    this.onRead = function (bytes) {
+    const { kReadBytesOrError, streamBaseState } = this.binding
+    this.onRead = function () {
       const length = streamBaseState[kReadBytesOrError]
-      if (length > 0) this.effectmqOwner.onRead(Buffer.from(bytes, streamBaseState[kArrayBufferOffset], length))
+      if (length > 0) this.effectmqOwner.onRead(copyOfRead(length))
       else if (length === endOfFile) this.effectmqOwner.onReadEnd()
       else if (length < 0) this.effectmqOwner.onFailed()
     }
@@ -124,6 +151,7 @@ export class TcpHandles {
   own(handle: TcpHandle, owner: HandleOwner): void {
     handle.effectmqOwner = owner
     handle.onread = this.onRead
+    handle.useUserBuffer(readBuffer)
   }
 
   setReading(handle: TcpHandle, isReading: boolean): boolean {
