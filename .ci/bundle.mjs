@@ -157,6 +157,11 @@ export const commonOptions = () => ({
   define: { __dirname: "bundleFolder" }
 })
 
+const writeHelpPages = async () => {
+  const { helpPages } = await import("../services/cli/dist/internal/helpPages.js")
+  writeFileSync(join(folder, "help.js"), `export const pagesByCommand = new Map(${JSON.stringify(helpPages)})\n`)
+}
+
 /**
  * The command is one script, because Node can keep the compiled code of a script, including that of the functions which have run.
  * A module that is imported on demand still runs only then. `main.js` starts the script.
@@ -180,8 +185,13 @@ const bundleCommand = async (build, options) => {
   const bytes = readFileSync(outfile)
   if (!isAscii(bytes)) throw new Error(`${outfile} is read as ASCII: escape the other characters in regular expressions`)
   const buildId = createHash("sha256").update(bytes).digest("hex").slice(0, 16)
+  await writeHelpPages()
   const contents = `import { runScript } from "./services/cli/dist/internal/runScript.js"
-    runScript(new URL("./command.cjs", import.meta.url), "${buildId}")`
+    const words = process.argv.slice(2)
+    const help = words.pop() === "--help" ? await import(new URL("./help.js", import.meta.url).href) : undefined
+    const page = help?.pagesByCommand.get(words.join(" "))
+    if (page !== undefined) console.log(page)
+    else runScript(new URL("./command.cjs", import.meta.url), "${buildId}")`
   const main = await build({
     ...options,
     stdin: { contents, resolveDir: root },
