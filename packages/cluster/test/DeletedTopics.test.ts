@@ -232,7 +232,7 @@ it.live(
       for (const [tenant, version] of Object.entries({ deleted: image.version, newer: image.version + 1 })) {
         for (const topic of ["__mqtt", "__retained"])
           yield* engine.open({ tenant, topic, partition: 0 }, { durability: "os", cleanup: "compact" })
-        yield* append(owners, `${tenant}/`, { history: `${image.cluster?.clusterId}/`, createdAtMs: 1, version })
+        yield* append(owners, `${tenant}/`, { history: historyOf(image, 1), createdAtMs: 1, version })
       }
       yield* runningWith(image)
       expect((yield* engine.list).flatMap(({ tenant }) => (tenant === "default" ? [] : tenant))).toEqual(["newer", "newer"])
