@@ -15,6 +15,13 @@ const everything = "#"
 /** No MQTT client can have this id [MQTT-1.5.4-2]. */
 export const standInClientId = "\0"
 
+/** Other shard groups learn of a stand-in as of an exclusive subscription, which attracts no messages. No client can have this filter. */
+const announcedFilter = "\0"
+
+/** Whether any shard group has a stand-in, so that a message counts as routed although it may have no subscriber. */
+export const hasStandIn = ({ log, peers }: TenantSpace): boolean =>
+  log.lacksReaders || peers?.isExclusive(announcedFilter) === true
+
 /** Must be called before `TenantSpace.restored`. The result releases the stand-in, once all subscribers have subscribed again. */
 export const addStandIn = (space: TenantSpace): (() => void) => {
   const { log, routes, time } = space
@@ -30,10 +37,12 @@ export const addStandIn = (space: TenantSpace): (() => void) => {
   const options = { group: undefined, noLocal: false, retainAsPublished: false, subscriptionId: undefined, since: undefined }
   space.subscribe(standIn, { ...options, filter: everything, qos: 2 })
   log.lacksReaders = true
+  space.peers?.setExclusive(announcedFilter, true)
   // The other groups must have all the real routes before they lose this one.
   return () =>
     space.whenRouted(() => {
       space.unsubscribe(standIn, everything, undefined)
+      space.peers?.setExclusive(announcedFilter, false)
       log.lacksReaders = false
       countBacklog(routes, log, time)
     })

@@ -85,7 +85,8 @@ it.each<[number, Array<string>]>([
 ])(
   "one of %i sessions with the backlog %j gets a message once, at whatever point of its way it is rebuilt",
   async (count, backlog) => {
-    const world = await restarted(Array(count).fill("news"), backlog)
+    // A broadcast that has begun does not reach a filter that is new to it.
+    const world = await restarted(["news", "+", "news/#", "+/#", ...Array(count - 4).fill("news")], backlog)
     const { registry } = world.tenant
     for (let at = 6; at < count; at++) registry.get(`d${at}`)
     sendNew(world.connect("publisher"))

@@ -16,7 +16,7 @@ import { type PublishingConnection, PublishTarget, type RoutingChannel } from ".
 import { noteUnroutableOf } from "../exchanges/internal/unroutable.js"
 import type { Confirms } from "./Confirms.js"
 import { replyAddress } from "./replies.js"
-import { checkCopies, decide, exchangeToPublish, give, pass } from "../messages/internal/hostPublish.js"
+import { awaitSubscribers, checkCopies, decide, exchangeToPublish, give, pass } from "../messages/internal/hostPublish.js"
 
 export { give, PublishTarget, replyAddress }
 
@@ -68,6 +68,8 @@ export const publish = (
   const { connection } = channel
   const { exchange, limitsKeys } = targetOf(channel, head)
   if (header.hasHeaders && mayHaveCopies(given)) checkCopies(channel, given, limitsKeys)
+  const wait = head.mandatory ? awaitSubscribers(channel, exchange, given) : undefined
+  if (wait !== undefined) return publishAfterWait(channel, head, given, header, pipeline, wait)
   if (pipeline?.mayWait === true) return publishWhenDecided(channel, head, given, header, pipeline)
   const { counters } = connection.context
   counters.published++
@@ -108,7 +110,34 @@ const publishWhenDecided = (
   const decided = decide(channel, pipeline, targetOf(channel, head).exchange, message)
   const header = { hasHeaders, replyTo, userId }
   if (!(decided instanceof Promise)) return publish(channel, head, given, header, decided)
-  channel.connection.intake.awaitInterceptor(decided, (late) => {
+  publishLater(channel, head, given, header, decided)
+}
+
+const publishAfterWait = (
+  channel: PublishingChannel,
+  head: PublishHead,
+  given: AmqpMessage,
+  { hasHeaders, replyTo, userId }: HeaderFacts,
+  pipeline: Pipeline | undefined,
+  wait: Promise<void>
+): void =>
+  publishLater(
+    channel,
+    head,
+    given,
+    { hasHeaders, replyTo, userId },
+    wait.then(() => pipeline)
+  )
+
+/** The connection handles no further frame meanwhile. */
+const publishLater = (
+  channel: PublishingChannel,
+  head: PublishHead,
+  given: AmqpMessage,
+  header: HeaderFacts,
+  pipeline: Promise<Pipeline | undefined>
+): void => {
+  channel.connection.intake.awaitInterceptor(pipeline, (late) => {
     try {
       if (!channel.isClosing) publish(channel, head, given, header, late)
     } catch (error) {

@@ -1,6 +1,7 @@
 /**
  * The way of a client's message, in both versions of AMQP: the right to its exchange, the pipeline, and its queues.
  */
+import { systemTime } from "@effectmq/messaging/Time"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { Publisher } from "@effectmq/queues/Queue"
@@ -80,6 +81,24 @@ export const decide = (client: HostClient, pipeline: Pipeline, exchange: Exchang
 
 export const pass = (client: HostClient, pipeline: Pipeline, exchange: Exchange, message: AmqpMessage): PassedMessage =>
   passMessage(pipeline, message, ...sourceAndGuardOf(client, exchange, message))
+
+const subscribersCheckMs = 100
+
+/**
+ * A publisher that is told of unroutable messages must wait while only MQTT sessions that are not rebuilt yet could take its message.
+ * Returns a promise after which it asks again, or undefined if it need not wait.
+ */
+export const awaitSubscribers = (
+  { host }: HostClient,
+  exchange: Exchange,
+  message: AmqpMessage
+): Promise<undefined> | undefined => {
+  if (exchange.name === "" || host.topicsLoad?.lacksSubscribers?.() !== true) return undefined
+  const { isShared, queues } = host.route(exchange, message, message.routingKey)
+  return isShared && queues.length === 0
+    ? new Promise((resolve) => systemTime.after(subscribersCheckMs, () => resolve(undefined)))
+    : undefined
+}
 
 /** Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher. */
 export const give = (

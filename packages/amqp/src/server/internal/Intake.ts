@@ -109,7 +109,9 @@ export class Intake {
     const { decided } = this
     this.decided = undefined
     if (this.owner.opened !== undefined) decided?.()
-    this.splitter.resume()
+    // The publish may have begun another wait.
+    if (decided !== undefined && (this.reasons & waitsFor.interceptor) !== 0) this.isStopped = true
+    else this.splitter.resume()
   }
 
   /** Holds back the later frames. `publish` runs before them, under the same flow control, unless the connection has ended. */

@@ -8,7 +8,7 @@ import { messageFormat } from "@effectmq/schemas/record/MessageFormat"
 import { AmqpMessage } from "../../../messages/AmqpMessage.js"
 import { replyAddress, replyTakerOf } from "../../../amqp091/replies.js"
 import type { Exchange } from "../../../exchanges/Exchange.js"
-import { checkCopies, decide, exchangeToPublish, give, pass } from "../../../messages/internal/hostPublish.js"
+import { awaitSubscribers, checkCopies, decide, exchangeToPublish, give, pass } from "../../../messages/internal/hostPublish.js"
 import { divert } from "../../../messages/internal/passMessage.js"
 import { noteUnroutableOf } from "../../../exchanges/internal/unroutable.js"
 import { type Address, parseAddress } from "../Address.js"
@@ -109,6 +109,9 @@ export class PublisherLink extends IncomingLink implements Publisher {
     const { mayHaveCopies } = scanned
     if (mayHaveCopies)
       checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys?.() === true)
+    const isAnswered = tag !== settledTag && transaction === undefined
+    const wait = isAnswered && this.decided === undefined ? awaitSubscribers(client, exchange, message) : undefined
+    if (wait !== undefined) return this.receiveWhenDecided(wait, bytes, start, end, tag, state)
     const given = this.decided ?? peer.context.pipeline
     const pipeline = given?.mayWait === true ? decide(client, given, exchange, message) : given
     if (pipeline instanceof Promise) return this.receiveWhenDecided(pipeline, bytes, start, end, tag, state)
@@ -139,7 +142,7 @@ export class PublisherLink extends IncomingLink implements Publisher {
     }
   }
 
-  private receiveWhenDecided(decision: Promise<Pipeline>, ...delivery: Parameters<PublisherLink["receive"]>): void {
+  private receiveWhenDecided(decision: Promise<Pipeline | undefined>, ...delivery: Parameters<PublisherLink["receive"]>): void {
     this.session.peer.intake.awaitInterceptor(decision, (decided) => {
       this.decided = decided
       this.receiveAgain(...delivery)

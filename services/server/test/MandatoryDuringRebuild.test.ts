@@ -1,0 +1,44 @@
+import { expect, it, vi } from "@effect/vitest"
+import { Messaging } from "@effectmq/messaging/Messaging"
+import { addStandIn } from "@effectmq/messaging/StandIn"
+import amqp from "amqplib"
+import * as Effect from "effect/Effect"
+import rhea from "rhea"
+import { api, wholeServer } from "./adminHarness.js"
+
+it.scopedLive("AMQP publishers learn of unroutable messages, in order, once the MQTT sessions are rebuilt", () =>
+  Effect.gen(function* () {
+    const space = yield* (yield* Messaging).space("default")
+    const { port } = (yield* api("/status")).body.listeners.find(({ name }: { name: string }) => name === "amqp.tcp")
+    const duringRebuild = async (publish: () => void) => {
+      const release = addStandIn(space)
+      const checks = vi.spyOn(space.log, "lacksReaders", "get")
+      publish()
+      await expect.poll(() => checks.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(4)
+      checks.mockRestore()
+      release()
+    }
+    yield* Effect.promise(async () => {
+      const outcomes: Array<string> = []
+      const connection = await amqp.connect(`amqp://127.0.0.1:${port}`)
+      const channel = await connection.createConfirmChannel()
+      channel.on("return", ({ fields }) => outcomes.push(fields.exchange))
+      await duringRebuild(() => {
+        for (const exchange of ["amq.topic", "amq.direct"])
+          channel.publish(exchange, "a.b", Buffer.from("x"), { mandatory: true, persistent: true })
+      })
+      await channel.waitForConfirms()
+      await connection.close()
+      expect(outcomes.splice(0)).toEqual(["amq.topic", "amq.direct"])
+
+      const peer = rhea
+        .create_container()
+        .connect({ host: "127.0.0.1", port, username: "guest", password: "guest", reconnect: false })
+      const sender = peer.open_sender("/exchanges/amq.topic/a.b")
+      for (const outcome of ["accepted", "released"]) sender.on(outcome, () => outcomes.push(outcome))
+      await duringRebuild(() => sender.once("sendable", () => sender.send({ body: "x", durable: true })))
+      await expect.poll(() => outcomes, { timeout: 20_000 }).toEqual(["released"])
+      peer.close()
+    })
+  }).pipe(Effect.provide(wholeServer()))
+)
