@@ -8,7 +8,7 @@ import * as TestClock from "effect/TestClock"
 import { activatePartitions } from "../src/internal/PartitionGroup.js"
 import { defaultProducerLimits } from "../src/producers/ProducerSequences.js"
 
-const image = { tenantsById: new Map([["default", {}]]) } as unknown as Image
+const image = { nodesById: new Map(), tenantsById: new Map([["default", {}]]) } as unknown as Image
 const active = { groupId: 2, epoch: 0, isLost: () => false } as ActiveGroup
 const activate = activatePartitions(active, "memory", liveOf(defaultProducerLimits), {
   image: () => image,

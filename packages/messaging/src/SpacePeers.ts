@@ -62,6 +62,8 @@ export interface SpacePeers {
   spread(publish: OpenPublish, known: PeerMatches | undefined): void
   /** Whether a client of another group has the filter to itself. */
   isExclusive(filter: string): boolean
+  /** Whether another group has a match for the topic, apart from the stand-in that this exclusive filter announces. */
+  hasRealMatch?(topic: string, standInFilter: string): boolean
   /** A client of this group has it, or has it no more. */
   setExclusive(filter: string, isHeld: boolean): void
   /** Sets the will that is published for the client if this group is lost. undefined withdraws it. */

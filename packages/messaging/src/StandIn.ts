@@ -15,12 +15,23 @@ const everything = "#"
 /** No MQTT client can have this id [MQTT-1.5.4-2]. */
 export const standInClientId = "\0"
 
-/** Other shard groups learn of a stand-in as of an exclusive subscription, which attracts no messages. No client can have this filter. */
+/** A stand-in is announced to other shard groups as an exclusive subscription, which attracts no messages. No client can have this filter. */
 const announcedFilter = "\0"
 
 /** Whether any shard group has a stand-in, so that a message counts as routed although it may have no subscriber. */
 export const hasStandIn = ({ log, peers }: TenantSpace): boolean =>
   log.lacksReaders || peers?.isExclusive(announcedFilter) === true
+
+/** Whether stand-ins are the only known receivers of the topic. The streams of `publisher` do not count. */
+export const reachesOnlyStandIns = ({ peers, routes }: TenantSpace, topic: string, publisher: object): boolean => {
+  if (topic.startsWith("$")) return false
+  const { crowd, direct, groups, streams } = routes.routeWithCrowd(topic)
+  if (crowd !== undefined || groups.length > 0 || streams.some(({ taker }) => taker !== publisher)) return false
+  return (
+    direct.every(({ subscriber }) => subscriber.clientId === standInClientId) &&
+    peers?.hasRealMatch?.(topic, announcedFilter) !== true
+  )
+}
 
 /** Must be called before `TenantSpace.restored`. The result releases the stand-in, once all subscribers have subscribed again. */
 export const addStandIn = (space: TenantSpace): (() => void) => {

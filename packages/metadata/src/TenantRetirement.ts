@@ -4,6 +4,7 @@
  * Invariant: a successor loses nothing, even if this node has not heard of it yet. The metadata are synchronized after the last use of the
  * state, and any later use cancels the removal.
  */
+import { clusterHas } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { InTurn } from "@effectmq/schemas/limits/FairQueue"
 import { repeatEvery } from "@effectmq/schemas/Ticks"
@@ -72,7 +73,8 @@ export const makeTenantRetirement = ({
       for (const [tenant, count] of quietChecksByTenant)
         quietChecksByTenant.set(tenant, isDeletedTenant(metadata.image(), tenant) ? count + 1 : 0)
       const due = [...quietChecksByTenant.keys()].filter(isDue)
-      if (due.length > 0 && (yield* Effect.isSuccess(metadata.sync))) for (const tenant of due) yield* retire(tenant)
+      if (due.length === 0 || !clusterHas(metadata.image(), "tenant-removal")) return
+      if (yield* Effect.isSuccess(metadata.sync)) for (const tenant of due) yield* retire(tenant)
     })
     yield* check.pipe(repeatEvery(checkIntervalMs), Effect.interruptible, Effect.forkScoped)
     return {

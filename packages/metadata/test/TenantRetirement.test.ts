@@ -8,7 +8,7 @@ import { makeTenantRetirement } from "../src/TenantRetirement.js"
 /** The metadata lack the tenant `shop`. A synchronization takes a minute. */
 const begin = Effect.gen(function* () {
   const tenantsById = new Map([["default", {}]])
-  const image = { tenantsById } as unknown as Image
+  const image = { tenantsById, nodesById: new Map() } as unknown as Image
   const steps: Array<string> = []
   const disk = { isFull: false }
   const retirement = yield* makeTenantRetirement({

@@ -3,13 +3,16 @@ import { Messaging } from "@effectmq/messaging/Messaging"
 import { addStandIn } from "@effectmq/messaging/StandIn"
 import amqp from "amqplib"
 import * as Effect from "effect/Effect"
+import mqtt from "mqtt"
 import rhea from "rhea"
 import { api, wholeServer } from "./adminHarness.js"
 
 it.scopedLive("AMQP publishers learn of unroutable messages, in order, once the MQTT sessions are rebuilt", () =>
   Effect.gen(function* () {
     const space = yield* (yield* Messaging).space("default")
-    const { port } = (yield* api("/status")).body.listeners.find(({ name }: { name: string }) => name === "amqp.tcp")
+    const { listeners } = (yield* api("/status")).body
+    const portOf = (listener: string) => listeners.find(({ name }: { name: string }) => name === listener).port
+    const port = portOf("amqp.tcp")
     const duringRebuild = async (publish: () => void) => {
       const release = addStandIn(space)
       const checks = vi.spyOn(space.log, "lacksReaders", "get")
@@ -28,7 +31,15 @@ it.scopedLive("AMQP publishers learn of unroutable messages, in order, once the 
           channel.publish(exchange, "a.b", Buffer.from("x"), { mandatory: true, persistent: true })
       })
       await channel.waitForConfirms()
-      await connection.close()
+
+      // A message with a known subscriber does not wait.
+      const device = await mqtt.connectAsync(`mqtt://127.0.0.1:${portOf("mqtt.tcp")}`)
+      await device.subscribeAsync("known")
+      const release = addStandIn(space)
+      channel.publish("amq.topic", "known", Buffer.from("x"), { mandatory: true })
+      await channel.waitForConfirms()
+      release()
+      await Promise.all([device.endAsync(), connection.close()])
       expect(outcomes.splice(0)).toEqual(["amq.topic", "amq.direct"])
 
       const peer = rhea

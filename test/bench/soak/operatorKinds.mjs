@@ -94,7 +94,13 @@ export const operatorKinds = {
   "sealed-filter": resource("/sealed/filter", undefined, (life) => assert.rejects(publish(life))),
   policy: queue(resource("/amqp/policies", ({ name }) => ({ pattern: `^${name}$`, definition: { "max-length": 10 } }))),
   shovel: queue(async ({ name, node }) => {
-    const value = { "src-uri": "amqp://", "src-queue": name, "dest-uri": "amqp://", "dest-exchange": "amq.fanout" }
+    const value = {
+      "src-uri": "amqp://",
+      "src-queue": name,
+      "dest-uri": "amqp://",
+      "dest-exchange": "amq.fanout",
+      "dest-exchange-key": "out"
+    }
     await node.api("POST", "/amqp/publish", { exchange: "", routingKey: name, payload: "x", isText: true })
     await node.rabbitApi("PUT", `/parameters/shovel/%2F/${name}`, { value })
     await eventually(async () => assert.equal((await node.rabbitApi("GET", `/queues/%2F/${name}`)).consumers, 1))

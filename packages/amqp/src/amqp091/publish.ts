@@ -68,7 +68,7 @@ export const publish = (
   const { connection } = channel
   const { exchange, limitsKeys } = targetOf(channel, head)
   if (header.hasHeaders && mayHaveCopies(given)) checkCopies(channel, given, limitsKeys)
-  const wait = head.mandatory ? awaitSubscribers(channel, exchange, given) : undefined
+  const wait = head.mandatory && connection.intake.isStopping !== true ? awaitSubscribers(channel, exchange, given) : undefined
   if (wait !== undefined) return publishAfterWait(channel, head, given, header, pipeline, wait)
   if (pipeline?.mayWait === true) return publishWhenDecided(channel, head, given, header, pipeline)
   const { counters } = connection.context

@@ -31,8 +31,8 @@ export interface TopicsLoad {
   isCongested(): boolean
   /** Whether the queue of broadcasts is full. Dead letters then wait for their answers, which limits their number. */
   isFull?(): boolean
-  /** Whether MQTT sessions are being rebuilt, so that their subscriptions are incomplete. */
-  lacksSubscribers?(): boolean
+  /** Whether MQTT sessions are being rebuilt, and no receiver of the routing key is known yet. */
+  lacksSubscribers?(routingKey: string): boolean
   /** A bound topic that is behind and was given a message since the last call. */
   takeCongested?(): { isCongested?(): boolean } | undefined
 }

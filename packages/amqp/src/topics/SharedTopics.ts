@@ -8,7 +8,7 @@ import { delayedPrefix, exchangePublisher as self } from "@effectmq/messaging/de
 import type { Message } from "@effectmq/messaging/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
 import type { PendingTake, StreamBinding } from "@effectmq/messaging/core/RouteTable"
-import { hasStandIn } from "@effectmq/messaging/StandIn"
+import { hasStandIn, reachesOnlyStandIns } from "@effectmq/messaging/StandIn"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { noProgress } from "@effectmq/queues/Progress"
@@ -78,7 +78,10 @@ class Joined implements SharedTopics {
     givenCount: 0,
     isCongested: () => this.space.log.isCongested,
     isFull: () => this.space.isBroadcastQueueFull,
-    lacksSubscribers: () => hasStandIn(this.space),
+    lacksSubscribers: (routingKey: string): boolean => {
+      const topic = hasStandIn(this.space) ? this.rewritten(topicOfKey(routingKey)) : undefined
+      return topic !== undefined && reachesOnlyStandIns(this.space, topic, this)
+    },
     takeCongested: () => this.space.streams.takeCongested(self)
   }
   private host: VirtualHost | undefined = undefined

@@ -66,14 +66,17 @@ export const removeReplacedTenants = (image: Image, groupId: number, owners: Nam
     if (replaced.length === 0) return
     const tenants = new Set(replaced.map(([key]) => key.slice(0, -1)))
     for (const engine of engines.all.filter(({ isShared }) => isShared !== true)) {
-      for (const id of (yield* engine.list).filter(({ tenant }) => tenants.has(tenant))) {
+      const ids = (yield* engine.list).filter(({ tenant }) => tenants.has(tenant))
+      // The log goes last, because other shards refer to its offsets.
+      for (const id of ids.sort((left, right) => Number(left.topic === logTopic) - Number(right.topic === logTopic))) {
         const isOld = coordinatorTopics.includes(id.topic)
           ? yield* predatesTenant(image, engine, id)
           : clientTopics.includes(id.topic)
         if (isOld) yield* engine.remove(id)
       }
     }
-    yield* owners.store(replaced)
+    // The record of a deleted tenant is left to the sweep, so that a full disk does not fail the activation.
+    yield* owners.store(replaced.filter(([, now]) => now !== undefined))
     yield* Effect.annotateLogs(Effect.logInfo("removed the sessions, messages and groups of deleted tenants"), {
       tenants: [...tenants]
     })

@@ -87,7 +87,10 @@ const activate = (engineName: EngineName, parts: Omit<HeldPorts, "run">) =>
       metadata: parts.metadata,
       opening,
       forget: (tenant) => heldByTenant.delete(tenant),
-      remove: (tenant) => Effect.flatMap(engine, (one) => one.remove({ tenant, topic: delayedTopic, partition: 0 }))
+      remove: (tenant) =>
+        Effect.flatMap(engine, (one) =>
+          one.isShared === true ? Effect.void : one.remove({ tenant, topic: delayedTopic, partition: 0 })
+        )
     })
     const open = (tenant: string) =>
       Effect.gen(function* () {

@@ -63,10 +63,10 @@ export const activatePartitions = (
         // A shard group that has lost its data must not give the ids again that a shared store or another group's partitions remember.
         const mayBeginAnew = active.epoch > 0 || engines.all.some(({ isShared }) => isShared)
         const skipped = mayBeginAnew ? yield* Random.nextIntBetween(0, producerIdsPerGroup / 4) : 0
-        const usedEnd = tenant === defaultTenant ? 0 : (yield* open(defaultTenant)).ids.usedEnd
         const store = yield* ProducerStore.open(shard, systemTime, {
-          firstProducerId: Math.max(usedEnd, (active.groupId % 2 ** 20) * producerIdsPerGroup + skipped)
+          firstProducerId: (active.groupId % 2 ** 20) * producerIdsPerGroup + skipped
         })
+        if (tenant !== defaultTenant) store.ids.inheritedEnd = endOfDefault
         store.configure(limits.current)
         store.isHeapFull = () => heap.nearlyFull() !== undefined
         store.mayMerge = () => metadata === undefined || clusterHas(metadata.image(), "merged-batches")
@@ -80,7 +80,7 @@ export const activatePartitions = (
         if (engine.isShared === true) return
         const shard = yield* engine.open(shardOf(tenant), shardOptions)
         const { ids } = yield* ProducerStore.open(shard, systemTime)
-        yield* (yield* open(defaultTenant)).ids.raiseMark(ids.usedEnd)
+        yield* (yield* open(defaultTenant)).ids.raiseMark(yield* ids.end)
         yield* engine.remove(shard.id)
       })
     const forget = (tenant: string) => producersByTenant.delete(tenant)
@@ -97,6 +97,10 @@ export const activatePartitions = (
         const known = producersByTenant.get(tenant)
         return known === undefined ? opening(open(tenant)) : Effect.succeed(known)
       })
+    const endOfDefault = producers(defaultTenant).pipe(
+      Effect.catchTag("OffsetOutOfRange", (error) => Effect.die(error)),
+      Effect.flatMap(({ ids }) => ids.end)
+    )
     const stopFollowing = limits.onChange((now) => {
       for (const store of producersByTenant.values()) store.configure(now)
     })

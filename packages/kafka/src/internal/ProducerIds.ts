@@ -17,7 +17,10 @@ export const unreadableMark = "the record of used producer ids cannot be read, s
 
 export class ProducerIds {
   /** One past the last id that is marked as used. */
-  usedEnd: number
+  private usedEnd: number
+  private hasMark = false
+  /** The end of the ids that earlier tenants of this name may have given. It is read before the first mark is stored. */
+  inheritedEnd: Effect.Effect<number, StorageError> = Effect.succeed(0)
   isMarkUnreadable = false
   private readonly inTurn = inTurns(1)
 
@@ -29,15 +32,23 @@ export class ProducerIds {
   }
 
   readonly give: Effect.Effect<number, StorageError> = this.inTurn(
-    Effect.suspend(() => {
-      if (this.nextId < this.usedEnd) return Effect.succeed(this.nextId++)
-      return Effect.map(this.markUsed(this.usedEnd + idsPerRange), () => this.nextId++)
+    Effect.gen(this, function* () {
+      if (!this.hasMark) this.nextId = this.usedEnd = Math.max(this.usedEnd, yield* this.inheritedEnd)
+      if (this.nextId === this.usedEnd) yield* this.markUsed(this.usedEnd + idsPerRange)
+      return this.nextId++
     })
+  )
+
+  /** No id from here on has been given. */
+  readonly end: Effect.Effect<number, StorageError> = Effect.suspend(() =>
+    this.isMarkUnreadable
+      ? Effect.fail(definiteError({ reason: "corrupt", message: unreadableMark }))
+      : Effect.succeed(this.usedEnd)
   )
 
   /** Stores a mark that is at least `end`. */
   raiseMark(end: number): Effect.Effect<void, StorageError> {
-    return this.inTurn(Effect.suspend(() => this.markUsed(Math.max(end, this.usedEnd))))
+    return this.inTurn(this.markUsed(end))
   }
 
   replayMark(value: Buffer | undefined): void {
@@ -45,14 +56,17 @@ export class ProducerIds {
     const next = value === undefined ? undefined : decodeNextProducerId(value)
     if (next === undefined) throw new BytesError("the record of used producer ids has an unknown version")
     this.isMarkUnreadable = false
+    this.hasMark = true
     this.nextId = next
     this.usedEnd = next
   }
 
   private markUsed(end: number): Effect.Effect<void, StorageError> {
-    if (this.isMarkUnreadable) return Effect.fail(definiteError({ reason: "corrupt", message: unreadableMark }))
-    return Effect.map(this.storeMark(encodeNextProducerId(end)), () => {
-      this.usedEnd = end
+    return Effect.gen(this, function* () {
+      const newEnd = Math.max(end, yield* this.end)
+      yield* this.storeMark(encodeNextProducerId(newEnd))
+      this.hasMark = true
+      this.usedEnd = newEnd
     })
   }
 }

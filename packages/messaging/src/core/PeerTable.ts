@@ -96,6 +96,11 @@ export class PeerTable {
     return listOf(this.filters.get(exclusivePrefix + filter)).some((one) => one.source.groupId !== groupId && kindsOf(one) !== 0)
   }
 
+  /** The reports of groups in which a client has the filter to itself. */
+  exclusiveSources(filter: string): Set<RouteSource> {
+    return new Set(listOf(this.filters.get(exclusivePrefix + filter)).map(({ source }) => source))
+  }
+
   /** Yields once for every filter: its text if the group stores messages for it, and otherwise undefined. */
   *storedFilters(groupId: number): Generator<string | undefined> {
     const isStored = (one: Interest) => one.source.groupId === groupId && (kindsOf(one) & storedKind) !== 0

@@ -81,7 +81,22 @@ export class Retirement {
     this.due.clear()
     // The tenant may have been created again through another node.
     if (yield* Effect.isSuccess(this.parts.metadata.sync)) for (const space of spaces) yield* this.retire(space)
-  }).pipe(Effect.forever)
+  }).pipe(Effect.forever, (loop) =>
+    Effect.zipRight(
+      Effect.suspend(() => this.removeLeftovers()),
+      loop
+    )
+  )
+
+  /** A crash during a retirement leaves the empty log, as every retirement did up to release 0.8. The delay keeps this work out of the start. */
+  private removeLeftovers(): Effect.Effect<void> {
+    const { metadata, opening } = this.parts
+    return this.removeLoneLogs((tenant) => isDeletedTenant(metadata.image(), tenant)).pipe(
+      opening,
+      Effect.ignoreLogged,
+      Effect.delay(quietMs / 2)
+    )
+  }
 
   private retire(space: TenantSpace): Effect.Effect<void> {
     const { parts } = this
@@ -96,7 +111,7 @@ export class Retirement {
       this.due.delete(space)
       parts.close(space)
       for (const holder of holders) holder.forget(tenant)
-      yield* this.removeShards(space, holders)
+      yield* this.removeShards(tenant, holders)
     }).pipe(
       parts.opening,
       Effect.catchAll(({ message, reason }) =>
@@ -106,17 +121,30 @@ export class Retirement {
   }
 
   /** A crash can end this at any step. The log goes last, because the other shards refer to its offsets. */
-  private removeShards({ log, tenant }: TenantSpace, holders: Iterable<SpaceHolder>): Effect.Effect<void, StorageError> {
+  private removeShards(tenant: string, holders: Iterable<SpaceHolder>): Effect.Effect<void, StorageError> {
     return Effect.gen(this, function* () {
       const { engineName, engines } = this.parts
       const engine = yield* engines.engine(engineName)
       if (engine.isShared === true) return
       for (const topic of spaceStateTopics) yield* engine.remove({ tenant, topic, partition: 0 })
       for (const holder of holders) yield* holder.removeShards?.(tenant) ?? Effect.void
-      // A node that does not serve MQTT leaves the sessions in place.
-      if ((yield* engine.list).some((id) => id.tenant === tenant && id.topic === "__sessions")) return
-      for (let partition = 0; partition < log.sourceCount; partition++)
-        yield* engine.remove({ tenant, topic: logTopic, partition })
+      yield* this.removeLoneLogs((name) => name === tenant)
+    })
+  }
+
+  /** Removes the logs to which no other shard refers. An open space has other shards, and a node without MQTT leaves the sessions in place. */
+  private removeLoneLogs(isChosen: (tenant: string) => boolean): Effect.Effect<void, StorageError> {
+    return Effect.gen(this, function* () {
+      const { engineName, engines } = this.parts
+      const engine = yield* engines.engine(engineName)
+      if (engine.isShared === true) return
+      const logs = (yield* engine.list).filter(({ tenant, topic }) => topic === logTopic && isChosen(tenant))
+      if (logs.length === 0) return
+      const inUse = new Set<string>()
+      for (const { list } of engines.all.filter(({ isShared }) => isShared !== true))
+        for (const { tenant, topic } of yield* list)
+          if (topic === "__sessions" || spaceStateTopics.includes(topic)) inUse.add(tenant)
+      for (const id of logs) if (!inUse.has(id.tenant)) yield* engine.remove(id)
     })
   }
 

@@ -59,9 +59,9 @@ const endOfFile = -4095
 /** Node keeps only the address of this buffer, so it must never be collected. */
 const readBuffer = Buffer.allocUnsafeSlow(64 * 1024)
 
-/** An allocation costs more than handling a short packet, so short chunks share one. A waiting message may keep this much alive without a copy. */
-const blockBytes = 1024
-const shortBytesMax = blockBytes / 4
+/** An allocation costs more than handling a short packet, so short chunks share one. It is small, because a waiting message keeps it alive. */
+const blockBytes = 512
+const shortBytesMax = blockBytes / 2
 let block = Buffer.allocUnsafeSlow(blockBytes)
 let blockMemory = block.buffer
 let blockEnd = 0

@@ -42,7 +42,7 @@ export class MirrorTopics implements TopicsWay {
     givenCount: 0,
     isCongested: () => this.ports.way()?.load?.isCongested() === true,
     isFull: () => this.ports.way()?.load?.isFull?.() === true,
-    lacksSubscribers: () => this.ports.way()?.load?.lacksSubscribers?.() === true,
+    lacksSubscribers: (routingKey: string) => this.ports.way()?.load?.lacksSubscribers?.(routingKey) === true,
     takeCongested: () => this.way?.load?.takeCongested?.()
   }
   private way: TopicsWay | undefined

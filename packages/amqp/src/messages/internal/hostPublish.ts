@@ -93,7 +93,7 @@ export const awaitSubscribers = (
   exchange: Exchange,
   message: AmqpMessage
 ): Promise<undefined> | undefined => {
-  if (exchange.name === "" || host.topicsLoad?.lacksSubscribers?.() !== true) return undefined
+  if (exchange.name === "" || host.topicsLoad?.lacksSubscribers?.(message.routingKey) !== true) return undefined
   const { isShared, queues } = host.route(exchange, message, message.routingKey)
   return isShared && queues.length === 0
     ? new Promise((resolve) => systemTime.after(subscribersCheckMs, () => resolve(undefined)))

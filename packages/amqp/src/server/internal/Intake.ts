@@ -52,7 +52,9 @@ export class Intake {
   private isStopped = false
   /** The link to a node with an alarm, which it has published to. */
   private alarmed: WritePressure | undefined = undefined
-  /** Finishes a publish that has waited for its interceptor. */
+  /** The server is stopping, and would drop the frames behind a publish that waits for long. */
+  isStopping = false
+  /** Finishes a publish that has waited for its interceptor, or for MQTT sessions to be rebuilt. */
   private decided: (() => void) | undefined = undefined
 
   constructor(

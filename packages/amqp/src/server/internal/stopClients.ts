@@ -12,7 +12,8 @@ const closedMsMax = 2000
 
 export const stopClients = (connections: ReadonlySet<ServedConnection>): Effect.Effect<void> =>
   Effect.gen(function* () {
-    yield* visitInSteps("amqp.stop-clients", connections, ({ output }) => {
+    yield* visitInSteps("amqp.stop-clients", connections, ({ intake, output }) => {
+      intake.isStopping = true
       output.handleWaitingInput?.()
       output.pause(waitsFor.stop)
     })

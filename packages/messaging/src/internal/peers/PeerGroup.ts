@@ -44,7 +44,7 @@ export interface IncomingLink {
   flush(): void
   fenced(): void
   takeDeferred(): void
-  forgetIfUnused(tenant: string): void
+  forgetIfUnused?(tenant: string): void
   close(reason: string): void
 }
 

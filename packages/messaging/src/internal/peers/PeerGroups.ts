@@ -260,8 +260,8 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.tenantsByName.delete(name)
     tenant.retire()
     this.namedTenants[tenant.index] = vacant
-    for (const link of this.outbound) link.retire(name, tenant.index)
-    for (const { host } of this.groupsById.values()) host?.forgetIfUnused(name)
+    for (const link of this.outbound) link.retire?.(name, tenant.index)
+    for (const { host } of this.groupsById.values()) host?.forgetIfUnused?.(name)
     this.retained?.forget(tenant)
     this.router.release(name)
   }

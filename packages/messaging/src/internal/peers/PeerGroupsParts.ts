@@ -27,7 +27,7 @@ export interface OutgoingLink {
   readonly group: PeerGroup
   readonly welcome: LogPositions | undefined
   tell(tenant: NamedTenant, vacantIndex?: number): void
-  retire(tenant: string, index: number): void
+  retire?(tenant: string, index: number): void
   checkSynced(): void
   close(reason: string): void
 }

@@ -192,6 +192,17 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     return this.table.isExclusive(filter, this.groupId)
   }
 
+  hasRealMatch(topic: string, standInFilter: string): boolean {
+    // A stand-in accounts for one match of its group.
+    const standIns = this.table.exclusiveSources(standInFilter)
+    let isFound = false
+    this.table.match(topic, (interest) => {
+      isFound ||= interest.source.groupId !== this.groupId && kindsOf(interest) !== 0 && !standIns.delete(interest.source)
+    })
+    this.table.matchShared(topic, () => (isFound = true))
+    return isFound
+  }
+
   setExclusive(filter: string, isHeld: boolean): void {
     this.own.subscribed(exclusivePrefix + filter, false, isHeld ? 1 : -1)
   }

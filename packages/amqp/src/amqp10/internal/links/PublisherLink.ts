@@ -110,7 +110,10 @@ export class PublisherLink extends IncomingLink implements Publisher {
     if (mayHaveCopies)
       checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys?.() === true)
     const isAnswered = tag !== settledTag && transaction === undefined
-    const wait = isAnswered && this.decided === undefined ? awaitSubscribers(client, exchange, message) : undefined
+    const wait =
+      isAnswered && !peer.intake.isStopping && this.decided === undefined
+        ? awaitSubscribers(client, exchange, message)
+        : undefined
     if (wait !== undefined) return this.receiveWhenDecided(wait, bytes, start, end, tag, state)
     const given = this.decided ?? peer.context.pipeline
     const pipeline = given?.mayWait === true ? decide(client, given, exchange, message) : given
