@@ -193,7 +193,9 @@ class Tenants {
       .map((node) => serviceOf(node, AmqpServer).hosts)
       .flatMap((hosts) => [...hosts.all(), ...hosts.mirrors()])
     const hosts = all.flatMap(([name, host]) => (name === tenant ? [host] : []))
-    expect([hosts.length, this.spaces(tenant).length]).toEqual([this.live.length, this.groupCount])
+    // In a cluster, each node has a mirror of the virtual host, including that of its home.
+    const hostCount = this.live.length === 1 ? 1 : 1 + this.live.length
+    expect([hosts.length, this.spaces(tenant).length]).toEqual([hostCount, this.groupCount])
     return [...hosts, ...this.spaces(tenant)].map((one) => new WeakRef(one))
   }
 }

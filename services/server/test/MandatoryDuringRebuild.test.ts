@@ -15,9 +15,11 @@ it.scopedLive("AMQP publishers learn of unroutable messages, in order, once the 
     const port = portOf("amqp.tcp")
     const duringRebuild = async (publish: () => void) => {
       const release = addStandIn(space)
-      const checks = vi.spyOn(space.log, "lacksReaders", "get")
+      const checks = vi.spyOn(space.routes, "routeWithCrowd")
       publish()
-      await expect.poll(() => checks.mock.calls.length, { timeout: 20_000 }).toBeGreaterThan(4)
+      await expect
+        .poll(() => checks.mock.calls.filter(([topic]) => topic === "a/b").length, { timeout: 20_000 })
+        .toBeGreaterThan(2)
       checks.mockRestore()
       release()
     }
