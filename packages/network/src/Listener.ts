@@ -150,7 +150,7 @@ export const listen = (
           })
         : undefined
     const tls = quic ?? stages.tls
-    const handles = kind === "tcp" && options.proxyProtocol === undefined ? yield* chosenHandles : undefined
+    const handles = kind === "tcp" && (options.proxyProtocol?.mode ?? "off") === "off" ? yield* chosenHandles : undefined
     const server: PortServer = quic ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError, handles)
     yield* Effect.acquireRelease(
       Effect.async<void, ListenError>((resume) => {
