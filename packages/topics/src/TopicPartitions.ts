@@ -214,17 +214,19 @@ const make = Effect.gen(function* () {
       return Effect.fail(failure(offline(shardGroupId, name, partition)))
     })
 
-  let gaveUpAtMs = Number.NEGATIVE_INFINITY
+  const timedOutAtMsByGroup = new Map<number | undefined, number>()
 
-  /** After a wait in vain, reads fail at once for a while. Otherwise a request about many partitions would wait for each of them in turn. */
+  /** After a wait times out, reads in that shard group fail at once for a while. Otherwise a request about many partitions would wait for each of them in turn. */
   const callWhenReady = <A>(id: PartitionId, use: Parameters<typeof call<A>>[1]) =>
     Effect.suspend(() => {
       const sinceMs = performance.now()
       const mayRepeat = (error: StorageError): boolean => {
-        const { partitions = 0 } = topicWithId(metadata.image(), id.tenant, id.topic, id.topicId) ?? {}
-        if (!(error instanceof OwnerNotReady) || id.partition >= partitions || sinceMs - gaveUpAtMs < offlineMsMax) return false
+        const topic = topicWithId(metadata.image(), id.tenant, id.topic, id.topicId)
+        if (!(error instanceof OwnerNotReady) || topic === undefined || id.partition >= topic.partitions) return false
+        const groupId = ownerOf(metadata.image(), topic, id.partition)
+        if (sinceMs - (timedOutAtMsByGroup.get(groupId) ?? Number.NEGATIVE_INFINITY) < offlineMsMax) return false
         if (performance.now() - sinceMs < notReadyMsMax) return true
-        gaveUpAtMs = performance.now()
+        timedOutAtMsByGroup.set(groupId, performance.now())
         return false
       }
       const attempt = (): Effect.Effect<A, StorageError> =>

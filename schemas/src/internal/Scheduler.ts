@@ -17,7 +17,7 @@ import { LinkedList } from "./LinkedList.js"
 export const turnMsMax = 20
 /** Paused jobs get this much of a turn however busy it is, so that a takeover ends under load too. */
 const queueMsMin = 10
-const stepMsMax = 10
+export const stepMsMax = 10
 /** Every step may take this long. Shorter steps are not reported. */
 export const stepMsMin = 1
 
@@ -90,8 +90,8 @@ export class Scheduler {
 
   /** The time that a job which begins now may take before its first pause. */
   firstStepMs(nowMs: number): number {
-    const isUnqueuedRunning = this.runningName !== undefined && this.servedName === undefined
-    return limitStep(turnMsMax - this.unqueuedMs - (isUnqueuedRunning ? nowMs - this.runningSinceMs : 0))
+    const leftMs = this.servedName === undefined ? turnMsMax - this.unqueuedMs : this.queueMs
+    return limitStep(leftMs - (this.runningName === undefined ? 0 : nowMs - this.runningSinceMs))
   }
 
   /** Returns true for one caller in each turn. */

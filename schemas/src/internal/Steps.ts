@@ -2,7 +2,7 @@
  * One long job as the scheduler sees it: a name, and the time until which the current step may run.
  */
 import { thresholds } from "../Thresholds.js"
-import { processScheduler, stepMsMin, type TurnSource, unnamedJob } from "./Scheduler.js"
+import { processScheduler, stepMsMax, stepMsMin, type TurnSource, unnamedJob } from "./Scheduler.js"
 
 /** A job of so few items never pauses, so whether it runs synchronously does not depend on the speed of the machine. */
 const unpausedItems = 32
@@ -11,6 +11,8 @@ export const isStepFull = (count: number): boolean => count >= thresholds.itemsP
 
 /** Paces one long job that is written with promises or callbacks: `if (steps.isDue()) await steps.pause()` between its items. */
 export class Steps {
+  /** Set by a job that drops its input when it falls behind. Other jobs then do not shorten its steps. */
+  takesFullSteps = false
   private count = 0
   protected readonly jobBeganMs = performance.now()
   protected untilMs = this.jobBeganMs + processScheduler.current().firstStepMs(this.jobBeganMs)
@@ -38,7 +40,7 @@ export class Steps {
   resume(task: () => void): void {
     const scheduler = processScheduler.current()
     const step = (): void => {
-      this.untilMs = performance.now() + scheduler.stepMs
+      this.untilMs = performance.now() + (this.takesFullSteps ? stepMsMax : scheduler.stepMs)
       task()
     }
     scheduler.reserveShare()

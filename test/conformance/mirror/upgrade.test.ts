@@ -81,5 +81,6 @@ it.runIf(hasRelease(commit))("an upgrade closes the unmarked copy of a connector
   await target.admin("PUT", "cluster/compatibility", { level: 10 })
   await endOf("connector.promoted").toContain("error 29")
   // A connector would send and trim the topic that it takes over.
-  for (const name of ["of-a-user", "promoted"]) expect((await target.api("PUT", `connectors/${name}`, hook)).status).toBe(409)
+  for (const name of ["of-a-user", "promoted", "undecided"])
+    expect((await target.api("PUT", `connectors/${name}`, hook)).status).toBe(409)
 })

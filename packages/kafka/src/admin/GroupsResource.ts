@@ -2,7 +2,6 @@
  * `/groups`: the consumer groups of Kafka clients, and how far they are.
  */
 import * as HttpRouter from "@effect/platform/HttpRouter"
-import type { HttpServerResponse } from "@effect/platform/HttpServerResponse"
 import { handle } from "@effectmq/admin/http/handle"
 import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
 import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "../groups/GroupOperations.js"
@@ -117,8 +116,7 @@ const resetGroup = handle(kafkaRoutes, "POST /groups/:group/reset", function* (r
   const operations = yield* groupsOf(tenantId)
   yield* Effect.mapError(operations.reset(groupId, wished.topic, target), refused)
   yield* audited(tenantId, "group-reset", groupId)
-  // The route declares no answer, but the command line shows the new offsets.
-  return (yield* view(tenantId, operations, groupId)) as HttpServerResponse
+  return yield* view(tenantId, operations, groupId)
 })
 
 const deleteGroup = handle(kafkaRoutes, "DELETE /groups/:group", function* (request) {

@@ -73,6 +73,7 @@ export class EventQueue {
   private async work(): Promise<void> {
     this.isWorking = true
     const steps = new Steps("rules.events")
+    steps.takesFullSteps = true
     await steps.pause()
     for (let event = this.waiting.shift(); event !== undefined; event = this.waiting.shift()) {
       this.waitingBytes -= event.sizeBytes + eventOverheadBytes

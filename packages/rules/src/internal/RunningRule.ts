@@ -177,7 +177,7 @@ export class RunningRule {
         savesEachBatch: true,
         send: ({ logId, name, records }, outcomes) =>
           attempt(async (signal) => {
-            let open: Array<Promise<void>> = []
+            let open: Array<Promise<unknown>> = []
             const steps = new Steps("rules.records")
             for (const record of records) {
               const source = `${name}/${record.partition}/${record.offset}`
@@ -185,10 +185,13 @@ export class RunningRule {
               const taken = take(record, fieldsOfRecord(record), source, isAbandoned, `${logId}/${source}/${record.timestampMs}`)
               if (taken !== undefined) open.push(taken)
               if (!this.isCongested() && !steps.isTimeOver()) continue
-              await Promise.all(open)
+              // A step can be short, so only a congested rule waits for its outputs.
+              const stored = Promise.all(open)
+              open = [stored]
+              if (this.isCongested()) await stored
+              else stored.catch(() => {})
               await steps.pause()
               signal.throwIfAborted()
-              open = []
             }
             await Promise.all(open)
             // The rule has counted its outputs itself.

@@ -10,6 +10,10 @@ const query = Queries.TenantQuery
 export const kafkaRoutes = {
   "GET /groups": viewer("Consumer groups with their lag", { query: Queries.NamesQuery, answer: Groups.GroupList }),
   "GET /groups/:group": viewer("One group with its members and offsets", { query, answer: Groups.GroupView }),
-  "POST /groups/:group/reset": operator("Resets the offsets of an empty group", { query, body: Groups.ResetGroupBody }),
+  "POST /groups/:group/reset": operator("Resets the offsets of an empty group", {
+    query,
+    body: Groups.ResetGroupBody,
+    answer: Groups.GroupView
+  }),
   "DELETE /groups/:group": operator("Deletes an empty group", { query })
 }

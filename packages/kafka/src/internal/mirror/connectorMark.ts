@@ -5,13 +5,15 @@
 import type { Image } from "@effectmq/metadata/core/Image"
 import { connectorSetting, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
 import type { Topic, TopicSetting } from "@effectmq/schemas/metadata/Topic"
-import { isConnectorTopic } from "@effectmq/security/core/connectorTopics"
+import { isConnectorTopic, unmarkedCopyStateOf } from "@effectmq/security/core/connectorTopics"
 import { configType, settingOf } from "../../topics/ConfigDefinition.js"
 import { type ShownConfig, source } from "../../topics/describeConfigs.js"
 import type { SourceConfig } from "./core/copiedConfigs.js"
 
-export const isOrdinaryNamesake = (image: Image, { name, tenant }: Topic): boolean =>
-  name.startsWith(ownTopicPrefix) && !isConnectorTopic(image, tenant, name)
+export const isOrdinaryNamesake = (image: Image, topic: Topic): boolean =>
+  topic.name.startsWith(ownTopicPrefix) &&
+  !isConnectorTopic(image, topic.tenant, topic.name) &&
+  unmarkedCopyStateOf(image, topic) === undefined
 
 export const showConnectorMark = (image: Image, topic: Topic): ReadonlyArray<ShownConfig> => {
   const value = settingOf(topic, connectorSetting) ?? (isOrdinaryNamesake(image, topic) ? "" : undefined)

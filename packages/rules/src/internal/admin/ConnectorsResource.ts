@@ -11,6 +11,7 @@ import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { identityOf, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
 import { type AnyConnectorView, PutAnyConnectorBody } from "@effectmq/schemas/admin/Rules"
 import { ruleRoutes } from "@effectmq/schemas/admin/routes/ruleRoutes"
 import {
@@ -59,8 +60,9 @@ const refuseIfUsed = (tenantId: string, name: string) =>
 const refuseIfTaken = (tenantId: string, name: string) =>
   Effect.flatMap(Metadata, (metadata) => {
     const topic = topicOf(metadata.image(), tenantId, name)
-    // A mirror of an earlier release has copied the topics of the other site's connector without their mark.
-    return topic === undefined || isConnectors(topic) || unmarkedCopyStateOf(metadata.image(), topic) === "suspect"
+    if (topic === undefined || isConnectors(topic)) return Effect.void
+    // A mirror of an earlier release has copied the topics of the other site's connector without their mark. A promoted copy may be a user's.
+    return unmarkedCopyStateOf(metadata.image(), topic) === "suspect" && activeMirrorOf(metadata.image(), topic) !== undefined
       ? Effect.void
       : conflict(`the topic ${name} exists and is not a connector's`)
   })

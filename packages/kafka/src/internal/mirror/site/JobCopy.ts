@@ -178,7 +178,8 @@ export class JobCopy {
     const isCopied = async ({ endOffset, partition, topic }: SourceEnd) => {
       const local = context.copiedTopics().get(topic)?.topic
       if (local === undefined || !this.follows(topic, source)) return true
-      return partition < local.partitions && (await copiedEndOf(context, local, partition)) >= endOffset
+      // An offline partition holds back only the jobs that write to it.
+      return partition < local.partitions && (await copiedEndOf(context, local, partition).catch(() => -1)) >= endOffset
     }
     return this.pending.release(isCopied, (reports, version) => this.store(reports, source, version))
   }
