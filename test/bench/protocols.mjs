@@ -76,6 +76,7 @@ const parts = {
       mqttRate("qos0-pairs", "10 pairs, QoS 0", "QoS 0"),
       mqttRate("qos1-pairs", "10 pairs, QoS 1", "QoS 1"),
       mqttRate("qos1-devices", "2,000 pairs, QoS 1, one message in flight", "4,000 connections"),
+      mqttRate("qos1-one-pair", "one pair, QoS 1, one message in flight", "one pair"),
       mqttRate("qos1-large", "10 pairs, QoS 1, 1 KiB", "1 KiB messages"),
       mqttRate("qos1-tls", "10 pairs, QoS 1, 1 KiB, TLS", "TLS"),
       mqttRate("persistent", "100 publishers, 10 persistent sessions, QoS 1", "persistent sessions"),
@@ -91,10 +92,13 @@ const parts = {
     bench: benchKafka,
     peers: ["kafka"],
     hasEarlierBuild: true,
-    durability: "EffectMQ syncs to disk before it acknowledges, which is its default. Apache Kafka by default does not.",
+    durability:
+      "Unless a row says otherwise, EffectMQ syncs to disk before it acknowledges, which is its default. Apache Kafka by default does not.",
     rows: [
       kafkaRate("produce-large", "produce 1 KiB records in batches of 1 MB", "producing large batches"),
       kafkaRate("produce-small", "produce 100-byte records, default batching", "producing small records"),
+      kafkaRate("produce-synced", "100-byte records, both brokers sync", "small records, both synced"),
+      kafkaRate("produce-unsynced", "100-byte records, neither broker syncs", "small records, neither synced"),
       kafkaRate("consume-large", "consume 1 KiB records", "consuming 1 KiB records"),
       kafkaRate("consume-small", "consume 100-byte records", "consuming small records"),
       kafkaRate("produce-keyed", "produce 256-byte records with keys and lz4 to 24 partitions", "producing keyed records"),
@@ -122,9 +126,10 @@ const parts = {
     title: "Kafka and AMQP, three replicas",
     bench: benchReplication,
     peers: ["kafka", "rabbitmq"],
-    durability: "EffectMQ and RabbitMQ sync to disk on a majority before they acknowledge. Apache Kafka does not sync.",
+    durability: "EffectMQ and RabbitMQ sync to disk on a majority before they acknowledge. Apache Kafka by default does not.",
     rows: [
       replicatedRate("kafka", "produce 1 KiB records in batches of 1 MB, `acks=all`", "producing to Kafka topics", "kafka"),
+      replicatedRate("kafka-synced", "1 KiB records, and Apache Kafka syncs too", "producing with syncs", "kafka"),
       replicatedRate("amqp", "10 quorum queues, confirms and acks", "quorum queues", "rabbitmq")
     ]
   }

@@ -5,6 +5,7 @@
  * The caches are emptied before the heap counts as nearly full.
  */
 import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from "node:perf_hooks"
+import process from "node:process"
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8"
 import { measureMemory } from "node:vm"
 import { cachePeriodMs, emptyCaches, expireCaches } from "@effectmq/schemas/limits/ProcessCaches"
@@ -71,12 +72,20 @@ export const memoryHigh = "memory-high"
 export const heapProblem = ({ limitBytes, liveBytes }: HeapUse): string =>
   `the heap holds ${Math.round(liveBytes / mebibyte)} MiB, ${Math.round((100 * liveBytes) / limitBytes)} % of its limit: raise it with NODE_OPTIONS=--max-old-space-size`
 
-/** V8's limit includes three semi-spaces for young objects, of 16 MiB by default. Data that stays cannot use them. */
+/** The value of the last `--max-old-space-size`, if there is one. */
+const givenLimitBytes = (): number | undefined => {
+  const options = [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ")
+  return Number([...options.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1]) * mebibyte || undefined
+}
+
+/** V8's limit includes three semi-spaces for young objects, which lasting data cannot use. They take up to 48 MiB until Node 22, and up to 192 MiB later. */
 const measure = (): HeapUse => {
   const { heap_size_limit: total, used_heap_size: used } = getHeapStatistics()
   const young = getHeapSpaceStatistics().find(({ space_name }) => space_name === "new_space")
-  const reserved = Math.max(48 * mebibyte, 1.5 * (young?.space_size ?? 0))
-  return { liveBytes: used - (young?.space_used_size ?? 0), limitBytes: Math.max(total - reserved, total / 2) }
+  const usualReserve = Number.parseInt(process.versions.node, 10) > 22 ? Math.min(192 * mebibyte, total / 10) : 0
+  const reserved = Math.max(48 * mebibyte, usualReserve, 1.5 * (young?.space_size ?? 0))
+  const limitBytes = Math.min(givenLimitBytes() ?? total, Math.max(total - reserved, total / 2))
+  return { liveBytes: used - (young?.space_used_size ?? 0), limitBytes }
 }
 
 /** The pause before a collection is requested grows with the heap, as the cost of that collection does. */

@@ -38,6 +38,7 @@ export const requestLineOf = (route: RouteName, { params = {}, query = {} }: Any
   const [method, pattern] = methodAndPathOf(route)
   const path = pattern.replace(/:(\w+)/g, (_, name: string) => encodeURIComponent(params[name]))
   const search = new URLSearchParams()
-  for (const [name, value] of Object.entries(query)) if (value !== undefined) search.set(name, String(value))
+  for (const [name, value] of Object.entries(query))
+    for (const one of [value].flat()) if (one !== undefined) search.append(name, String(one))
   return { method, path: search.size === 0 ? path : `${path}?${search}` }
 }

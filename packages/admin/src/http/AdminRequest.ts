@@ -240,12 +240,19 @@ export const ok = <A>(value: A): Answer<A> => json(value, 200)
  * As `ok` for a list that may be long. Its items are converted and serialised while the client reads, which may be after the route has
  * returned. A failure after the first 256 KiB closes the connection. `weightOf` tells for how many items one counts that contains lists itself.
  */
-export const okList = <A, E = never, B = A>(
-  items: Items<A, E>,
-  convert?: (item: A) => B,
-  weightOf?: (item: A) => number
-): Effect.Effect<Answer<ReadonlyArray<B>>, E> =>
-  Effect.map(firstPortionOf(encodeList(items, convert ?? ((item) => item), 0, weightOf)), responseOf)
+export const okList: {
+  <A, E = never, B = A>(
+    items: Items<A, E>,
+    convert?: (item: A) => B,
+    weightOf?: (item: A) => number
+  ): Effect.Effect<Answer<ReadonlyArray<B>>, E>
+  <A, E = never>(
+    items: Items<A, E>,
+    convert: (item: A) => unknown,
+    weightOf?: (item: A) => number
+  ): Effect.Effect<Answer<ReadonlyArray<unknown>>, E>
+} = <A, E>(items: Items<A, E>, convert: (item: A) => unknown = (item) => item, weightOf?: (item: A) => number) =>
+  Effect.map(firstPortionOf(encodeList(items, convert, 0, weightOf)), responseOf)
 
 type Collected<A> = { [K in keyof A]: A[K] extends Stream<infer Item, unknown> ? ReadonlyArray<Item> : A[K] }
 

@@ -2,11 +2,11 @@
  * `effectmq group`: consumer groups of Kafka clients.
  */
 import { assignmentText } from "@effectmq/schemas/admin/groupPartitions"
-import { type GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
+import type { GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call, callAs } from "../AdminClient.js"
+import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import { confirmLoss, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
@@ -96,10 +96,7 @@ const reset = Command.make(
         options,
         `This replaces the offsets of the group ${options.name}, so its consumers skip or repeat messages.`
       )
-      yield* show(
-        options.json,
-        yield* callAs(options, "POST /groups/:group/reset", { params: { group: options.name }, body }, GroupView)
-      )
+      yield* show(options.json, yield* call(options, "POST /groups/:group/reset", { params: { group: options.name }, body }))
     })
 ).pipe(Command.withDescription("reset a group's offsets; its consumers must be stopped"))
 
