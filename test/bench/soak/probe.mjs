@@ -5,14 +5,24 @@
  * `/usage` forces no collection, because that would lower the resident memory. Live memory is the lowest use since the last full collection.
  */
 import { createServer } from "node:http"
+import { Session } from "node:inspector"
 import { constants, PerformanceObserver } from "node:perf_hooks"
 import { setTimeout as sleep } from "node:timers/promises"
 import { setFlagsFromString, writeHeapSnapshot } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { isMainThread } from "node:worker_threads"
 
+/** The debugger indexes the lines of each script. Without that index, a snapshot on Node 20 scans the whole bundle for each function. */
+const indexLines = () => {
+  const session = new Session()
+  session.connect()
+  session.post("Debugger.enable")
+  session.disconnect()
+}
+
 /** The finalizers of a collection run after it, and release more. */
 const snapshot = async () => {
+  indexLines()
   setFlagsFromString("--expose-gc")
   runInNewContext("gc")()
   await sleep(500)
