@@ -32,6 +32,8 @@ const histories = [
 
 /** Bounded memory whose size follows the traffic or its peak. It varies by more than a round may add. */
 const workingMemory = [
+  // The batches of live shards that wait for a checkpoint, which starts only at 1 MiB. A removed shard would itself be counted.
+  "BatchTail.#batches",
   // Free buffers.
   "Context.freeBySize",
   "Context.freeSmall",

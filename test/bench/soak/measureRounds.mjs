@@ -8,7 +8,7 @@ import { Heap } from "./Heap.mjs"
 import { kinds, liveOnce, namePattern } from "./kinds.mjs"
 import { startSite } from "./Site.mjs"
 
-/** The longest time for which a cache, a protocol or the wait for a checkpoint keeps the state of a removed object. */
+/** The longest time for which a cache, a protocol or a tenant's retirement keeps the state of a removed object. */
 const keptMs = 135_000
 
 export const measureRounds = async ({ countPerKind, ignoredFields, nodeCount }) => {
