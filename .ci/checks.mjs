@@ -108,9 +108,10 @@ const otherFolders = ["schemas/", "packages/", "services/", ...rings.map(({ name
 
 const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxForks=2"]
 
-/** The simulator's sandbox and the TCP carrier use internals of Node. A file that is named runs whatever its tier. */
+/** The simulator's sandbox, the TCP carrier and the heap's limit depend on internals of Node. A file that is named runs whatever its tier. */
 const dependsOnNode = [
   ...["EntryFiles", "LikeNode", "Sandbox", "VirtualHost", "VirtualWorld"].map((name) => `packages/testing/test/${name}.test.ts`),
+  "packages/metrics/test/HeapWatch.test.ts",
   "packages/network/test/TcpCarrier.test.ts",
   "test/conformance/restartCheck.test.ts"
 ]
