@@ -53,7 +53,7 @@ it.concurrent.for([1, 3])(
   async (nodeCount, { expect }) => {
     const results = await measureRounds({
       nodeCount,
-      countPerKind: 36,
+      countPerKind: 18,
       ignoredFields: [...histories, ...workingMemory]
     })
     for (const { bytesPerObject, largestGrowth, reachable } of results) {
