@@ -16,15 +16,11 @@ export interface Message extends Promised {
   readonly label: string
   readonly number: number
   readonly sentMs: number
-  /** How much too early it may arrive. */
-  readonly clockLagMs: number
   isAcknowledged: boolean
 }
 
 export class Ledger {
   readonly messages = new Map<string, Message>()
-  /** How far the time of a single node may be behind. A correction of its clock shortens delays by that much. */
-  clockLagMs = 0
 
   constructor(
     readonly world: VirtualWorld,
@@ -33,14 +29,7 @@ export class Ledger {
 
   send(publisher: string, promised: Promised): Message {
     const number = this.messages.size
-    const message = {
-      ...promised,
-      label: `${publisher}#${number}`,
-      number,
-      sentMs: this.world.nowMs,
-      clockLagMs: this.clockLagMs,
-      isAcknowledged: false
-    }
+    const message = { ...promised, label: `${publisher}#${number}`, number, sentMs: this.world.nowMs, isAcknowledged: false }
     this.messages.set(message.label, message)
     return message
   }
@@ -78,8 +67,7 @@ export class Receiver {
     if (message === undefined || !this.destinations.includes(message.destination))
       return violation(`${this.name} got ${label}, which nobody sent to it`)
     if (isOnce && message.isOnce === true && this.arrived.has(message)) violation(`${this.name} got ${describe(message)} twice`)
-    if (world.nowMs + 1 + message.clockLagMs < message.sentMs + (message.delayMs ?? 0))
-      violation(`${this.name} got ${describe(message)} early`)
+    if (world.nowMs + 1 < message.sentMs + (message.delayMs ?? 0)) violation(`${this.name} got ${describe(message)} early`)
     if (isRedelivered && !this.arrived.has(message)) this.redelivered.add(message)
     this.arrived.add(message)
   }

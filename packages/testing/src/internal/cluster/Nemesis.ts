@@ -192,20 +192,15 @@ export class Nemesis {
 
   /** The clock is wrong by more than the default retention, in a running process or from its start. One clock is wrong at a time. */
   private async wrongClock(node: ClusterNode, lasts: () => Promise<void>): Promise<void> {
-    const { ledger, nodes, random } = this.run
+    const { random } = this.run
     if ([...this.troubled.values()].filter((kind) => kind === "wrongClock").length > 1) return
     const byMs = random.pick([8, 8, 400, -8]) * 86_400_000
     // A single node can distrust its clock only if it has run with a sound one before.
-    if (random.chance(0.4) && node.services !== undefined) {
-      await node.stop()
-      // With a clock that is behind, it cannot know how long the restart took.
-      if (byMs < 0 && nodes.length === 1) ledger.clockLagMs = 500
-    }
+    if (random.chance(0.4) && node.services !== undefined) await node.stop()
     node.process.jumpClock(byMs)
     node.start()
     await lasts()
     node.process.jumpClock(-byMs)
-    ledger.clockLagMs = 0
   }
 
   private takeDiskLoss({ roles }: ClusterNode): boolean {
