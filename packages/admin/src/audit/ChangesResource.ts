@@ -1,5 +1,5 @@
 /**
- * `/changes`: what was changed of late, and by whom.
+ * `/changes`: the recent changes and their authors.
  */
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { RecentChanges } from "@effectmq/security/RecentChanges"
