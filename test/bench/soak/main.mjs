@@ -149,7 +149,7 @@ export const benchSoak = async ({ chosen = kinds, flags, machine, say, write }) 
   const drawn = curves.map((curve) => ({ ...curve, points: pointsOf(curve.key) }))
   const counts = `${run.objects} objects, ${run.messages} steady messages, ${run.failures} failures`
   const caption = `${nodeCount === 1 ? "One node" : `The highest of ${nodeCount} nodes`}: ${counts}. Measured ${new Date().toISOString().slice(0, 10)}; ${machine}.`
-  const file = join(write ? fileURLToPath(new URL("../../../docs/how-to", import.meta.url)) : tmpdir(), `soak-${nodeCount}.svg`)
+  const file = join(write ? fileURLToPath(new URL("../../../docs/plots", import.meta.url)) : tmpdir(), `soak-${nodeCount}.svg`)
   writeFileSync(file, plot(drawn, minutes, caption))
   const verdicts = drawn.map((curve) => judge(curve, minutes))
   say(
