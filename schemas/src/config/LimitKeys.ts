@@ -12,7 +12,7 @@ const metadataCount = (doc: string, fallback: number, max: number, min = 1) =>
     fallback,
     min,
     max,
-    doc: `${doc}. A value above the default has no effect while a node runs a release before 0.8.0. The value on the metadata leader applies.`
+    doc: `${doc}. The value on the metadata leader applies.`
   })
 
 /** The broker's own work depends on this room, so the limit cannot be set below its default. */
@@ -81,19 +81,19 @@ export const limitKeys = {
     fallback: 1_000_000,
     min: 1,
     max: 5_000_000,
-    doc: "Maximum number of users of a tenant, including devices. At most 100,000 are allowed while a node runs a release before 0.8.0. The value on the metadata leader applies."
+    doc: "Maximum number of users of a tenant, including devices. The value on the metadata leader applies."
   }),
   "limits.tenant.aclRulesMax": integer({
     fallback: 100_000,
     min: 1,
     max: 1_000_000,
-    doc: "Maximum number of ACL rules of a tenant. At most 10,000 are allowed while a node runs a release before 0.8.0. The value on the metadata leader applies."
+    doc: "Maximum number of ACL rules of a tenant. The value on the metadata leader applies."
   }),
   "limits.tenant.amqpDefinitionsMax": integer({
     fallback: 1_200_000,
     min: 1,
     max: 10_000_000,
-    doc: "Maximum number of durable exchanges, queues, bindings and policies of a virtual host, less half of those of all other virtual hosts. At most 200,000 are allowed while a node runs a release before 0.8.0. The value on the metadata leader applies."
+    doc: "Maximum number of durable exchanges, queues, bindings and policies of a virtual host, less half of those of all other virtual hosts. The value on the metadata leader applies."
   }),
   "limits.tenant.topicsMax": metadataCount("Maximum number of stored topics of a tenant", 100_000, 1_000_000),
   "limits.tenant.bansMax": metadataCount("Maximum number of bans of a tenant", 100_000, 1_000_000),

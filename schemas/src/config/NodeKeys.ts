@@ -54,7 +54,7 @@ export const nodeKeys = {
   }),
   "storage.sharedTails": flag({
     fallback: true,
-    doc: "Whether a node that writes a little to more than 1,024 partitions and queues keeps their latest records in one file, which makes checkpoints much faster. Releases before 0.8.0 refuse that file. See [Downgrading](upgrades.md#downgrading)."
+    doc: "Whether a node that writes a little to more than 1,024 partitions and queues keeps their latest records in one file, which makes checkpoints much faster."
   }),
   "storage.reserveBytes": integer({
     fallback: 256 * 1024 * 1024,
