@@ -155,6 +155,7 @@ export const longest = [
   "test/chaos/typedClient.test.ts",
   "test/clients/dashboardDetails.test.ts",
   "test/clients/dashboardMirrors.test.ts",
+  "test/conformance/mirror/ruleOutputs.test.ts",
   "test/conformance/mirror/takeover.test.ts",
   "test/clients/dashboardRocketMq.test.ts",
   "test/clients/hdfs.test.ts",

@@ -14,11 +14,14 @@ import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 import type { DestinationSources, SourcedAppend } from "./DestinationSources.js"
+import { CopiedSources } from "./internal/CopiedSources.js"
 import type { BatchSourceIds, SourceId } from "./SourceId.js"
 import type { Written } from "./StateTable.js"
 
 /** A plain `Shard` is one too: it ignores the ids, and stores repeats. */
 export interface SourcedShard extends Shard {
+  /** The ids that it has stored. */
+  readonly sources?: DestinationSources
   /** The result is only a lower bound of the base offset, or -1 for a refusal. `done` gets the base offset -1 if a record was left out. */
   append(batch: Uint8Array, done: AppendCallback, sourceIds?: BatchSourceIds): number
 }
@@ -49,17 +52,25 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
   /** How many batches have begun to wait, and how many have ended it. */
   private enteredCount = 0
   private leftCount = 0
+  private copied: CopiedSources | undefined
 
   private constructor(
     shard: Shard,
     private readonly engineName: string,
-    private readonly sources: DestinationSources
+    readonly sources: DestinationSources,
+    private readonly copiedUntil: () => number
   ) {
     super(shard, shard.id)
   }
 
-  static open(shard: Shard, engineName: string, sources: DestinationSources): Effect.Effect<DeduplicatingShard, StorageError> {
-    return Effect.map(sources.recover(shard, true), () => new DeduplicatingShard(shard, engineName, sources))
+  /** `copiedUntil` returns the end of the records that a mirror has copied, once it has ended, and otherwise 0. */
+  static open(
+    shard: Shard,
+    engineName: string,
+    sources: DestinationSources,
+    copiedUntil = () => 0
+  ): Effect.Effect<DeduplicatingShard, StorageError> {
+    return Effect.map(sources.recover(shard, true), () => new DeduplicatingShard(shard, engineName, sources, copiedUntil))
   }
 
   /** Succeeds when every batch that is waiting now has reached the shard or has failed. */
@@ -79,12 +90,15 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
     }
     if (sourceIds === undefined) return this.submit({ batch, done, sourced: undefined })
     const { sources } = this
+    const until = this.copiedUntil()
+    if (until !== this.copied?.until) this.copied = until === 0 ? undefined : new CopiedSources(sources.batchesByNumber, until)
     const fresh: Array<SourceId> = []
     const repeats = new Set<number>()
     for (const [index, sourceId] of sourceIds.entries()) {
       if (sourceId === undefined) continue
-      if (sources.isRepeat(sourceId)) repeats.add(index)
+      if (sources.isRepeat(sourceId) && this.copied?.isOvertaken(sourceId) !== true) repeats.add(index)
       else {
+        this.copied?.noteOwn(sourceId)
         sources.claim(sourceId)
         fresh.push(sourceId)
       }

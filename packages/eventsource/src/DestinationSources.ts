@@ -42,6 +42,9 @@ export interface SourcedAppend {
   isReady: boolean
 }
 
+/** The ids of a stored batch. `offset` is the offset that follows the batch. */
+export type StoredSources = Readonly<Omit<SourceBatch, "state">>
+
 /** In memory, a batch costs about as much as this many ids. */
 const batchWeight = 2
 const volatileIdsMax = 1024
@@ -95,6 +98,8 @@ export class DestinationSources {
   private volatile: SourceBatch | undefined
   /** Stored batches that the table still shows as doubtful. Numbered ids are usually released so soon that their mark is never written. */
   private unmarked: Map<number, SourceBatch> | undefined
+  /** It exists only once a mirror has asked for ids. */
+  private storedByEnd: Map<number, SourceBatch> | undefined
 
   constructor(
     readonly name: string,
@@ -125,6 +130,8 @@ export class DestinationSources {
 
   /** The message is about to be stored. Either `begin` or `release` must follow. */
   claim(sourceId: SourceId): void {
+    // A copied id can be claimed, and then counts only if this append succeeds.
+    this.storedIds.delete(sourceId)
     this.waitersById.set(sourceId, undefined)
   }
 
@@ -176,6 +183,32 @@ export class DestinationSources {
       if (error.isOutcomeUnknown !== true) this.remove(number)
     }
     this.release(batch.sourceIds, error)
+  }
+
+  /** The stored batches whose end offsets are in this inclusive range. It takes one step for each offset. */
+  storedBetween(firstEnd: number, lastEnd: number): ReadonlyArray<StoredSources> {
+    if (this.storedByEnd === undefined) {
+      this.storedByEnd = new Map()
+      for (const batch of this.batchesByNumber.values()) if (batch.state === "stored") this.storedByEnd.set(batch.offset, batch)
+    }
+    const found: Array<StoredSources> = []
+    for (let offset = firstEnd; offset <= lastEnd; offset++) {
+      const batch = this.storedByEnd.get(offset)
+      if (batch !== undefined) found.push(batch)
+    }
+    return found
+  }
+
+  /** Stores the ids of batches that a mirror has copied into the shard. The batches must be committed. */
+  adopt(copied: ReadonlyArray<StoredSources>): void {
+    for (const { crc, offset, sourceIds } of copied) {
+      const batch: SourceBatch = { state: "stored", offset, crc, sourceIds }
+      const number = this.store.nextNumber()
+      this.put(number, batch)
+      this.store.write(this.name, number, batch)
+    }
+    this.store.keepWithinLimits(this)
+    this.store.flush()
   }
 
   /** To be called before records are removed from the shard, where `recover` would no longer find them. */
@@ -246,8 +279,12 @@ export class DestinationSources {
     if (before !== undefined && before !== batch && (before.state === "stored" || before.state === "volatile")) {
       for (const sourceId of before.sourceIds) this.storedIds.delete(sourceId)
       if (before === this.volatile) this.volatile = undefined
+      if (this.storedByEnd?.get(before.offset) === before) this.storedByEnd.delete(before.offset)
     }
-    if (batch?.state === "stored") for (const sourceId of batch.sourceIds) this.storedIds.add(sourceId)
+    if (batch?.state === "stored") {
+      for (const sourceId of batch.sourceIds) this.storedIds.add(sourceId)
+      this.storedByEnd?.set(batch.offset, batch)
+    }
     this.resize((batch === undefined ? 0 : weightOf(batch)) - (before === undefined ? 0 : weightOf(before)))
   }
 

@@ -19,6 +19,33 @@ export type BatchSourceIds = ReadonlyArray<SourceId | undefined>
 export const sourceIdOf = (...parts: ReadonlyArray<string | number>): SourceId =>
   createHash("sha256").update(JSON.stringify(parts)).digest().toString("latin1", 0, sourceIdBytes)
 
+const [sequenceStart, positionStart] = [8, 12]
+
+/**
+ * Makes the ids of a sender that passes its messages on in the order of their positions, and that a second site can take over. Such an id has
+ * 8 bytes of a hash of all parts, 4 of a hash of the sequence's name, and the low 4 bytes of the position.
+ */
+export const sequenceOfIds = (...name: ReadonlyArray<string>) => {
+  const sequence = sourceIdOf(...name).slice(sequenceStart, positionStart)
+  return (position: number, ...parts: ReadonlyArray<string>): SourceId => {
+    const bytes = createHash("sha256")
+      .update(JSON.stringify([name, position, parts]))
+      .digest()
+    bytes.write(sequence, sequenceStart, "latin1")
+    bytes.writeInt32BE(position | 0, positionStart)
+    return bytes.toString("latin1", 0, sourceIdBytes)
+  }
+}
+
+const int32At = (id: SourceId, at: number): number =>
+  (id.charCodeAt(at) << 24) | (id.charCodeAt(at + 1) << 16) | (id.charCodeAt(at + 2) << 8) | id.charCodeAt(at + 3)
+
+/** Reads an id of `sequenceOfIds`. For other ids, both numbers are arbitrary. */
+export const placeInSequenceOf = (id: SourceId) => ({
+  sequence: int32At(id, sequenceStart),
+  position: int32At(id, positionStart)
+})
+
 /** For ids that come from another node or from a program. */
 export const isSourceId = (value: unknown): value is SourceId =>
   typeof value === "string" && value.length === sourceIdBytes && !/[\u0100-\uffff]/.test(value)

@@ -10,13 +10,19 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { DeduplicatingShard } from "../src/DeduplicatingShard.js"
-import { sourceIdOf } from "../src/SourceId.js"
+import { sequenceOfIds, sourceIdOf } from "../src/SourceId.js"
 import { type SourceLimits, SourceTable } from "../src/SourceTable.js"
 
 const tableId = { tenant: "default", topic: "__effectmq_sources_partitions", partition: 0 }
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
 
-const open = async (ids = new ManualShard(tableId), data = new ManualShard(), engineName = "file", limits?: SourceLimits) => {
+const open = async (
+  ids = new ManualShard(tableId),
+  data = new ManualShard(),
+  engineName = "file",
+  limits?: SourceLimits,
+  { copiedUntil, idOf } = { copiedUntil: () => 0, idOf: (value: string) => sourceIdOf(value) }
+) => {
   const time = new ManualTime()
   const engine = {
     name: "file",
@@ -24,13 +30,13 @@ const open = async (ids = new ManualShard(tableId), data = new ManualShard(), en
     open: () => Effect.succeed(ids)
   } as unknown as ShardEngineService
   const table = await Effect.runPromise(SourceTable.open({ engine, of: "partitions", time, run: Effect.runFork, limits }))
-  const shard = await Effect.runPromise(DeduplicatingShard.open(data, engineName, table.destination("t")))
+  const shard = await Effect.runPromise(DeduplicatingShard.open(data, engineName, table.destination("t"), copiedUntil))
   const answers: Array<string> = []
   /** A value in upper case has no source id. All other values are stored as the same bytes if `isAlike`. */
   const append = (values: string, isAlike = false) => {
     const builder = new RecordBatchBuilder()
     for (const value of values) builder.append(1, undefined, Buffer.from(isAlike ? "x" : value))
-    const sourceIds = [...values].map((value) => (value === value.toUpperCase() ? undefined : sourceIdOf(value)))
+    const sourceIds = [...values].map((value) => (value === value.toUpperCase() ? undefined : idOf(value)))
     shard.append(builder.finish(), (error) => answers.push(`${values} ${error === undefined ? "stored" : "failed"}`), sourceIds)
   }
   const settle = async () => {
@@ -224,4 +230,34 @@ it("a destination keeps its latest ids, and a busy one does not displace those o
   for (let number = 0; number < 1000; number++) table.destination(`busy${number % 5}`).remember(sourceIdOf(number))
   expect(table.destination("quiet").isRepeat(sourceIdOf("quiet"))).toBe(true)
   expect(table.destinations().reduce((sum, one) => sum + one.weight, 0)).toBeLessThanOrEqual(66)
+})
+
+/** A partition that has copied `abc` from another site, with the ids of the `known` values. */
+const afterFailover = async (known: string) => {
+  const [ids, data, idAt] = [new ManualShard(tableId), new ManualShard(), sequenceOfIds("rule")]
+  const site = { idOf: (value: string) => idAt(value.charCodeAt(0)), copiedUntil: () => 3 }
+  const source = await open(undefined, data, "file", undefined, site)
+  for (const value of "abc") source.append(value)
+  await source.settle()
+  const restart = () => open(ids, data, "file", undefined, site)
+  const copy = await restart()
+  const stored = source.table.destination("t").storedBetween(1, 3)
+  copy.table.destination("t").adopt(stored.filter((_, index) => known.includes("abc"[index])))
+  await copy.settle()
+  return restart
+}
+
+it.each([
+  ["abc", "abcd"],
+  ["bc", "abcabcd"],
+  ["ac", "abcbcd"]
+])("with the copied ids of %s, repeats never put an old message last, also across restarts", async (known, expected) => {
+  const restart = await afterFailover(known)
+  for (const repeated of ["ab", "abcd", "abcd"]) {
+    const { append, settle } = await restart()
+    append(repeated)
+    append(repeated)
+    await settle()
+  }
+  expect((await restart()).values()).toBe(expected)
 })

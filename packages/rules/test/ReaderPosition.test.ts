@@ -16,7 +16,7 @@ import { ReaderPosition } from "../src/internal/ReaderPosition.js"
 
 const run = Effect.runPromise
 
-type TestSink = Pick<Sink, "namesRecords" | "position" | "targetId">
+type TestSink = Pick<Sink, "namesRecords" | "position" | "sharesIds" | "targetId">
 
 /** A log with the id 51, and a sink that stores a position for each log id, as PostgreSQL does. */
 const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
@@ -206,4 +206,12 @@ it.each([
   Object.assign(log, { end: 100, isShared })
   await (await open(100))({ namesRecords: true })
   expect(checksumsFrom()).toBe(expected)
+})
+
+it("outputs get shared ids only after the records that an earlier release may have read", async () => {
+  const { nodesById, open } = await world()
+  const sharedIdsFrom = async (end: number) => (await (await open(end))({ sharesIds: true })).sharedIdsFrom
+  expect(await sharedIdsFrom(100)).toBeUndefined()
+  for (const node of nodesById.values()) node.version = "0.9.0"
+  for (const end of [200, 300]) expect(await sharedIdsFrom(end)).toBe(200)
 })

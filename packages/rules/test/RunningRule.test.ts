@@ -1,3 +1,4 @@
+import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import type { Content, QueueConsumer } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -8,6 +9,7 @@ import { Tally } from "../src/core/Tally.js"
 import type { LogRecord, Outcomes } from "../src/internal/Connector.js"
 import { EventQueue } from "../src/internal/EventQueue.js"
 import type { Job } from "../src/internal/Job.js"
+import { outputIdsIn, sharedRunOf } from "../src/internal/outputIds.js"
 import { type Origin, RunningRule } from "../src/internal/RunningRule.js"
 
 const hostWith = (bytesMax: number) => ({
@@ -36,7 +38,7 @@ const sourceIdsOf = async (
   const actions = topics.map((topic) => ({ to: "topic", topic }) as const)
   const rule = new RunningRule(job, new CompiledRule({ sql: `SELECT ${fields} FROM "$topics/in"`, actions, run }))
   const record = { topic: "in", partition: 0, offset, timestampMs, value: Buffer.from("{}"), headers: [] } as unknown as LogRecord
-  const batch = { name: "in", logId, partition: 0, from: offset, records: [record] }
+  const batch = { name: "in", logId, partition: 0, from: offset, sharedIdsFrom: 0, records: [record] }
   const { sink } = rule.connector([], () => false)
   if (sink !== undefined) await Effect.runPromise(sink.send(batch, { skipped: () => undefined } as unknown as Outcomes))
   return sourceIds
@@ -179,4 +181,13 @@ it("a message does not overtake one that has just been given room", async () => 
   rule["room"].giveBack(20_000)
   act(1)
   expect(await payloads()).toEqual([0, 1])
+})
+
+it("a second site derives the ids from the shared run, and older records keep the ids of earlier releases", () => {
+  const record = { offset: 7, timestampMs: 5 } as LogRecord
+  const idOf = (ownRun: string, sharedIdsFrom: number, run?: string) =>
+    outputIdsIn({ name: "in", logId: "1", partition: 0, from: 0, records: [], sharedIdsFrom, run }, ownRun)(record)("key")
+  expect(idOf("b", 0, sharedRunOf("a"))).toBe(idOf("a", 7))
+  expect(idOf("b", 0)).not.toBe(idOf("a", 7))
+  expect(idOf("a", 8)).toBe(sourceIdOf("rule", "a/1/in/0/7/5/", "key"))
 })

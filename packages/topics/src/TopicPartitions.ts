@@ -56,7 +56,7 @@ export interface TopicPartitionsService {
    * is repeated without a time limit, instead of failing with an unknown outcome.
    */
   appender(topic: Topic, partition: number, needsOutcome?: () => boolean): SourcedShard
-  /** For a partition of which `has` is true: its open shard as one that leaves out repeats. Without this member, repeats are stored. */
+  /** For a local partition: its open shard as one that leaves out repeats. Without this member, repeats are stored. */
   deduplicate?(topic: Topic, partition: number, shard: Shard): Effect.Effect<SourcedShard, StorageError>
   /** A shard for reading from the owner of the partition. Its offsets are those at the time of this call. */
   look(topic: Topic, partition: number): Effect.Effect<Shard, StorageError>
@@ -333,6 +333,11 @@ const make = Effect.gen(function* () {
         })
       ),
     readsAt: (shardGroupId) => (clusterHas(metadata.image(), "partition-fetch") ? readsAt(shardGroupId) : undefined),
+    deduplicate: (topic, partition, shard) => {
+      for (const [groupId, deduplicate] of deduplicateByGroup)
+        if (has(metadata.image(), groupId, topic, partition)) return deduplicate(topic, partition, shard)
+      return Effect.succeed(shard)
+    },
     appender: (topic, partition, needsOutcome) => {
       const id = idOf(topic, partition)
       return new RemoteShard(id, callsOf(id, needsOutcome), run)

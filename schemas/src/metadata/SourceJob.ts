@@ -11,7 +11,7 @@ export const JobPosition = Schema.Struct({
   offset,
   /** The name of the log in the job's target. It becomes a part of file names. */
   logId: Schema.String.pipe(Schema.pattern(/^\d{1,64}$/)),
-  /** Only for the connectors whose target knows their run. */
+  /** The run of a connector whose target knows it, or a digest of the secret run of a rule. */
   run: Schema.optional(Schema.String.pipe(Schema.pattern(/^[\da-f]{1,32}$/))),
   checksumsFrom: Schema.optional(offset),
   /** For a connector that copies a remote Kafka topic: the last record that it has copied. */

@@ -104,12 +104,15 @@ describe("a second site", { timeout: 90_000 }, () => {
   })
 
   it("tells a client nothing about the subjects and topics that it may not read", async () => {
-    await a.admin("PUT", "acl/rules/closed", { effect: "deny", who: {}, action: "subscribe", filter: "#" })
     const client = await RawKafkaClient.open(a.port)
     const ask = async (path: string) => {
       const resources = [{ resourceType: 2, resourceName: "__effectmq_site", configurationKeys: [path] }]
       return JSON.parse(atob((await client.call("DescribeConfigs", 4, { resources })).results[0].configs[0].value))
     }
+    expect(await ask("/sources/copies/0/0/20")).not.toEqual([])
+    expect(await ask("/sources/copies/0/x")).toEqual([])
+    await a.admin("PUT", "acl/rules/closed", { effect: "deny", who: {}, action: "subscribe", filter: "#" })
+    expect(await ask("/sources/copies/0/0/20")).toEqual([])
     expect(await ask("/registry/subjects?deleted=true")).toEqual([])
     expect(await ask("/registry/subjects/orders%2F%C3%A4%2Bx/versions/1")).toBeNull()
     expect(await ask("/jobs")).toEqual([{ id: expect.any(String), topic: "", positions: [], outputs: [], mayRepeat: true }])

@@ -3,6 +3,7 @@
  *
  * Invariant: a partition that is open belongs to the topic that the metadata has now; one made anew under an old name gets new ones.
  */
+import type { DestinationSources } from "@effectmq/eventsource/DestinationSources"
 import { acknowledgingOf, inSyncMinOf } from "./assignment.js"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { groupOf } from "@effectmq/metadata/core/Groups"
@@ -68,7 +69,7 @@ export class TenantTopics {
     private readonly metadata: MetadataService,
     private readonly groups: Activations<PartitionGroup>,
     /** Partitions that other nodes have. */
-    private readonly elsewhere?: Pick<TopicPartitionsService, "look" | "endsOf">
+    private readonly elsewhere?: Pick<TopicPartitionsService, "look" | "endsOf" | "deduplicate">
   ) {
     this.listed = new TopicList(tenant)
   }
@@ -218,6 +219,12 @@ export class TenantTopics {
   /** undefined where it is not open yet, or not there. */
   opened(name: string, index: number): Partition | undefined {
     return this.partitionsByTopic.get(name)?.[index]
+  }
+
+  /** The source ids by which an open partition recognises the messages that the broker passes on again. */
+  sourcesOf({ index, isClosed, shard, topic }: Partition): Effect.Effect<DestinationSources | undefined, StorageError> {
+    const sourced = isClosed ? undefined : this.elsewhere?.deduplicate?.(topic, index, shard)
+    return sourced === undefined ? Effect.succeed(undefined) : Effect.map(sourced, ({ sources }) => sources)
   }
 
   /** There must be such a partition. */

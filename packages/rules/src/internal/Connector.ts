@@ -84,6 +84,8 @@ export interface Batch extends Partition {
   readonly from: number
   /** For a sink that `namesRecords`: the ids of records from this offset on include a checksum. Undefined: none do. */
   readonly checksumsFrom?: number | undefined
+  /** For a sink that `sharesIds`: a second site can derive the source ids for the records from this offset on. Undefined: for none. */
+  readonly sharedIdsFrom?: number | undefined
   /** For a sink with `storedPosition`: the text to store with a position in this batch. Without an argument, with the end of the batch. */
   readonly evidenceAt?: ((until?: number) => string) | undefined
   readonly records: ReadonlyArray<LogRecord>
@@ -163,6 +165,8 @@ export interface Sink extends DeliveryLimits {
   readonly savesEachBatch?: boolean
   /** The target recognises a repeated record by an id, and cannot say which offsets it has. */
   readonly namesRecords?: boolean
+  /** Its outputs have source ids, which the same job at a second site must be able to derive. */
+  readonly sharesIds?: boolean
   /** Large batches: this lets only some of the node's be in memory at once. */
   readonly turns?: FairQueue
   /** Makes one attempt. `batch.records` are those that have no outcome yet, or the first of them. `batch.from` stays the same. */

@@ -15,6 +15,7 @@
  * | `<run>/first`           | the first offset that this target has to get again if it loses it |
  * | `<run>/taken`           | the offset after the last record that the sink has taken          |
  * | `<run>/checksums`       | the first offset whose record has a checksum in its id            |
+ * | `<run>/shared`          | the first offset whose output ids a second site can derive        |
  * | `<run>/handover`        | the id of the last `Handover` that the run has seen               |
  * | `<run>/inherited`       | the end of the records that have the names of the mirror's source |
  * | `<run>/successor`       | 1 if the run continues the one at the mirror's source             |
@@ -35,7 +36,18 @@ import { firstLifeOf, type LogLife } from "./LogLife.js"
 import { type Handover, handoverOf } from "./secondSite.js"
 import { type BatchEvidence, TargetHistory } from "./TargetHistory.js"
 
-type Key = "" | "/life" | "/fork" | "/target" | "/first" | "/taken" | "/checksums" | "/handover" | "/inherited" | "/successor"
+type Key =
+  | ""
+  | "/life"
+  | "/fork"
+  | "/target"
+  | "/first"
+  | "/taken"
+  | "/checksums"
+  | "/shared"
+  | "/handover"
+  | "/inherited"
+  | "/successor"
 
 export interface ReadLog {
   readonly topic: () => Topic
@@ -60,7 +72,7 @@ export class ReaderPosition {
 
   constructor(
     private readonly job: Job,
-    private readonly sink: Pick<Sink, "namesRecords" | "position" | "ranges" | "storedPosition" | "targetId">,
+    private readonly sink: Pick<Sink, "namesRecords" | "position" | "ranges" | "sharesIds" | "storedPosition" | "targetId">,
     private readonly log: ReadLog
   ) {
     this.isOwn = job.kind === "connector" && log.topic().name === ownTopicOf(job.name)
@@ -84,6 +96,10 @@ export class ReaderPosition {
     return this.checksumsIn(this.branch)
   }
 
+  get sharedIdsFrom(): number | undefined {
+    return this.branch.isInherited === true ? 0 : this.get("/shared")
+  }
+
   /** For the same job at a second site. */
   report(): JobPosition {
     const branch = this.branchAt(this.offset)
@@ -101,13 +117,15 @@ export class ReaderPosition {
       const isSameLife = (lifeBefore ?? (stored === undefined ? life.id : firstLifeOf(topic()))) === life.id
       this.offset = stored ?? this.startOffset() ?? shard.startOffset()
       this.taken = this.get("/taken")
+      const isNew = stored === undefined && lifeBefore === undefined
+      if ((isNew || !isSameLife) && this.mayShareIds()) this.set("/shared", 0)
       this.set("/life", life.id)
       if (!isSameLife) this.goBack(Math.min(this.offset, shard.startOffset()), "was emptied")
       // A reader that has not run here yet took its start offset when it was defined.
-      const isNew = stored === undefined && lifeBefore === undefined
       this.followForks(isNew ? (settings.revision ?? 0) : 0)
       const hasTakenOver = this.takeOver()
       yield* this.beginChecksums(isNew)
+      yield* this.beginSharedIds()
       if (this.offset > shard.committedOffset()) {
         if (stored !== undefined && (yield* life.forkIfUnreached(this.offset))) this.followForks(0)
         this.offset = Math.min(this.offset, topic().engine === "memory" ? shard.startOffset() : shard.committedOffset())
@@ -147,6 +165,7 @@ export class ReaderPosition {
       if (this.target !== undefined) yield* life.recordOpenings()
       yield* life.expose(until)
       yield* this.beginChecksums(false)
+      yield* this.beginSharedIds()
       if (this.sink.namesRecords === true && this.checksumsFrom === undefined) life.namedUntil = Math.max(life.namedUntil, until)
       if ((this.sink.ranges ?? this.sink.position) === undefined) return
       // A claim or a position must not outlast the anchor of a log in memory, nor the first offset of its target.
@@ -258,6 +277,19 @@ export class ReaderPosition {
     return Effect.ignore(log.positions.store(log.topic().topicId, log.shard.id.partition, from, `${job.settings.run}/checksums`))
   }
 
+  private mayShareIds(): boolean {
+    return this.sink.sharesIds === true && clusterHas(this.job.host.metadata.image(), "source-jobs")
+  }
+
+  /** Releases before 0.9.0 derive the ids of outputs from the secret run. The records that they may have read must keep those ids. */
+  private beginSharedIds(): Effect.Effect<void> {
+    if (this.get("/shared") !== undefined || !this.mayShareIds()) return Effect.void
+    const { positions, shard, topic } = this.log
+    return Effect.ignore(
+      positions.store(topic().topicId, shard.id.partition, shard.committedOffset(), `${this.job.settings.run}/shared`)
+    )
+  }
+
   /** Goes back to the first record that the sink has lost, and counts those that the log no longer has. */
   private findLost(): Effect.Effect<void, Outage> {
     return Effect.gen(this, function* () {
@@ -330,7 +362,7 @@ export class ReaderPosition {
     const news = forksAfter(common, this.get("/fork")).filter(({ version }) => version >= sinceVersion)
     const divergence = divergenceOf(news)
     if (news.length > 0) this.goBack(Math.min(this.offset, divergence), `has a new history from offset ${divergence} on`)
-    if (divergence < (this.get("/checksums") ?? 0)) this.set("/checksums", divergence)
+    for (const key of ["/checksums", "/shared"] as const) if (divergence < (this.get(key) ?? 0)) this.set(key, divergence)
     this.set("/fork", common.at(-1)?.id)
   }
 

@@ -6,8 +6,6 @@
  * - An output that a destination cannot take now is sent again by itself: for a few seconds while a publisher waits, else until the rule changes.
  * - The outputs for a record of a stored topic have source ids, so stored topics and queues store each of them once.
  */
-import { crc32c } from "@effectmq/bytes/Crc32c"
-import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { backoffMs } from "@effectmq/schemas/limits/Backoff"
 import type { PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { Steps } from "@effectmq/schemas/Ticks"
@@ -23,6 +21,7 @@ import type { Fields } from "../core/Values.js"
 import { attempt, type Connector, fieldsOf, type Letter, Outage } from "./Connector.js"
 import { consumeQueue } from "./consumeQueue.js"
 import type { Job } from "./Job.js"
+import { type OutputIds, outputIdsIn } from "./outputIds.js"
 import { OutputRoom } from "./OutputRoom.js"
 import { runJq } from "./jq/runJq.js"
 
@@ -31,8 +30,8 @@ export interface Origin {
   readonly letter: Letter
   /** For its dead letter. */
   readonly source: string
-  /** Identifies a record of a stored topic, which is read again after a crash. The source ids of its outputs are derived from it. */
-  readonly recordId?: string | undefined
+  /** Only for a record of a stored topic, which is read again after a crash. */
+  readonly outputIds?: OutputIds | undefined
   readonly chain: Chain
   /** It is stored, and nobody can be refused any more. */
   readonly isAccepted: boolean
@@ -142,17 +141,16 @@ export class RunningRule {
 
   /** For its stored topics, and for its queues. */
   connector(queues: ReadonlyArray<string>, isAbandoned: () => boolean, fieldsOfRecord = fieldsOf): Connector {
-    const take = (letter: Letter, fields: Fields, source: string, isOver: () => boolean, place?: string) => {
+    const take = (letter: Letter, fields: Fields, source: string, isOver: () => boolean, idsOf?: () => OutputIds) => {
       const input = new StoredInput(letter.value, letter.headers, fields)
       const frame = this.frameOf(input)
       const evaluated = this.evaluate(frame)
       if (evaluated === undefined) return undefined
       const chain = this.job.chainOf(input.header(chainHeader), letter.value)
-      const recordId = place && `${this.job.settings.run}/${place}/${letter.value === undefined ? "" : crc32c(letter.value)}`
       return this.act(frame, evaluated, {
         letter,
         source,
-        recordId,
+        outputIds: idsOf?.(),
         chain,
         isAccepted: true,
         waitsForRoom: true,
@@ -175,14 +173,16 @@ export class RunningRule {
         recordsMax: 1000,
         bytesMax: 1024 * 1024,
         savesEachBatch: true,
-        send: ({ logId, name, records }, outcomes) =>
+        sharesIds: true,
+        send: (batch, outcomes) =>
           attempt(async (signal) => {
+            const { name, records } = batch
+            const idsOf = outputIdsIn(batch, this.job.settings.run)
             let open: Array<Promise<unknown>> = []
             const steps = new Steps("rules.records")
             for (const record of records) {
               const source = `${name}/${record.partition}/${record.offset}`
-              // An offset is used again if its record was lost, for example by a restore.
-              const taken = take(record, fieldsOfRecord(record), source, isAbandoned, `${logId}/${source}/${record.timestampMs}`)
+              const taken = take(record, fieldsOfRecord(record), source, isAbandoned, () => idsOf(record))
               if (taken !== undefined) open.push(taken)
               if (!this.isCongested() && !steps.isTimeOver()) continue
               // A step can be short, so only a congested rule waits for its outputs.
@@ -214,7 +214,7 @@ export class RunningRule {
     return new Frame(input, this.job.environment)
   }
 
-  private async reject({ chain, letter, recordId, source }: Origin, reason: string, summary: string): Promise<void> {
+  private async reject({ chain, letter, outputIds, source }: Origin, reason: string, summary: string): Promise<void> {
     const { job } = this
     const mark = rejectionBy(this.compiled.mark)
     // A dead letter that the rule reads and rejects again must not go round.
@@ -228,7 +228,7 @@ export class RunningRule {
       source,
       reason,
       summary,
-      recordId && sourceIdOf("rule", recordId, "dead-letter")
+      outputIds?.("dead-letter")
     )
   }
 
@@ -244,8 +244,7 @@ export class RunningRule {
   private async send(outgoing: Outgoing, index: number, origin: Origin): Promise<string | undefined> {
     const { job } = this
     const { destination, isFixed, isForConnector } = outgoing
-    const { recordId } = origin
-    const sourceId = recordId && sourceIdOf("rule", recordId, this.compiled.outputKeyOf(index))
+    const sourceId = origin.outputIds?.(this.compiled.outputKeyOf(index))
     const content = sourceId === undefined ? outgoing.content : { ...outgoing.content, sourceId }
     const sender = isForConnector ? { ...job.sender, permissions: undefined } : job.sender
     const mayPass = ({ code }: PublishFailure) => code === "unavailable" || (code === "missing" && isFixed && origin.isAccepted)

@@ -176,7 +176,8 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
           else prepared = [offset, lastTaken]
         }
         const evidence = yield* position.evidenceFor(records, until)
-        const batch = { ...position.place, from, checksumsFrom: position.checksumsFrom, evidenceAt: evidence?.textAt, records }
+        const { checksumsFrom, place, sharedIdsFrom } = position
+        const batch = { ...place, from, checksumsFrom, sharedIdsFrom, evidenceAt: evidence?.textAt, records }
         const sent = deliverBatch(job, sink, batch, { admitted, isLost: group.isLost, pass })
         if (records.length === 0) pass(undefined)
         else yield* sink.readsAhead === true && isFull ? Effect.zipLeft(sent, readAhead(until), { concurrent: true }) : sent

@@ -4,19 +4,20 @@
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { limits } from "@effectmq/metadata/core/limits"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
-import { topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
+import { topicsWhere, topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
 import { anyConnectors, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import { type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
 import { filterRulesId, type JobPosition, type JobReport, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
-import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { hasConnectorMark } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"
 import { mayOverlap, mayReadBound } from "./filterHandover.js"
 import { hasRelativeSource, hasRelativeTarget } from "./jobIdentity.js"
 import { firstLifeOf } from "./LogLife.js"
+import { sharedRunOf } from "./outputIds.js"
 import type { RunningRule } from "./RunningRule.js"
 import { siteMirrorsOf, sourceJobOf } from "./secondSite.js"
 import type { Work } from "./serveGroup.js"
@@ -34,16 +35,29 @@ const cautions = {
   session: "It needs the same --client-id at both sites, or it misses the messages that arrive during a switch"
 }
 
-/** The stored topics that a rule writes. */
-const outputsOf = (image: Image, { job: { name, tenant } }: Work): ReadonlyArray<string> => {
+const streams = topicsWhere((topic) => streamOfTopic(topic) !== undefined)
+
+/** The stored topics that a rule may write. */
+const outputsOf = (image: Image, { job: { name, settings, tenant } }: Work): ReadonlyArray<string> => {
+  const namesOf = (topics: ReadonlyArray<Topic>) => topics.flatMap((topic) => (topic.tenant === tenant ? [topic.name] : []))
   const ofAction = (action: RuleAction): ReadonlyArray<string> => {
     if (action.to === "connector") return [ownTopicOf(action.connector)]
     if (action.to === "topic") return [action.topic.includes("${") ? "*" : action.topic]
-    if (action.to !== "mqtt") return []
+    if (action.to === "exchange") return [...namesOf(streams(image)), ...namesOf(topicsWithFilter(image))]
+    if (action.to === "queue") {
+      if (action.queue.includes("${")) return namesOf(streams(image))
+      const isNamed = (topic: Topic) => streamOfTopic(topic) === action.queue
+      return namesOf(
+        streams(image)
+          .filter(isNamed)
+          .concat(topicOf(image, tenant, action.queue) ?? [])
+      )
+    }
     const filter = action.topic.replace(/\$\{.*/s, "#")
     return topicsWithFilter(image).flatMap((topic) => (topic.tenant === tenant && mayOverlap(topic, filter) ? [topic.name] : []))
   }
-  return fewOrAll(Definitions.get(image, rules, tenant, name)?.value.actions.flatMap(ofAction) ?? [])
+  const written = Definitions.get(image, rules, tenant, name)?.value.actions.flatMap(ofAction) ?? []
+  return fewOrAll(written.concat(settings.deadLetterTopic ?? []))
 }
 
 const fewOrAll = (outputs: ReadonlyArray<string>): ReadonlyArray<string> => {
@@ -95,6 +109,7 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
     outputs,
     caution: options !== undefined && hasRelativeTarget(options) ? cautions.relativeTarget : undefined
   }
+  const sharedRun = rule && sharedRunOf(settings.run)
   const positionsIn = (topic: Topic): ReadonlyArray<JobPosition> => {
     const awaited = awaitedPositionsOf(image, topic, settings.sharedId)
     if (awaited !== undefined) return awaited
@@ -105,7 +120,7 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
         checksumsFrom: 0,
         isInitial: true
       }
-      // The run of a rule is secret.
+      if (sharedRun !== undefined) return { ...position, run: position.run ?? sharedRun }
       return { ...position, run: type === "webhook" || type === "postgres" ? (position.run ?? settings.run) : undefined }
     })
   }

@@ -7,10 +7,12 @@ import { SourceTable } from "@effectmq/eventsource/SourceTable"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { has } from "@effectmq/metadata/core/Placement"
 import { topicsWithIds } from "@effectmq/metadata/core/topicSummaries"
+import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/queues/Time"
 import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
@@ -25,6 +27,11 @@ export type Deduplicate = (topic: Topic, partition: number, shard: Shard) => Eff
 
 /** After a restore, a new topic can have the id of a former one, but not its time of creation. */
 const nameOf = ({ createdAtMs, topicId }: Topic, partition: number): string => `${topicId}/${createdAtMs}/${partition}`
+
+const copiedEndOf = (image: Image, { name, tenant, topicId }: Topic, partition: number): number => {
+  const state = Definitions.get(image, mirroredTopics, tenant, name)?.value
+  return state?.topicId === topicId ? (state.seals?.[partition]?.endOffset ?? 0) : 0
+}
 
 /** The most durable engine that fails over with the group. */
 const engineNameOf = ({ all }: ShardEnginesService): string => {
@@ -54,7 +61,8 @@ export const activateSources = (group: ActiveGroup) =>
         const known = openedByShard.get(shard)
         if (known !== undefined) return known
         const sources = (yield* table).destination(nameOf(topic, partition))
-        const recovered = yield* DeduplicatingShard.open(shard, topic.engine, sources)
+        const copiedUntil = () => copiedEndOf(metadata.image(), topic, partition)
+        const recovered = yield* DeduplicatingShard.open(shard, topic.engine, sources, copiedUntil)
         const first = openedByShard.get(shard) ?? recovered
         openedByShard.set(shard, first)
         return first

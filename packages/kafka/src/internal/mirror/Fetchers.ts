@@ -23,6 +23,7 @@ import { type CopiedTopic, isCopyable, type MirrorContext, replacementOf } from 
 import { messageOf } from "./MirrorHost.js"
 import { type FetchedPartition, PartitionCopy, type SourceLog } from "./PartitionCopy.js"
 import { Pauses } from "./Pauses.js"
+import { readOutputIds } from "./site/outputIds.js"
 import { epochEndOf } from "./source/epochEndOf.js"
 import { addressKey, groupBy, type SourceMetadata } from "./source/SourceCluster.js"
 import { type SourceConnection, sourceError } from "./source/SourceConnection.js"
@@ -341,6 +342,7 @@ export class Fetchers {
     const name = { topic: partition.topic.name, partition: partition.index }
     return {
       read,
+      outputIdsOf: (batches) => readOutputIds(context, connection, partition, batches),
       epochEndOf: (leaderEpoch) => epochEndOf(connection, name, { leaderEpoch, currentLeaderEpoch: wanted.leaderEpoch })
     }
   }

@@ -42,6 +42,8 @@ export interface SourceLog {
   readonly read: LogReader
   /** Returns undefined if the source does not say where the epoch ends. */
   epochEndOf(epoch: number): Promise<EpochEnd | undefined>
+  /** See `readOutputIds`. */
+  outputIdsOf(batches: ReadonlyArray<Buffer>): Promise<(() => void) | undefined>
 }
 
 interface Link {
@@ -278,9 +280,11 @@ export class PartitionCopy {
     )
     if (dense === undefined)
       throw new Diverged(`the source has compacted away the markers of transactions that are open at offset ${localEnd}`)
+    const storeOutputIds = await source.outputIdsOf(fresh)
     await this.epochs.beforeAppend(this.partition, fresh, fetched)
     if (!this.context.isCopying) return
     await appendAtOffsets(this.partition, dense)
+    storeOutputIds?.()
     this.position = reached
     if (this.link !== undefined && fresh.length > 0) this.link.commonEnd = reached
     await this.trim(Math.min(fetched.logStartOffset, reached))

@@ -33,6 +33,14 @@ export const wholeBatches = (records: Buffer): ReadonlyArray<Buffer> => {
   return batches
 }
 
+/** The checksum that a batch has at the source if `wholeBatches` has removed its attribute `routed`. */
+export const checksumIfRouted = (batch: Buffer): number => {
+  const original = Buffer.from(batch)
+  original[batchLayout.attributes] |= RecordBatch.routedAttribute >> 8
+  RecordBatch.sealBatch(original, 0, original.length, batchRecordCount(original))
+  return RecordBatch.readBatchHeader(original).crc
+}
+
 const equalIn = (left: Uint8Array, right: Uint8Array, from: number, to?: number): boolean =>
   Buffer.compare(left.subarray(from, to), right.subarray(from, to)) === 0
 

@@ -1,6 +1,6 @@
 /**
- * The positions of jobs whose outputs are not copied yet. Each job waits only for the topics that it writes, because a failover repeats
- * all its outputs since the last stored position.
+ * The positions of jobs whose outputs are not copied yet. Each job waits only for the topics that it writes, because after a failover
+ * it sends all its outputs again since the last stored position.
  */
 import type { JobReport } from "@effectmq/schemas/metadata/SourceJob"
 import type { SourceEnd } from "../sourceEnds.js"

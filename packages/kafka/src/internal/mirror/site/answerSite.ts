@@ -20,6 +20,8 @@ type Site = Pick<MirrorHost, "jobReports" | "metadata" | "rights" | "settings">
 
 /** An answer is split into parts of this length, because a string in Kafka's protocol is limited to 32,767 bytes. */
 const partLength = 16_000
+/** One fetch of a mirror has fewer outputs of rules in a partition. */
+const sourceOffsetsMax = 65_536
 
 const accessOf = (site: Site, { client, mayDescribe }: SiteQuestion) =>
   Effect.gen(function* () {
@@ -47,6 +49,21 @@ const jobsOf = (site: Site, { client, mayDescribe }: SiteQuestion) => {
         caution: undefined,
         outputs: report.outputs.filter((name) => name === "*" || isReadable(name))
       }))
+  )
+}
+
+/** The mirror has just fetched these batches, so the partition is open. Ids that cannot be read must not stop the copying of records. */
+const sourcesAt = ({ client, path }: SiteQuestion): Effect.Effect<unknown> => {
+  const [, name = "", ...numbers] = /^\/sources\/(.+)\/(\d{1,9})\/(\d{1,15})\/(\d{1,15})$/.exec(path) ?? []
+  const [index, firstEnd, lastEnd] = numbers.map(Number)
+  const [topic, partition] = [client.topics.get(name), client.topics.opened(name, index)]
+  if (topic === undefined || partition?.topic.topicId !== topic.topicId || !mayRead(client, topic)) return Effect.succeed([])
+  return client.topics.sourcesOf(partition).pipe(
+    Effect.map((sources) => sources?.storedBetween(Math.max(firstEnd, lastEnd - sourceOffsetsMax), lastEnd) ?? []),
+    Effect.map((batches) =>
+      batches.map(({ crc, offset, sourceIds }) => [offset, crc, Buffer.from(sourceIds.join(""), "latin1").toString("base64")])
+    ),
+    Effect.orElseSucceed(() => [])
   )
 }
 
@@ -97,6 +114,7 @@ const jsonOf = (site: Site, question: SiteQuestion): Effect.Effect<unknown> => {
   const { client, path } = question
   if (path === "/access") return accessOf(site, question)
   if (path === "/jobs") return jobsOf(site, question)
+  if (path.startsWith("/sources/")) return sourcesAt(question)
   if (path === "/registry/subjects?deleted=true") return subjectsOf(site.metadata.image(), client)
   return Effect.succeed(registryAt(site.metadata.image(), client, path))
 }
