@@ -112,7 +112,7 @@ export const bundleInputs = () => JSON.parse(readFileSync(inputsPath, "utf8"))
 const isFresh = () => {
   try {
     const madeAtMs = statSync(inputsPath).mtimeMs
-    const inputs = [".ci/bundle.mjs", ".ci/lateModules.mjs", ...bundleInputs()]
+    const inputs = [".ci/bundle.mjs", ".ci/lateModules.mjs", ".ci/lazySchemas.mjs", ...bundleInputs()]
     return inputs.every((path) => statSync(join(root, path)).mtimeMs < madeAtMs)
   } catch {
     return false
@@ -172,6 +172,7 @@ const bundleCommand = async (build, options) => {
     ...options,
     entryPoints: ["services/cli/dist/main.js"],
     outfile,
+    write: false,
     splitting: false,
     format: "cjs",
     // The whole text stays in memory. Names are kept for stack traces.
@@ -182,7 +183,9 @@ const bundleCommand = async (build, options) => {
     banner: { js: '(function (require, bundleUrl, bundleFolder) { "use strict";' },
     footer: { js: "})" }
   })
-  const bytes = readFileSync(outfile)
+  const { withLazySchemas } = await import("./lazySchemas.mjs")
+  const bytes = Buffer.from(withLazySchemas(script.outputFiles[0].text))
+  writeFileSync(outfile, bytes)
   if (!isAscii(bytes)) throw new Error(`${outfile} is read as ASCII: escape the other characters in regular expressions`)
   const buildId = createHash("sha256").update(bytes).digest("hex").slice(0, 16)
   await writeHelpPages()

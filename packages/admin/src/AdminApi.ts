@@ -112,7 +112,9 @@ const ownRouter = HttpRouter.concatAll(
 
 /** Every route there is with these resources of protocols, and its description. */
 export const withResources = (resources: ReadonlyArray<Resources>) => {
-  const routes: Routes = Object.assign({}, ownRoutes, ...resources.map((one) => one.routes))
+  // In the bundled command, an entry is a getter that builds the route's schemas.
+  const entries = [ownRoutes, ...resources.map((one) => one.routes)].map(Object.getOwnPropertyDescriptors)
+  const routes: Routes = Object.defineProperties({}, Object.assign({}, ...entries))
   const ofProtocols = HttpRouter.concatAll(...resources.map((one) => one.router))
   return { routes, router: HttpRouter.concatAll(ownRouter, OpenApi.router(routes), ofProtocols) }
 }

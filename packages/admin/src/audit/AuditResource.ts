@@ -65,4 +65,4 @@ export const router = handle(coreRoutes, "GET /audit/:chain", function* (request
   }
 })
 
-export const routes: Routes = routesOf(coreRoutes, router)
+export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, router)

@@ -44,4 +44,4 @@ const rotate = handle(coreRoutes, "POST /encryption/rotate", function* () {
 
 export const router = HttpRouter.concatAll(status, rotate)
 
-export const routes: Routes = routesOf(coreRoutes, router)
+export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, router)

@@ -34,8 +34,8 @@ export const handle = <Table extends Routes, Name extends keyof Table & string, 
   handler: (request: Request<Name, Table[Name]>) => Iterable<S, Answer<Encoded<Table[Name], "answer">>>
 ) => {
   const [method, path] = methodAndPathOf(name)
-  const words = table[name]
   const respond = Effect.gen(function* () {
+    const words = table[name]
     const request = {
       params: yield* HttpRouter.params,
       query: () => query(words.query as Schema.Schema.AnyNoContext),

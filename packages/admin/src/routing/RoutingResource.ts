@@ -129,4 +129,4 @@ const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
 
 export const router = HttpRouter.concatAll(tryRoute, listSubscribers)
 
-export const routes: Routes = routesOf(coreRoutes, router)
+export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, router)

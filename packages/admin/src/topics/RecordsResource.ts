@@ -67,4 +67,4 @@ const produce = handle(coreRoutes, "POST /records/:name", function* (request) {
 
 export const router = HttpRouter.concatAll(browse, produce)
 
-export const routes: Routes = routesOf(coreRoutes, router)
+export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, router)

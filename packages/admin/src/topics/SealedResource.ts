@@ -45,4 +45,4 @@ const remove = handle(coreRoutes, "DELETE /sealed/:target/:name", function* () {
 
 export const router = HttpRouter.concatAll(list, put, remove)
 
-export const routes: Routes = routesOf(coreRoutes, router)
+export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, router)

@@ -11,9 +11,10 @@ import process from "node:process"
 
 /** A file has up to about 8 MB. The oldest files beyond this number are deleted. */
 export const filesMax = 16
-const digestBytes = 20
+/** V8 copies code that does not begin at a multiple of eight bytes. */
+const digestBytes = 16
 
-const digestOf = (code: Uint8Array): Buffer => createHash("sha1").update(code).digest()
+const digestOf = (code: Uint8Array): Buffer => createHash("sha1").update(code).digest().subarray(0, digestBytes)
 
 export const attempt = <A>(action: () => A): A | undefined => {
   try {
