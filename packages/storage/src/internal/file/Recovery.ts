@@ -17,6 +17,7 @@ import { type Catalog, loadCatalog, saveCatalog } from "./Catalog.js"
 import { FileLog } from "./FileLog.js"
 import type { FileLogHooks, FileLogOptions } from "./FileLogOptions.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
+import { readWalFile } from "./readWalFile.js"
 import { optionsUntilOpened, Replay } from "./Replay.js"
 import { corrupt, isNoSpace } from "./StorageFailure.js"
 import { WalFiles } from "./WalFiles.js"
@@ -53,10 +54,9 @@ const holdsData = async (
   if (segmentNames.length > 0) return true
   for (const { file, header, sizeBytes } of found) {
     if (header === undefined || header.sequence === 0) continue
-    const bytes = Buffer.allocUnsafe(sizeBytes)
-    const count = await readFully(disk, file, bytes, 0)
+    const { bytes } = await readWalFile(disk, file, sizeBytes)
     let frames = 0
-    await scanWal(bytes.subarray(0, count), header, undefined, () => void frames++)
+    await scanWal(bytes, header, undefined, () => void frames++)
     if (frames > 0 || header.sequence > 1) return true
   }
   return false
@@ -84,11 +84,10 @@ const replayFile = async (
 ): Promise<number> => {
   const { disk, files } = replay.log
   const header = found.header as WalHeader
-  const bytes = Buffer.allocUnsafe(found.sizeBytes)
-  const whole = bytes.subarray(0, await readFully(disk, found.file, bytes, 0))
+  const { bytes: whole, zerosFrom } = await readWalFile(disk, found.file, found.sizeBytes)
   const path = found.file.path
   const part = { path, sequence: header.sequence, bytes: whole }
-  const scan = await scanWal(whole, header, next?.previousEnd, (frame) => replay.frame(part, frame))
+  const scan = await scanWal(whole, header, next?.previousEnd, (frame) => replay.frame(part, frame), zerosFrom)
   if (scan.damagedAt !== undefined) throw corrupt(`${path} is damaged at ${scan.damagedAt}, in data that was synced`)
   if (header.sequence === synced?.sequence) {
     if (scan.end < synced.position)

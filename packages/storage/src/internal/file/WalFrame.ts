@@ -185,13 +185,14 @@ export interface WalScan {
 /**
  * Visits the frames of a file in order, up to the first bad one.
  *
- * `end` is where they must end when the next file says so; undefined for the last file.
+ * `end` is where they must end when the next file says so; undefined for the last file. No frame begins at or after `zerosFrom`.
  */
 export const scanWal = async (
   bytes: Buffer,
   header: WalHeader,
   end: number | undefined,
-  visit: (frame: ScannedFrame) => Promise<void> | undefined
+  visit: (frame: ScannedFrame) => Promise<void> | undefined,
+  zerosFrom = bytes.length
 ): Promise<WalScan> => {
   const limit = end ?? bytes.length
   const steps = new Steps("storage.wal-frame")
@@ -221,7 +222,7 @@ export const scanWal = async (
   if (isCutShort(bytes, at, header.salt)) return { end: at, damagedAt: at }
   const salt = Buffer.alloc(4)
   salt.writeUInt32BE(header.salt)
-  for (let from = at + 16; from < bytes.length; ) {
+  for (let from = at + 16; from < zerosFrom + 8; ) {
     if (steps.isDue()) await steps.pause()
     const found = bytes.subarray(from, from + searchedBytes + salt.length).indexOf(salt)
     const later = from + found - 8
