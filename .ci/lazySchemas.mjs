@@ -85,7 +85,8 @@ export const withLazySchemas = (script) => {
   walk(body, ({ end, name, start, type }, parent) => {
     const assignment = type === "Identifier" ? assignmentsByName.get(name) : undefined
     if (assignment === undefined || start === assignment.start || start === parent.id?.start) return
-    if (parent.type === "AssignmentExpression" && start === parent.start) throw new Error(`${name} is a schema, and must be a constant`)
+    if (parent.type === "AssignmentExpression" && start === parent.start)
+      throw new Error(`${name} is a schema, and must be a constant`)
     edits.push({ start, end, text: `${parent.shorthand ? `${name}:` : ""}(${name}??build$${name}())` })
   })
   insert(body.end - 1, `;var ${[...caches, ...Array.from(assignmentsByName.keys(), (name) => `build$${name}`)].join(",\n")}`)
