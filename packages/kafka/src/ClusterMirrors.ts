@@ -20,6 +20,7 @@ import { actorPorts } from "@effectmq/security/Actor"
 import type { Authenticator } from "@effectmq/security/Authenticator"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -99,7 +100,8 @@ const make = ({ copySchemas, dial, jobReports = () => Effect.succeed([]), load }
       Effect.tap((started) => (loaded = started)),
       Effect.provide(context),
       Effect.cached,
-      Effect.map(Effect.uninterruptible)
+      // The engine starts in a fiber of the node, so that it does not keep the context of the request that needed it first.
+      Effect.map((start) => Effect.suspend(() => Fiber.join(run(Effect.uninterruptible(start)))))
     )
     const stop = Definitions.follow(metadata, clusterMirrors, () => void run(engine))
     yield* Effect.addFinalizer(() => Effect.sync(stop))

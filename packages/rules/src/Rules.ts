@@ -25,6 +25,7 @@ import type { Authenticator } from "@effectmq/security/Authenticator"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
@@ -74,7 +75,8 @@ const make = Effect.gen(function* () {
     Effect.flatMap(({ start }) => Scope.extend(start(parts, messaging), scope)),
     Effect.tap((engine) => Deferred.succeed(loaded, engine)),
     Effect.cached,
-    Effect.map(Effect.uninterruptible)
+    // The engine starts in a fiber of the node, so that it does not keep the context of the request that needed it first.
+    Effect.map((start) => Effect.suspend(() => Fiber.join(run(Effect.uninterruptible(start)))))
   )
   let isWanted = false
   const stops = (

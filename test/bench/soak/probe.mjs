@@ -7,7 +7,7 @@
 import { createServer } from "node:http"
 import { Session } from "node:inspector"
 import { constants, PerformanceObserver } from "node:perf_hooks"
-import { setTimeout as sleep } from "node:timers/promises"
+import { setImmediate as nextTurn, setTimeout as sleep } from "node:timers/promises"
 import { setFlagsFromString, writeHeapSnapshot } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { isMainThread } from "node:worker_threads"
@@ -20,12 +20,29 @@ const indexLines = () => {
   session.disconnect()
 }
 
+/** A collection delays all timers. The heartbeats that then fire together hold an output buffer each, until the end of their turn. */
+const untilIdle = async () => {
+  for (let idleLooks = 0; idleLooks < 5; ) {
+    const before = performance.eventLoopUtilization()
+    await sleep(20)
+    await nextTurn()
+    await nextTurn()
+    idleLooks = performance.eventLoopUtilization(before).utilization < 0.2 ? idleLooks + 1 : 0
+  }
+}
+
+/** It comes from a context of its own, which must be in every snapshot exactly once. */
+let collect
+
 /** The finalizers of a collection run after it, and release more. */
 const snapshot = async () => {
   indexLines()
   setFlagsFromString("--expose-gc")
-  runInNewContext("gc")()
-  await sleep(500)
+  collect ??= runInNewContext("gc")
+  for (let count = 0; count < 3; count++) {
+    collect()
+    await untilIdle()
+  }
   return writeHeapSnapshot(process.env.PROBE_SNAPSHOT)
 }
 

@@ -1,6 +1,6 @@
 /**
  * SHA-256 over the event lines of an image's snapshot, as 64 hex digits: equal for equal images. Made when asked for, in slices,
- * and kept for the image it was made of last.
+ * and kept for as long as that image is in use.
  *
  * A large image has no hash, because a node would not answer a request for its report in time. The hash chain still compares the nodes.
  */
@@ -38,11 +38,10 @@ const hashOf = (image: Image): Effect.Effect<string> =>
   })
 
 export const makeImageHash = (): ((image: Image) => Effect.Effect<string>) => {
-  let last: { readonly image: Image; readonly hash: string } | undefined
+  const hashesByImage = new WeakMap<Image, string>()
   return (image) =>
-    Effect.suspend(() =>
-      last?.image === image
-        ? Effect.succeed(last.hash)
-        : Effect.tap(hashOf(image), (hash) => Effect.sync(() => (last = { image, hash })))
-    )
+    Effect.suspend(() => {
+      const known = hashesByImage.get(image)
+      return known === undefined ? Effect.tap(hashOf(image), (hash) => hashesByImage.set(image, hash)) : Effect.succeed(known)
+    })
 }
