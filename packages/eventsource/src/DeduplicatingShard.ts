@@ -96,12 +96,11 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
     const repeats = new Set<number>()
     for (const [index, sourceId] of sourceIds.entries()) {
       if (sourceId === undefined) continue
-      if (sources.isRepeat(sourceId) && this.copied?.isOvertaken(sourceId) !== true) repeats.add(index)
-      else {
-        this.copied?.noteOwn(sourceId)
+      const isRepeat = sources.isRepeat(sourceId)
+      if (this.copied?.admit(sourceId, isRepeat) ?? !isRepeat) {
         sources.claim(sourceId)
         fresh.push(sourceId)
-      }
+      } else repeats.add(index)
     }
     if (repeats.size === 0) return this.appendFresh(batch, fresh, done)
     const rest = without(batch, repeats)

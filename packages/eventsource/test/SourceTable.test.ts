@@ -8,7 +8,7 @@ import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
-import { expect, it, vi } from "vitest"
+import { describe, expect, it, vi } from "vitest"
 import { DeduplicatingShard } from "../src/DeduplicatingShard.js"
 import { sequenceOfIds, sourceIdOf } from "../src/SourceId.js"
 import { type SourceLimits, SourceTable } from "../src/SourceTable.js"
@@ -233,9 +233,9 @@ it("a destination keeps its latest ids, and a busy one does not displace those o
 })
 
 /** A partition that has copied `abc` from another site, with the ids of the `known` values. */
-const afterFailover = async (known: string) => {
+const afterFailover = async (known: string, positionOf: (index: number) => number) => {
   const [ids, data, idAt] = [new ManualShard(tableId), new ManualShard(), sequenceOfIds("rule")]
-  const site = { idOf: (value: string) => idAt(value.charCodeAt(0)), copiedUntil: () => 3 }
+  const site = { idOf: (value: string) => idAt(positionOf("abcd".indexOf(value)), value), copiedUntil: () => 3 }
   const source = await open(undefined, data, "file", undefined, site)
   for (const value of "abc") source.append(value)
   await source.settle()
@@ -247,17 +247,24 @@ const afterFailover = async (known: string) => {
   return restart
 }
 
-it.each([
-  ["abc", "abcd"],
-  ["bc", "abcabcd"],
-  ["ac", "abcbcd"]
-])("with the copied ids of %s, repeats never put an old message last, also across restarts", async (known, expected) => {
-  const restart = await afterFailover(known)
-  for (const repeated of ["ab", "abcd", "abcd"]) {
-    const { append, settle } = await restart()
-    append(repeated)
-    append(repeated)
-    await settle()
-  }
-  expect((await restart()).values()).toBe(expected)
+describe.each([
+  ["consecutive records", (index: number) => index],
+  ["one record", () => 7],
+  ["records around the offset 2^32", (index: number) => 2 ** 32 - 2 + index],
+  ["records that are 2^32 offsets apart", (index: number) => index * 2 ** 32]
+])("the outputs of %s", (_, positionOf) => {
+  it.each([
+    ["abc", "abcd"],
+    ["bc", "abcabcd"],
+    ["ac", "abcbcd"]
+  ])("with the copied ids of %s, repeats never put an old message last, also across restarts", async (known, expected) => {
+    const restart = await afterFailover(known, positionOf)
+    for (const repeated of ["ab", "abcd", "abcd"]) {
+      const { append, settle } = await restart()
+      append(repeated)
+      append(repeated)
+      await settle()
+    }
+    expect((await restart()).values()).toBe(expected)
+  })
 })

@@ -191,3 +191,9 @@ it("a second site derives the ids from the shared run, and older records keep th
   expect(idOf("b", 0)).not.toBe(idOf("a", 7))
   expect(idOf("a", 8)).toBe(sourceIdOf("rule", "a/1/in/0/7/5/", "key"))
 })
+
+it("a record that takes the offset of a lost one is no repeat, even if only its key differs", () => {
+  const idsOf = outputIdsIn({ name: "in", logId: "1", partition: 0, from: 0, records: [], sharedIdsFrom: 0 }, "run")
+  const idOf = (key: string) => idsOf({ offset: 7, timestampMs: 5, key: Buffer.from(key) } as unknown as LogRecord)("output")
+  expect(idOf("a")).not.toBe(idOf("b"))
+})

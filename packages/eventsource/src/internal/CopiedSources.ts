@@ -14,6 +14,10 @@ export class CopiedSources {
   private readonly ids = new Set<SourceId>()
   /** For each sequence with copied ids, the lowest position that the partition has stored itself. */
   private readonly firstOwnBySequence = new Map<number, number | undefined>()
+  /** The messages of one position are ordered only by their arrival. In these sequences, an own message of that lowest position has arrived. */
+  private readonly reachedSequences = new Set<number>()
+  /** The copied ids that arrived before such a message. */
+  private readonly earlierIds = new Set<SourceId>()
   private lastNumber = 0
 
   /** The copied records end at the offset `until`. */
@@ -35,15 +39,25 @@ export class CopiedSources {
     }
   }
 
-  /** Whether the message must be stored again, although its id was copied. */
-  isOvertaken(sourceId: SourceId): boolean {
-    if (!this.ids.has(sourceId)) return false
+  /** Notes the arrival of a message, and returns whether the partition must store it. That can be so although its id was copied. */
+  admit(sourceId: SourceId, isRepeat: boolean): boolean {
+    if (this.ids.size === 0) return !isRepeat
+    const mustStore = !isRepeat || this.isOvertaken(sourceId)
+    if (mustStore) this.noteOwn(sourceId)
     const { position, sequence } = placeInSequenceOf(sourceId)
-    return isBefore(this.firstOwnBySequence.get(sequence) ?? position, position)
+    if (this.ids.has(sourceId)) this.earlierIds.add(sourceId)
+    else if (this.firstOwnBySequence.get(sequence) === position) this.reachedSequences.add(sequence)
+    return mustStore
   }
 
-  /** The partition is about to store this message itself. */
-  noteOwn(sourceId: SourceId): void {
+  private isOvertaken(sourceId: SourceId): boolean {
+    const { position, sequence } = placeInSequenceOf(sourceId)
+    const first = this.firstOwnBySequence.get(sequence)
+    if (first === undefined || !this.ids.has(sourceId)) return false
+    return first === position ? this.reachedSequences.has(sequence) && !this.earlierIds.has(sourceId) : isBefore(first, position)
+  }
+
+  private noteOwn(sourceId: SourceId): void {
     if (this.ids.size === 0) return
     this.ids.delete(sourceId)
     const { position, sequence } = placeInSequenceOf(sourceId)
@@ -52,7 +66,6 @@ export class CopiedSources {
       this.firstOwnBySequence.set(sequence, position)
     if (this.batchesByNumber.has(this.lastNumber)) return
     // The table has evicted all copied ids.
-    this.ids.clear()
-    this.firstOwnBySequence.clear()
+    for (const known of [this.ids, this.firstOwnBySequence, this.reachedSequences, this.earlierIds]) known.clear()
   }
 }

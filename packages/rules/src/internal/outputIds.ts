@@ -16,9 +16,12 @@ export const outputIdsIn = (batch: Batch, run: string): ((record: LogRecord) => 
   const { logId, name, run: sharedRun = sharedRunOf(run), sharedIdsFrom = Number.POSITIVE_INFINITY } = batch
   const log = `${logId}/${name}/${batch.partition}`
   const idAt = sequenceOfIds("rule", sharedRun, log)
-  return ({ offset, timestampMs, value }) => {
+  return ({ key, offset, timestampMs, value }) => {
     // An offset is used again if its record was lost, for example by a restore.
     const record = `${offset}/${timestampMs}/${value === undefined ? "" : crc32c(value)}`
-    return (key) => (offset < sharedIdsFrom ? sourceIdOf("rule", `${run}/${log}/${record}`, key) : idAt(offset, record, key))
+    if (offset < sharedIdsFrom) return (outputKey) => sourceIdOf("rule", `${run}/${log}/${record}`, outputKey)
+    // After a failback, one `logId` can cover the records of both sites, which may differ only in their keys.
+    const keyChecksum = key === undefined ? "" : String(crc32c(key))
+    return (outputKey) => idAt(offset, record, keyChecksum, outputKey)
   }
 }
