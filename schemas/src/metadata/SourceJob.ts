@@ -9,6 +9,8 @@ const offset = Schema.Int.pipe(Schema.nonNegative())
 export const JobPosition = Schema.Struct({
   /** The job has sent all records before this offset. */
   offset,
+  /** The job has never read the records before this offset. */
+  startOffset: Schema.optional(offset),
   /** The name of the log in the job's target. It becomes a part of file names. */
   logId: Schema.String.pipe(Schema.pattern(/^\d{1,64}$/)),
   /** The run of a connector whose target knows it, or a digest of the secret run of a rule. */

@@ -1,7 +1,10 @@
 /**
  * A second site takes over the connectors that read a third broker, and a rule on MQTT filters whose outputs the first site has not written.
  */
-import { afterAll, beforeAll, expect, it } from "vitest"
+import { once } from "node:events"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
 import { Broker, caughtUp, Site } from "../../support/MirrorSites.js"
 
 const range = (from: number, until: number) => Array.from({ length: until - from }, (_, at) => `plant/${from + at}`)
@@ -45,9 +48,9 @@ const feed = async (keys: ReadonlyArray<string>) => {
 const statusOf = async (site: Broker, connector: string) => (await site.admin("GET", `connectors/${connector}`)).status
 
 /** The status names a new rule of the source once the mirror has asked for the positions again. */
-const awaitQuestion = async (name: string) => {
-  await a.admin("PUT", `rules/${name}`, { sql: 'SELECT topic FROM "unused"', actions: [{ to: "mqtt", topic: "nowhere" }] })
-  await b.shows("a", new RegExp(`rule ${name},`))
+const awaitQuestion = async (name: string, source = a, mirror = "a") => {
+  await source.admin("PUT", `rules/${name}`, { sql: 'SELECT topic FROM "unused"', actions: [{ to: "mqtt", topic: "nowhere" }] })
+  await b.shows(mirror, new RegExp(`rule ${name},`))
 }
 
 it("the jobs wait while the first site runs them", { timeout: 120_000 }, async () => {
@@ -101,4 +104,32 @@ it("jobs that are defined again do not take over again", { timeout: 120_000 }, a
   await b.produce("readings", 0, range(10, 12))
   await eventually(() => keysIn(b, "copied")).toEqual(range(0, 12))
   await eventually(() => keysIn(b, "alerts")).toEqual(range(5, 12))
+})
+
+it("a connector goes back for the dead letters that were not copied, and no further", { timeout: 120_000 }, async () => {
+  const target = createServer((_, response) => response.writeHead(422).end()).listen(0, "127.0.0.1")
+  onTestFinished(() => void target.close())
+  await once(target, "listening")
+  const url = `http://127.0.0.1:${(target.address() as AddressInfo).port}/`
+  const names = ["covered", "missed"]
+  const defineHooks = async (site: Broker) => {
+    for (const name of names)
+      await site.admin("PUT", `connectors/${name}`, { type: "webhook", url, topic: "hook.in", deadLetterTopic: `hook.${name}` })
+  }
+  await remote.createTopic("hook.in")
+  await remote.produce("hook.in", 0, ["before-the-connector"])
+  await defineHooks(remote)
+  await remote.produce("hook.in", 0, ["first"])
+  for (const name of names) await eventually(() => statusOf(remote, name)).toMatchObject({ deadLetters: 1, lag: 0 })
+  // The mirror cannot copy into a topic that has other records.
+  await b.createTopic("hook.missed")
+  await b.produce("hook.missed", 0, ["local"])
+  await b.admin("PUT", "mirrors/remote", { brokers: [remote.address], topics: ["hook.*"] })
+  for (const topic of ["hook.in", "hook.covered"]) await caughtUp(remote, b, topic)
+  await awaitQuestion("asked", remote, "remote")
+  await b.admin("POST", "mirrors/remote/failover")
+  await defineHooks(b)
+  await b.produce("hook.in", 0, ["second"])
+  await eventually(() => keysIn(b, "hook.missed")).toEqual(["local", "first", "second"])
+  await eventually(() => keysIn(b, "hook.covered")).toEqual(["first", "second"])
 })

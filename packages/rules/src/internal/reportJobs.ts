@@ -6,7 +6,7 @@ import { limits } from "@effectmq/metadata/core/limits"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { topicsWhere, topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
+import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { anyConnectors, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import { type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
 import { filterRulesId, type JobPosition, type JobReport, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
@@ -37,8 +37,8 @@ const cautions = {
 
 const streams = topicsWhere((topic) => streamOfTopic(topic) !== undefined)
 
-/** The stored topics that a rule may write. */
-const outputsOf = (image: Image, { job: { name, settings, tenant } }: Work): ReadonlyArray<string> => {
+/** The stored topics that a rule or connector may write. */
+const outputsOf = (image: Image, { job: { kind, name, settings, tenant } }: Work): ReadonlyArray<string> => {
   const namesOf = (topics: ReadonlyArray<Topic>) => topics.flatMap((topic) => (topic.tenant === tenant ? [topic.name] : []))
   const ofAction = (action: RuleAction): ReadonlyArray<string> => {
     if (action.to === "connector") return [ownTopicOf(action.connector)]
@@ -56,7 +56,7 @@ const outputsOf = (image: Image, { job: { name, settings, tenant } }: Work): Rea
     const filter = action.topic.replace(/\$\{.*/s, "#")
     return topicsWithFilter(image).flatMap((topic) => (topic.tenant === tenant && mayOverlap(topic, filter) ? [topic.name] : []))
   }
-  const written = Definitions.get(image, rules, tenant, name)?.value.actions.flatMap(ofAction) ?? []
+  const written = kind === "rule" ? (Definitions.get(image, rules, tenant, name)?.value.actions.flatMap(ofAction) ?? []) : []
   return fewOrAll(written.concat(settings.deadLetterTopic ?? []))
 }
 
@@ -72,7 +72,7 @@ const byPartition = (count: number, positionOf: (partition: number) => JobPositi
 const awaitedPositionsOf = (image: Image, topic: Topic | undefined, sharedId: string | undefined) =>
   topic && activeMirrorOf(image, topic) && sourceJobOf(image, topic, { sharedId })?.positions
 
-const reportInbound = (image: Image, { into, job }: Work): ReadonlyArray<JobReport> => {
+const reportInbound = (image: Image, { into, job }: Work, outputs: ReadonlyArray<string>): ReadonlyArray<JobReport> => {
   const { name, settings, tenant } = job
   const options = Definitions.get(image, anyConnectors, tenant, name)?.value.options
   if (settings.inboundId === undefined || options === undefined) return []
@@ -95,31 +95,38 @@ const reportInbound = (image: Image, { into, job }: Work): ReadonlyArray<JobRepo
   const positions =
     awaitedPositionsOf(image, topicOf(image, tenant, into), settings.inboundId) ??
     byPartition(count, (remote) => known.get(remote) ?? { offset: 0, logId: "0", isInitial: true })
-  return [{ ...common, topic: into, positions, outputs: [into] }]
+  return [{ ...common, topic: into, positions, outputs: outputs.concat(into) }]
 }
 
 const reportReader = (image: Image, { job, rule, topics }: Work, outputs: ReadonlyArray<string>): ReadonlyArray<JobReport> => {
   const { kind, name, settings, tenant } = job
   const options = kind === "connector" ? Definitions.get(image, anyConnectors, tenant, name)?.value.options : undefined
   const type = options?.type
+  // Such a connector continues at the position in its target, so an earlier position would not bring its dead letters back.
+  const hasPositionInTarget = type === "parquet" || type === "postgres"
   const common = {
     id: settings.sharedId ?? "",
     title: `${kind} ${name}`,
-    mayRepeat: settings.isPaused !== true && type !== "parquet" && type !== "postgres",
-    outputs,
+    mayRepeat: settings.isPaused !== true && !hasPositionInTarget,
+    outputs: hasPositionInTarget ? [] : outputs,
     caution: options !== undefined && hasRelativeTarget(options) ? cautions.relativeTarget : undefined
   }
   const sharedRun = rule && sharedRunOf(settings.run)
   const positionsIn = (topic: Topic): ReadonlyArray<JobPosition> => {
     const awaited = awaitedPositionsOf(image, topic, settings.sharedId)
     if (awaited !== undefined) return awaited
+    const firstLogId = `${firstLifeOf(topic)}${topic.topicId}`
+    const wasMirrored = mirrorStateOf(image, topic) !== undefined
     return byPartition(topic.partitions, (partition) => {
-      const position: JobPosition = job.positionsByPartition.get(`${topic.topicId}/${partition}`)?.() ?? {
-        offset: settings.startOffsets[topic.topicId]?.[partition] ?? 0,
-        logId: `${firstLifeOf(topic)}${topic.topicId}`,
+      const startOffset = settings.startOffsets[topic.topicId]?.[partition]
+      const current: JobPosition = job.positionsByPartition.get(`${topic.topicId}/${partition}`)?.() ?? {
+        offset: startOffset ?? 0,
+        logId: firstLogId,
         checksumsFrom: 0,
         isInitial: true
       }
+      // A new history of the log, or a takeover, can move a job back before its start.
+      const position = current.logId === firstLogId && !wasMirrored ? { ...current, startOffset } : current
       if (sharedRun !== undefined) return { ...position, run: position.run ?? sharedRun }
       return { ...position, run: type === "webhook" || type === "postgres" ? (position.run ?? settings.run) : undefined }
     })
@@ -144,9 +151,9 @@ export const reportJobs = (image: Image, works: ReadonlyArray<Work>, spaces: Rea
     const reports: Array<JobReport> = []
     const outputsByRule = new Map<RunningRule, ReadonlyArray<string>>()
     yield* visitInSteps("rules.report-jobs", works, (work) => {
-      const outputs = work.rule === undefined ? [] : outputsOf(image, work)
+      const outputs = outputsOf(image, work)
       if (work.rule !== undefined) outputsByRule.set(work.rule, outputs)
-      reports.push(...reportReader(image, work, outputs), ...reportInbound(image, work))
+      reports.push(...reportReader(image, work, outputs), ...reportInbound(image, work, outputs))
     })
     const reportsMax = reports.length + boundTopicsMax
     yield* visitInSteps("rules.report-jobs", outputsByRule.size === 0 ? [] : topicsWithFilter(image), (topic) => {

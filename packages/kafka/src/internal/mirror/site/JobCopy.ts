@@ -1,8 +1,8 @@
 /**
  * Copies the positions of the rules and connectors of an EffectMQ source into the metadata, where the same jobs of this cluster find them.
  *
- * Invariant: the position of a rule is stored only when the topics that it writes are copied as far as they reached at that position.
- * Otherwise a failover would lose outputs whose inputs are here.
+ * Invariant: the position of a job is stored only when the topics that it writes are copied as far as they reached at that position.
+ * Otherwise a failover would lose outputs or dead letters whose inputs are here.
  */
 import { clusterHas } from "@effectmq/schemas/Features"
 import type { Image } from "@effectmq/metadata/core/Image"
@@ -97,9 +97,11 @@ export class JobCopy {
     const byKey = new Map<string, JobReport>()
     for (const report of answers.flatMap((answer) => answer ?? [])) {
       if (!this.concerns(report)) continue
-      const { busyMs = 0, positions = [] } = byKey.get(keyOf(report)) ?? {}
+      const { busyMs = 0, outputs = [], positions = [] } = byKey.get(keyOf(report)) ?? {}
       byKey.set(keyOf(report), {
         ...report,
+        // A node does not name a new dead-letter topic before it has heard of it.
+        outputs: [...new Set([...outputs, ...report.outputs])],
         positions: merged(report.id, positions, report.positions),
         busyMs: Math.max(busyMs, report.busyMs ?? 0)
       })

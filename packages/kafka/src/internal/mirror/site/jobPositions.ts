@@ -17,12 +17,16 @@ export const merged = (jobId: string, before: Positions, news: Positions): Posit
   })
 
 /**
- * The report as it is stored before its outputs are copied. A job then begins with the first record, except for the rules on MQTT filters.
+ * The report as it is stored before its outputs are copied. A job then begins where it began at the source, except for the rules on MQTT filters.
  * Those have never read the records from before their creation, so they begin at the first position that was reported.
  */
 export const unconfirmed = (report: JobReport): JobReport => ({
   ...report,
-  positions: report.positions.map((one) => ({ ...one, offset: report.id === filterRulesId ? one.offset : 0, isInitial: true }))
+  positions: report.positions.map((one) => ({
+    ...one,
+    offset: report.id === filterRulesId ? one.offset : Math.min(one.offset, one.startOffset ?? 0),
+    isInitial: true
+  }))
 })
 
 /**
