@@ -99,6 +99,22 @@ it.each<[number, Array<string>]>([
   }
 )
 
+it("a session that is rebuilt in the middle of a broadcast reads that message from the log", async () => {
+  // One turn of a broadcast reaches 4,000 offline sessions.
+  const world = await restarted(["+", "news", ...Array(4500).fill("news")], [])
+  const { registry, space } = world.tenant
+  for (let at = 2; at < 4502; at++) registry.get(`d${at}`)
+  sendNew(world.connect("publisher"))
+  for (let turns = 0; space.log.routed(0) === 0 && turns < 10; turns++) {
+    world.time.endTurn()
+    for (const shard of world.shards) shard.commit()
+  }
+  expect([space.log.dispatched(0), space.log.routed(0), dormantCount(world)]).toEqual([0, 1, 2])
+  registry.get("d0")
+  world.settle()
+  expect(await received(world, "d0")).toEqual(["new"])
+})
+
 it("counts each waiting message once, and then logs only the messages that have a subscriber", async () => {
   const world = await restarted(["news", "news"])
   const { registry, space } = world.tenant
