@@ -27,12 +27,9 @@ import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { parseArgs } from "node:util"
 import { RunResults } from "../support/RunResults.mjs"
-import { hasNodes, type Ran, runSeed, type SuiteName, suites } from "./Suites.js"
-
-interface Order {
-  readonly suite: SuiteName
-  readonly seed: number
-}
+import { type SuiteName, suiteNames } from "./suiteNames.js"
+import type { Ran } from "./Suites.js"
+import type { Order } from "./Worker.js"
 
 /** For each that is wanted, where only some will do. */
 const seedsLookedAtMax = 1_000
@@ -41,17 +38,9 @@ const say = (text: string): void => void process.stdout.write(`${text}\n`)
 
 const usage = (problem: string): never => {
   say(
-    `${problem}\nusage: npm run sim -- [--suite ${Object.keys(suites).join("|")}|all] [--seed n | --seeds n [--from n] [--nodes n]] [--seconds n] [--jobs n] [--trace lines] [--json path] [--resume] [--results folder]`
+    `${problem}\nusage: npm run sim -- [--suite ${suiteNames.join("|")}|all] [--seed n | --seeds n [--from n] [--nodes n]] [--seconds n] [--jobs n] [--trace lines] [--json path] [--resume] [--results folder]`
   )
   process.exit(2)
-}
-
-/** A worker: answers each order with what its seed did. */
-const work = (): void => {
-  process.on("message", ({ suite, seed }: Order) => {
-    void runSeed(suite, seed).then((ran) => process.send?.(ran))
-  })
-  process.on("disconnect", () => process.exit(0))
 }
 
 const itemOf = (suite: SuiteName, seed: number): string => `${suite} ${seed}`
@@ -91,7 +80,8 @@ const optionsOf = (args: ReadonlyArray<string>) => {
   }
 }
 
-const lead = async (): Promise<void> => {
+/** `workerUrl` is the bundle of Worker.ts. It takes seconds to load, so this process does that only for `--nodes`. */
+export const lead = async (workerUrl: string): Promise<void> => {
   const options = optionsOf(process.argv.slice(2))
   const number = (name: keyof typeof options, otherwise: number): number => {
     const value = options[name] === undefined ? otherwise : Number(options[name])
@@ -124,23 +114,23 @@ const lead = async (): Promise<void> => {
     "--initial-old-space-size=1000",
     "--no-flush-bytecode"
   ]
-  const bundle = fileURLToPath(import.meta.url)
+  const bundle = fileURLToPath(workerUrl)
+  const plans: typeof import("./Worker.js") | undefined = options.nodes === undefined ? undefined : await import(workerUrl)
   const workers = new Set<ChildProcess>()
 
   const seedsOf = (suite: SuiteName): Array<number> => {
     const nodes = options.nodes === undefined ? undefined : number("nodes", 3)
     const seeds: Array<number> = []
     for (let seed = first; seeds.length < count && seed < first + count * seedsLookedAtMax; seed++) {
-      if (nodes === undefined || hasNodes(suite, seed, nodes)) seeds.push(seed)
+      if (nodes === undefined || plans?.hasNodes(suite, seed, nodes)) seeds.push(seed)
     }
     return seeds.length > 0 ? seeds : usage(`no seed of ${suite} has ${nodes} nodes from beginning to end`)
   }
 
-  const names = Object.keys(suites) as ReadonlyArray<SuiteName>
   const chosen = (options.suite ?? "cluster")
     .split(",")
     .flatMap((wanted) =>
-      wanted === "all" ? names : (names.find((name) => name === wanted) ?? usage(`there is no suite ${wanted}`))
+      wanted === "all" ? suiteNames : (suiteNames.find((name) => name === wanted) ?? usage(`there is no suite ${wanted}`))
     )
   const seedsBySuite = new Map(chosen.map((suite) => [suite, seedsOf(suite)]))
   const results = new RunResults({
@@ -204,6 +194,3 @@ const lead = async (): Promise<void> => {
   if (options.json !== undefined) writeFileSync(options.json, JSON.stringify(all.map(({ trace, ...ran }) => ran)))
   finish(all.some(({ faults }) => faults.length > 0) ? 1 : 0)
 }
-
-if (process.argv[2] === "worker") work()
-else await lead()

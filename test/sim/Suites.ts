@@ -21,6 +21,7 @@ import {
   simulateMirrorOfServer
 } from "./ServerSimulation.js"
 import { simulate } from "./Simulation.js"
+import type { SuiteName } from "./suiteNames.js"
 
 export interface Ran {
   readonly seed: number
@@ -70,9 +71,9 @@ export const suites = {
   broker: simulateBroker,
   /** A queue of AMQP on a disk that fails. */
   queue: simulateQueue
-} satisfies Record<string, (seed: number) => Promise<Outcome>>
+} satisfies Record<SuiteName, (seed: number) => Promise<Outcome>>
 
-export type SuiteName = keyof typeof suites
+export type { SuiteName }
 
 /** Whether a seed's cluster has that many nodes from beginning to end, with nobody who only follows. */
 export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean => {

@@ -50,6 +50,8 @@ export const bundleSimulation = async (name = "main", entry = "test/sim/Main.ts"
     target: "node20",
     conditions: ["source"],
     sourcemap: "inline",
+    // Stack traces need only the positions, and Node reads the whole map at every start.
+    sourcesContent: false,
     metafile: true,
     logLevel: "warning",
     plugins: [...plugins, installedOutside]

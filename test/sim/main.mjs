@@ -3,4 +3,5 @@
  */
 import { bundleSimulation } from "./bundle.mjs"
 
-await import(await bundleSimulation())
+const { lead } = await import(await bundleSimulation())
+await lead(await bundleSimulation("worker", "test/sim/Worker.ts"))
