@@ -1,0 +1,1 @@
+export function withLazySchemas(script: string): string
