@@ -101,7 +101,7 @@ const make = ({ copySchemas, dial, jobReports = () => Effect.succeed([]), load }
       Effect.provide(context),
       Effect.cached,
       // The engine starts in a fiber of the node, so that it does not keep the context of the request that needed it first.
-      Effect.map((start) => Effect.suspend(() => Fiber.join(run(Effect.uninterruptible(start)))))
+      Effect.map((start) => Effect.suspend(() => Effect.flatten(Fiber.await(run(Effect.uninterruptible(start))))))
     )
     const stop = Definitions.follow(metadata, clusterMirrors, () => void run(engine))
     yield* Effect.addFinalizer(() => Effect.sync(stop))

@@ -76,7 +76,7 @@ const make = Effect.gen(function* () {
     Effect.tap((engine) => Deferred.succeed(loaded, engine)),
     Effect.cached,
     // The engine starts in a fiber of the node, so that it does not keep the context of the request that needed it first.
-    Effect.map((start) => Effect.suspend(() => Fiber.join(run(Effect.uninterruptible(start)))))
+    Effect.map((start) => Effect.suspend(() => Effect.flatten(Fiber.await(run(Effect.uninterruptible(start))))))
   )
   let isWanted = false
   const stops = (
