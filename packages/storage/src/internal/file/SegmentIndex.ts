@@ -79,7 +79,7 @@ const isSame = (bytes: Uint8Array, start: number, end: number, otherStart: numbe
 /** Gathers the batches of one chunk and encodes its block. */
 export class ChunkBuilder {
   readonly #cursor = new RecordCursor()
-  readonly #writer = new ByteWriter({ sizeBytes: 4096 })
+  readonly #writer = new ByteWriter({ sizeBytes: 256 })
   #batches: Array<number> = []
   #unreadable: Array<number> = []
   #ordinalsByKey = new Map<string, Array<number>>()

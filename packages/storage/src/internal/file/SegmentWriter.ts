@@ -41,8 +41,7 @@ export class SegmentGrowth {
 }
 
 export class SegmentWriter {
-  /** Of each as many as there were writes at once. */
-  readonly #freeBuilders: Array<ChunkBuilder> = []
+  /** There are as many as there were writes at once. */
   readonly #freeSlabs: Array<Buffer> = []
   /** True when files were made since the directory was synced. */
   madeFiles = false
@@ -59,7 +58,7 @@ export class SegmentWriter {
 
   /** Writes one chunk. One call at a time for each segment. */
   async write(growth: SegmentGrowth, batches: ReadonlyArray<Uint8Array>): Promise<void> {
-    const builder = this.#freeBuilders.pop() ?? new ChunkBuilder()
+    const builder = new ChunkBuilder()
     builder.begin(growth.sizeBytes)
     const keys = isReadByKey(growth.id.topic) ? "keys" : "none"
     let keysBefore = 0
@@ -72,7 +71,6 @@ export class SegmentWriter {
     const block =
       builder.keyCount > keysPerTurn ? await finishInSteps("storage.segment-writer", builder.encodeInSteps()) : builder.encode()
     const chunk = builder.chunk(growth.indexBytes, block)
-    this.#freeBuilders.push(builder)
     const { segment } = growth
     await this.#putBatches(segment, batches, growth.sizeBytes)
     const indexPath = segment.indexPath(this.directory)
