@@ -3,6 +3,7 @@
  */
 import process from "node:process"
 import * as Log from "@effectmq/metrics/Log"
+import { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import * as TcpCarrier from "@effectmq/network/TcpCarrier"
 import { openFilesMax } from "@effectmq/storage/disk/OpenFiles"
 import * as SqliteDriver from "@effectmq/storage/sqlite/SqliteDriver"
@@ -24,6 +25,8 @@ import { becomesIdle } from "./internal/warmUp/becomesIdle.js"
 import * as Server from "./Server.js"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import { offerCompiledCode, tuneV8 } from "./V8Tuning.js"
+
+type Started = Context.Context<NodeState | ConnectionLimits>
 
 const print = (lines: ReadonlyArray<string>) =>
   Effect.sync(() => {
@@ -64,7 +67,7 @@ export const run = (
         AuditTrail,
         Context.get(built, AuditTrail)
       )
-    let started = yield* Deferred.make<Context.Context<NodeState>>()
+    let started = yield* Deferred.make<Started>()
     yield* onHangup(
       Effect.flatMap(
         Effect.suspend(() => started),
@@ -72,11 +75,12 @@ export const run = (
       )
     )
     const warmUpWhenIdle = Effect.gen(function* () {
-      const state = Context.get(yield* started, NodeState)
+      const context = yield* started
+      const [state, limits] = [Context.get(context, NodeState), Context.get(context, ConnectionLimits)]
       if (!(yield* becomesIdle)) return yield* Effect.logDebug("the node is too busy to warm up")
       if (state.phase !== "serving") return
       const { warmUp } = yield* Effect.promise(() => import("./internal/warmUp/warmUp.js"))
-      yield* warmUp(settings, protocols, reservedPorts)
+      yield* warmUp(settings, protocols, reservedPorts, () => limits.connections())
     })
     if (settings["node.warmUp"]) yield* Effect.forkScoped(warmUpWhenIdle)
     const serveUntilRestart = (beganAtMs: number) =>
@@ -111,7 +115,7 @@ export const run = (
         const warning = roomWarning(serverSettings.live.current, openFilesMax())
         if (warning !== undefined) yield* Effect.logWarning(warning)
         yield* Effect.logWarning(`this node restarts: ${yield* restartReason}`)
-        started = yield* Deferred.make<Context.Context<NodeState>>()
+        started = yield* Deferred.make<Started>()
       }).pipe(Effect.scoped)
     yield* serveUntilRestart(0)
     return yield* Effect.forever(Effect.suspend(() => serveUntilRestart(performance.now())))

@@ -1,4 +1,5 @@
 /** The warm-up sends its messages for the protocols that the node serves, and for no others. */
+import process from "node:process"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { processClock } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
@@ -8,11 +9,11 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { resolveGiven } from "../src/internal/protocolPresets.js"
 import { warmUp } from "../src/internal/warmUp/warmUp.js"
 
-const linesOf = async (given: Partial<Settings>, offered?: ReadonlyArray<string>) => {
+const linesOf = async (given: Partial<Settings>, offered?: ReadonlyArray<string>, connectionCount?: () => number) => {
   const lines: Array<unknown> = []
   const logger = Logger.make(({ annotations, message }) => void lines.push([String(message), Object.fromEntries(annotations)]))
   const protocols = offered?.map((name) => ({ name }))
-  await Effect.flatMap(resolveGiven(given), ({ settings }) => warmUp(settings, protocols)).pipe(
+  await Effect.flatMap(resolveGiven(given), ({ settings }) => warmUp(settings, protocols, [], connectionCount)).pipe(
     Logger.withMinimumLogLevel(LogLevel.Debug),
     Effect.provide(Logger.replace(Logger.defaultLogger, logger)),
     Effect.runPromise
@@ -25,6 +26,14 @@ it("sends its messages, logs nothing of the temporary broker, and leaves the nod
   onTestFinished(() => followHost.mockRestore())
   expect(await linesOf({})).toEqual([["the message paths are warmed up", { mqtt: 90, kafka: 90, amqp: 90 }]])
   expect(followHost).not.toHaveBeenCalled()
+})
+
+it("stops and closes its listeners when a client connects to the node", async () => {
+  const listenerCount = () => process.getActiveResourcesInfo().filter((name) => name === "TCPServerWrap").length
+  const before = listenerCount()
+  let looks = 0
+  expect(await linesOf({}, undefined, () => looks++)).toEqual([["the node is too busy to warm up", {}]])
+  await expect.poll(listenerCount).toBeLessThanOrEqual(before)
 })
 
 it("leaves out the protocols that the node does not serve", async () => {

@@ -10,7 +10,7 @@ import * as AmqpProtocol from "@effectmq/amqp/AmqpProtocol"
 import * as KafkaProtocol from "@effectmq/kafka/KafkaProtocol"
 import * as MqttProtocol from "@effectmq/mqtt/MqttProtocol"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { sleepUntilDue, Steps } from "@effectmq/schemas/Ticks"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
@@ -89,14 +89,22 @@ const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reserved
     Effect.mapInputContext((_: Context.Context<never>) => Context.empty())
   )
 
+const untilClientConnects = (connectionCount: () => number) =>
+  Effect.suspend(() => {
+    const before = connectionCount()
+    return sleepUntilDue(20, () => connectionCount() > before)
+  })
+
 /**
  * Warms up those of MQTT, Kafka and AMQP that the node serves over TCP or TLS. `offered` names the node's protocols, if it does not have all.
+ * It stops when the node's `connectionCount` rises, because it would compete with the load that then begins.
  * A failure costs only speed, so it is logged and the node continues to serve.
  */
 export const warmUp = (
   settings: Settings,
   offered?: ReadonlyArray<{ readonly name: string }>,
-  reservedPorts: ReadonlyArray<number> = []
+  reservedPorts: ReadonlyArray<number> = [],
+  connectionCount = () => 0
 ): Effect.Effect<void> => {
   const chosen = warmable.filter(
     ({ name }) =>
@@ -107,6 +115,7 @@ export const warmUp = (
   return sendMessages(chosen, reservedPorts).pipe(
     Timeouts.timeout("10 seconds"),
     Effect.flatMap((counts) => Effect.annotateLogs(Effect.logDebug("the message paths are warmed up"), counts)),
+    Effect.raceFirst(Effect.zipRight(untilClientConnects(connectionCount), Effect.logDebug("the node is too busy to warm up"))),
     Effect.catchAllCause((cause) => Effect.logWarning("the message paths could not be warmed up", cause))
   )
 }
