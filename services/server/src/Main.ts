@@ -77,10 +77,11 @@ export const run = (
     const warmUpWhenIdle = Effect.gen(function* () {
       const context = yield* started
       const [state, limits] = [Context.get(context, NodeState), Context.get(context, ConnectionLimits)]
-      if (!(yield* becomesIdle)) return yield* Effect.logDebug("the node is too busy to warm up")
+      const hasClients = () => limits.connections() > 0
+      if (!(yield* becomesIdle) || hasClients()) return yield* Effect.logDebug("the node is too busy to warm up")
       if (state.phase !== "serving") return
       const { warmUp } = yield* Effect.promise(() => import("./internal/warmUp/warmUp.js"))
-      yield* warmUp(settings, protocols, reservedPorts, () => limits.connections())
+      yield* warmUp(settings, protocols, reservedPorts, hasClients)
     })
     if (settings["node.warmUp"]) yield* Effect.forkScoped(warmUpWhenIdle)
     const serveUntilRestart = (beganAtMs: number) =>

@@ -9,11 +9,11 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { resolveGiven } from "../src/internal/protocolPresets.js"
 import { warmUp } from "../src/internal/warmUp/warmUp.js"
 
-const linesOf = async (given: Partial<Settings>, offered?: ReadonlyArray<string>, connectionCount?: () => number) => {
+const linesOf = async (given: Partial<Settings>, offered?: ReadonlyArray<string>, hasClients?: () => boolean) => {
   const lines: Array<unknown> = []
   const logger = Logger.make(({ annotations, message }) => void lines.push([String(message), Object.fromEntries(annotations)]))
   const protocols = offered?.map((name) => ({ name }))
-  await Effect.flatMap(resolveGiven(given), ({ settings }) => warmUp(settings, protocols, [], connectionCount)).pipe(
+  await Effect.flatMap(resolveGiven(given), ({ settings }) => warmUp(settings, protocols, [], hasClients)).pipe(
     Logger.withMinimumLogLevel(LogLevel.Debug),
     Effect.provide(Logger.replace(Logger.defaultLogger, logger)),
     Effect.runPromise
@@ -31,8 +31,7 @@ it("sends its messages, logs nothing of the temporary broker, and leaves the nod
 it("stops and closes its listeners when a client connects to the node", async () => {
   const listenerCount = () => process.getActiveResourcesInfo().filter((name) => name === "TCPServerWrap").length
   const before = listenerCount()
-  let looks = 0
-  expect(await linesOf({}, undefined, () => looks++)).toEqual([["the node is too busy to warm up", {}]])
+  expect(await linesOf({}, undefined, () => true)).toEqual([["the node is too busy to warm up", {}]])
   await expect.poll(listenerCount).toBeLessThanOrEqual(before)
 })
 

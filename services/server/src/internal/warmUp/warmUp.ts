@@ -89,22 +89,16 @@ const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reserved
     Effect.mapInputContext((_: Context.Context<never>) => Context.empty())
   )
 
-const untilClientConnects = (connectionCount: () => number) =>
-  Effect.suspend(() => {
-    const before = connectionCount()
-    return sleepUntilDue(20, () => connectionCount() > before)
-  })
-
 /**
  * Warms up those of MQTT, Kafka and AMQP that the node serves over TCP or TLS. `offered` names the node's protocols, if it does not have all.
- * It stops when the node's `connectionCount` rises, because it would compete with the load that then begins.
+ * It stops once the node has a client, because it would compete with that client's load.
  * A failure costs only speed, so it is logged and the node continues to serve.
  */
 export const warmUp = (
   settings: Settings,
   offered?: ReadonlyArray<{ readonly name: string }>,
   reservedPorts: ReadonlyArray<number> = [],
-  connectionCount = () => 0
+  hasClients = () => false
 ): Effect.Effect<void> => {
   const chosen = warmable.filter(
     ({ name }) =>
@@ -115,7 +109,7 @@ export const warmUp = (
   return sendMessages(chosen, reservedPorts).pipe(
     Timeouts.timeout("10 seconds"),
     Effect.flatMap((counts) => Effect.annotateLogs(Effect.logDebug("the message paths are warmed up"), counts)),
-    Effect.raceFirst(Effect.zipRight(untilClientConnects(connectionCount), Effect.logDebug("the node is too busy to warm up"))),
+    Effect.raceFirst(Effect.zipRight(sleepUntilDue(20, hasClients), Effect.logDebug("the node is too busy to warm up"))),
     Effect.catchAllCause((cause) => Effect.logWarning("the message paths could not be warmed up", cause))
   )
 }
