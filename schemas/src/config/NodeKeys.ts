@@ -23,7 +23,7 @@ export const nodeKeys = {
   }),
   "node.warmUp": flag({
     fallback: true,
-    doc: "Whether the node sends some MQTT, Kafka and AMQP messages through a temporary broker in memory when it is first idle, so that the first messages of later clients do not wait for the compiler."
+    doc: "Whether the node sends some MQTT, Kafka and AMQP messages through a temporary broker in memory while it is idle and has no client, so that the first messages of later clients do not wait for the compiler."
   }),
   "node.clockGraceMinutes": integer({
     fallback: 1440,
