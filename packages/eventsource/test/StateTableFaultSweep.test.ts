@@ -108,7 +108,11 @@ it.each(faults)(
     const sound = newDisk(0)
     expect(await workload(sound)).toMatchObject({ isDurable: true, refusals: 0 })
     let [refusedRuns, recoveredRuns] = [0, 0]
-    for (let call = 1; call <= sound.calls; call += stride) {
+    const canRecover = "code" in fault && fault.code === "ENOSPC"
+    for (let call = sound.calls; call >= 1; call--) {
+      // A run recovers only from faults in a few late calls. Their numbers vary, so a fixed sample can miss them.
+      const mayBeSkipped = (canRecover ? recoveredRuns : refusedRuns) > 0
+      if (mayBeSkipped && (call - 1) % stride !== 0) continue
       const disk = newDisk(call)
       disk.failAt(call, fault)
       const { isDurable, possible, refusals } = await workload(disk)
@@ -119,7 +123,7 @@ it.each(faults)(
       if (refusals > 0 && isDurable) recoveredRuns++
     }
     expect(refusedRuns).toBeGreaterThan(0)
-    if ("code" in fault && fault.code === "ENOSPC") expect(recoveredRuns).toBeGreaterThan(0)
+    if (canRecover) expect(recoveredRuns).toBeGreaterThan(0)
   },
   120_000
 )
