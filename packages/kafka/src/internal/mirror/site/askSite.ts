@@ -3,8 +3,9 @@
  */
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import { ErrorCode } from "../../../codec/ErrorCode.js"
 import type { MirrorContext } from "../MirrorContext.js"
-import type { SourceConnection } from "../source/SourceConnection.js"
+import { type SourceConnection, SourceError } from "../source/SourceConnection.js"
 import { siteTopic } from "./siteQuestions.js"
 
 export const SiteAccess = Schema.Struct({
@@ -28,7 +29,19 @@ export const isSite = (context: MirrorContext): boolean => {
   return false
 }
 
-/** The result is undefined if the source does not know such questions. */
+/** The answers of a release that takes the question for one about a topic. A node that is still starting gives them too. */
+const codesOfUnknownQuestion: ReadonlySet<number> = new Set([
+  ErrorCode.unknownTopicOrPartition,
+  ErrorCode.invalidTopic,
+  ErrorCode.topicAuthorizationFailed
+])
+
+const answered = new WeakSet<MirrorContext>()
+
+/** Whether any node of the source has answered a question of this node. */
+export const hasSiteAnswered = (context: MirrorContext): boolean => answered.has(context)
+
+/** The result is undefined if the source does not know such questions. Any other error answer is thrown as a `SourceError`. */
 export const askSite = async <A, I>(
   context: MirrorContext,
   path: string,
@@ -36,7 +49,9 @@ export const askSite = async <A, I>(
   connection?: SourceConnection
 ): Promise<A | undefined> => {
   const parts = isSite(context) ? (await context.source.configs([siteTopic], [path], connection)).get(siteTopic) : undefined
+  if (parts instanceof SourceError && !codesOfUnknownQuestion.has(parts.errorCode)) throw parts
   if (parts === undefined || parts instanceof Error || parts[0]?.name !== path) return undefined
+  answered.add(context)
   const json = Buffer.from(parts.map(({ value }) => value).join(""), "base64").toString()
   return Option.getOrThrowWith(
     Schema.decodeOption(Schema.parseJson(schema))(json),

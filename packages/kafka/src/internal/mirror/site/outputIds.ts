@@ -1,6 +1,6 @@
 /**
- * Copies the source ids of the outputs of rules together with their batches. After a failover, the rule repeats its last outputs with the
- * same ids, and the partition leaves them out.
+ * Copies the source ids of the outputs of rules and of dead letters together with their batches. After a failover, a job repeats its last
+ * outputs with the same ids, and the partition leaves them out.
  *
  * Invariant: ids are read before their batch is appended, and are stored after it is durable. So a failure can cause a repeat, but no loss.
  */
@@ -10,19 +10,47 @@ import * as Schema from "effect/Schema"
 import type { Partition } from "../../../topics/Partition.js"
 import { checksumIfRouted } from "../batches.js"
 import type { MirrorContext } from "../MirrorContext.js"
-import type { SourceConnection } from "../source/SourceConnection.js"
-import { askSite } from "./askSite.js"
+import { type SourceConnection, SourceError } from "../source/SourceConnection.js"
+import { askSite, hasSiteAnswered } from "./askSite.js"
 
 /** For each batch: its end offset, its checksum, and its ids. */
 const SiteSources = Schema.Array(Schema.Tuple(Schema.Int, Schema.Int, Schema.String))
 
-/** Every output of a rule has this header. Searching for it saves the question for all other batches. */
-const chainHeader = Buffer.from("effectmq-rules")
+/** Every output of a job has one of these headers. Searching for them saves the question for all other batches. */
+const outputHeaders = [Buffer.from("effectmq-rules"), Buffer.from("dead-letter-by")]
 
-const mayHaveOutputs = (batch: Buffer): boolean => readBatchHeader(batch).compression === "none" && batch.includes(chainHeader)
+const mayHaveOutputs = (batch: Buffer): boolean =>
+  readBatchHeader(batch).compression === "none" && outputHeaders.some((name) => batch.includes(name))
 
-/** The connections to releases that do not know the question. */
-const unanswered = new WeakSet<SourceConnection>()
+/** Records wait this long for their ids. After that they are copied without, because a missing record is worse than a repeated one. */
+const waitMsMax = 10_000
+/** An earlier release may log each question as a denial. */
+const askAgainMs = 2000
+
+/** The connections whose last question has failed, with times of the monotonic clock. */
+const failures = new WeakMap<SourceConnection, { readonly sinceMs: number; readonly nextAtMs: number }>()
+
+/** Throws after an error that may pass, so that the batches are fetched again. */
+const askForIds = async (
+  context: MirrorContext,
+  connection: SourceConnection,
+  path: string
+): Promise<typeof SiteSources.Type> => {
+  if (performance.now() < (failures.get(connection)?.nextAtMs ?? 0)) return []
+  const answer = await askSite(context, path, SiteSources, connection).catch((error) =>
+    error instanceof SourceError ? error : Promise.reject(error)
+  )
+  if (answer !== undefined && !(answer instanceof SourceError)) {
+    failures.delete(connection)
+    return answer
+  }
+  const nowMs = performance.now()
+  const sinceMs = failures.get(connection)?.sinceMs ?? nowMs
+  const mustWait = (answer !== undefined || hasSiteAnswered(context)) && nowMs - sinceMs < waitMsMax
+  failures.set(connection, { sinceMs, nextAtMs: mustWait ? 0 : nowMs + askAgainMs })
+  if (mustWait) throw answer ?? new Error("the source does not tell the source ids of its records yet")
+  return []
+}
 
 const idsIn = (base64: string) => {
   const bytes = Buffer.from(base64, "base64")
@@ -39,12 +67,11 @@ export const readOutputIds = async (
   batches: ReadonlyArray<Buffer>
 ): Promise<(() => void) | undefined> => {
   const isOfOtherBroker = context.copiedTopics().get(partition.topic.name)?.state.hasOwnFilter === true
-  const outputs = isOfOtherBroker || unanswered.has(connection) ? [] : batches.filter(mayHaveOutputs)
+  const outputs = isOfOtherBroker ? [] : batches.filter(mayHaveOutputs)
   if (outputs.length === 0) return undefined
   const [firstEnd, lastEnd] = [batchEndOffset(outputs[0]), batchEndOffset(outputs[outputs.length - 1])]
   const path = `/sources/${partition.topic.name}/${partition.index}/${firstEnd}/${lastEnd}`
-  const answer = await askSite(context, path, SiteSources, connection)
-  if (answer === undefined) return void unanswered.add(connection)
+  const answer = await askForIds(context, connection, path)
   const answersByEnd = new Map(answer.map((one) => [one[0], one]))
   const copied = outputs.flatMap((batch) => {
     const [{ crc, recordCount }, offset] = [readBatchHeader(batch), batchEndOffset(batch)]

@@ -32,8 +32,16 @@ const errorNames = new Map<number, string>(
   Object.entries(ErrorCode).map(([name, code]) => [code, name.replace(/[A-Z]/g, "_$&").toUpperCase()])
 )
 
-export const sourceError = (api: string, errorCode: number): Error =>
-  new Error(`the source answered ${api} with ${errorNames.get(errorCode) ?? `error ${errorCode}`}`)
+export class SourceError extends Error {
+  constructor(
+    api: string,
+    readonly errorCode: number
+  ) {
+    super(`the source answered ${api} with ${errorNames.get(errorCode) ?? `error ${errorCode}`}`)
+  }
+}
+
+export const sourceError = (api: string, errorCode: number): Error => new SourceError(api, errorCode)
 
 export class SourceConnection {
   /** The time on the monotonic clock after which the broker would end the login. */
