@@ -15,8 +15,11 @@ import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
 import type { DestinationSources, SourcedAppend } from "./DestinationSources.js"
 import { CopiedSources } from "./internal/CopiedSources.js"
+import { adoptCopied, streamByPartition } from "./internal/streamSources.js"
 import type { BatchSourceIds, SourceId } from "./SourceId.js"
 import type { Written } from "./StateTable.js"
+
+export { mirroredSourcesOf } from "./internal/streamSources.js"
 
 /** A plain `Shard` is one too: it ignores the ids, and stores repeats. */
 export interface SourcedShard extends Shard {
@@ -58,7 +61,9 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
     shard: Shard,
     private readonly engineName: string,
     readonly sources: DestinationSources,
-    private readonly copiedUntil: () => number
+    private readonly copiedUntil: () => number,
+    /** For a stream: the ids of its partition. */
+    private readonly ofPartition?: DestinationSources
   ) {
     super(shard, shard.id)
   }
@@ -71,6 +76,20 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
     copiedUntil = () => 0
   ): Effect.Effect<DeduplicatingShard, StorageError> {
     return Effect.map(sources.recover(shard, true), () => new DeduplicatingShard(shard, engineName, sources, copiedUntil))
+  }
+
+  /** As `open`, for a stream. `partition` is the same shard as its other writers and a mirror use it. */
+  static openStream(
+    shard: Shard,
+    engineName: string,
+    sources: DestinationSources,
+    partition: SourcedShard | undefined
+  ): Effect.Effect<DeduplicatingShard, StorageError> {
+    if (!(partition instanceof DeduplicatingShard)) return DeduplicatingShard.open(shard, engineName, sources)
+    return Effect.map(sources.recover(shard, true), () => {
+      streamByPartition.set(partition.sources, sources)
+      return new DeduplicatingShard(shard, engineName, sources, partition.copiedUntil, partition.sources)
+    })
   }
 
   /** Succeeds when every batch that is waiting now has reached the shard or has failed. */
@@ -90,8 +109,7 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
     }
     if (sourceIds === undefined) return this.submit({ batch, done, sourced: undefined })
     const { sources } = this
-    const until = this.copiedUntil()
-    if (until !== this.copied?.until) this.copied = until === 0 ? undefined : new CopiedSources(sources.batchesByNumber, until)
+    this.followMirror()
     const fresh: Array<SourceId> = []
     const repeats = new Set<number>()
     for (const [index, sourceId] of sourceIds.entries()) {
@@ -115,6 +133,13 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
     if (rest !== undefined) return this.appendFresh(rest, fresh, answered)
     queueMicrotask(() => answered(undefined))
     return this.endOffset()
+  }
+
+  private followMirror(): void {
+    const until = this.copiedUntil()
+    if (until === (this.copied?.until ?? 0)) return
+    if (this.ofPartition !== undefined) adoptCopied(this.sources, this.ofPartition, until)
+    this.copied = until === 0 ? undefined : new CopiedSources(this.sources.batchesByNumber, until)
   }
 
   private appendFresh(batch: Uint8Array, sourceIds: Array<SourceId>, done: AppendCallback): number {

@@ -192,7 +192,7 @@ export class NodeQueues {
         const topic = yield* streams.open(tenant, name, settings, engine.name, ended)
         const { sources } = this.stored
         const destination = sources.destination(`stream/${topic.uniqueName}`)
-        const shard = yield* DeduplicatingShard.open(topic.shard, topic.engineName, destination)
+        const shard = yield* DeduplicatingShard.openStream(topic.shard, topic.engineName, destination, topic.partition)
         const remove = Effect.tap(topic.remove, () => sources.remove(destination.name))
         queue = new StreamQueue(declaration, shard, turns, run, remove, { pressure, topic })
         return queue

@@ -7,6 +7,7 @@
  * - In a cluster the topic and its stream are in one shard group.
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
+import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
 import { Controller, type ControllerService, stamp } from "@effectmq/metadata/Controller"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
 import { amqpHomesTopic, has, hostSlot, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
@@ -24,6 +25,7 @@ import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import * as TopicShards from "@effectmq/storage/topics/TopicShards"
 import { checkText } from "@effectmq/metadata/core/validate"
+import { type TopicPartitionsService, topicPartitions } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { AmqpError } from "../amqp091/codec/ReplyCode.js"
@@ -40,6 +42,8 @@ export const isStreamTopic = (image: Image, { name, settings, tenant }: Topic): 
 /** A stream's part of the world, open. */
 export interface OpenStream {
   readonly shard: Shard
+  /** The same shard with the source ids of its partition, which a mirror reads and stores. */
+  readonly partition?: SourcedShard | undefined
   /** No other topic has it, not even after a restore. */
   readonly uniqueName: string
   readonly engineName: string
@@ -104,7 +108,8 @@ export class StreamTopics {
     private readonly engines: ShardEnginesService,
     private readonly run: (effect: Effect.Effect<void>) => void,
     /** 0 for a node alone. */
-    private readonly nodeId: number
+    private readonly nodeId: number,
+    private readonly partitions?: TopicPartitionsService
   ) {}
 
   /** undefined where this process has no metadata: streams are known to AMQP alone. */
@@ -114,7 +119,7 @@ export class StreamTopics {
       const controller = yield* Effect.serviceOption(Controller)
       if (Option.isNone(metadata) || Option.isNone(controller)) return undefined
       const nodeId = (yield* ClusterContext).transport?.nodeId ?? 0
-      const topics = new StreamTopics(metadata.value, controller.value, engines, run, nodeId)
+      const topics = new StreamTopics(metadata.value, controller.value, engines, run, nodeId, yield* topicPartitions)
       yield* Effect.addFinalizer(() => Effect.forEach(topics.watches, (stop) => Effect.sync(stop), { discard: true }))
       return topics
     })
@@ -182,6 +187,7 @@ export class StreamTopics {
         return yield* definiteError({ reason: "closed", message })
       }
       const shard = yield* openPartition(this.engines, topic, 0)
+      const partition = yield* this.partitions?.deduplicate?.(topic, 0, shard) ?? Effect.succeed(undefined)
       const handle = new TopicHandle(this.metadata, topic)
       if (handle.isClosed) return yield* deletedAgain(queue)
       const stop = handle.watch({ changed: (after, before) => this.follow(after, before), closed: ended })
@@ -190,6 +196,7 @@ export class StreamTopics {
       let last = settings
       return {
         shard,
+        partition,
         uniqueName: `${topic.topicId}/${topic.createdAtMs}`,
         engineName: topic.engine,
         foreignTopic: isMadeFor(topic, queue) ? undefined : topic.name,

@@ -2,6 +2,7 @@
  * Answers the questions in `siteQuestions`, which a mirror sends to its EffectMQ source. An answer includes only the topics and subjects
  * that the asking client may read.
  */
+import { mirroredSourcesOf } from "@effectmq/eventsource/DeduplicatingShard"
 import { aclRulesOf, type Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { schemaCounter, storedSchemas, subjectConfigs, subjects } from "@effectmq/schemas/metadata/Registry"
@@ -59,7 +60,9 @@ const sourcesAt = ({ client, path }: SiteQuestion): Effect.Effect<unknown> => {
   const [topic, partition] = [client.topics.get(name), client.topics.opened(name, index)]
   if (topic === undefined || partition?.topic.topicId !== topic.topicId || !mayRead(client, topic)) return Effect.succeed([])
   return client.topics.sourcesOf(partition).pipe(
-    Effect.map((sources) => sources?.storedBetween(Math.max(firstEnd, lastEnd - sourceOffsetsMax), lastEnd) ?? []),
+    Effect.map((sources) =>
+      sources === undefined ? [] : mirroredSourcesOf(sources, Math.max(firstEnd, lastEnd - sourceOffsetsMax), lastEnd)
+    ),
     Effect.map((batches) =>
       batches.map(({ crc, offset, sourceIds }) => [offset, crc, Buffer.from(sourceIds.join(""), "latin1").toString("base64")])
     ),
