@@ -215,3 +215,19 @@ it("outputs get shared ids only after the records that an earlier release may ha
   for (const node of nodesById.values()) node.version = "0.9.0"
   for (const end of [200, 300]) expect(await sharedIdsFrom(end)).toBe(200)
 })
+
+it("delays the trims of an own topic while a mirror asks for the position, also across a restart", async () => {
+  const start = await (await world("connector.c")).open(100)
+  let position = await start({})
+  const trimAt = (minute: number) => {
+    position.pass(minute, undefined)
+    return position.nextTrim(minute * 60_000)
+  }
+  expect(trimAt(1)).toBe(1)
+  position.report()
+  expect(trimAt(2)).toBe(0)
+  position = await start({})
+  expect([11, 12].map(trimAt)).toEqual([0, 2])
+  position.report()
+  expect([22, 23, 32, 33].map(trimAt)).toEqual([12, 0, 22, 33])
+})

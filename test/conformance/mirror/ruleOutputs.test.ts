@@ -23,7 +23,9 @@ afterAll(() => Promise.all([single?.remove(), cluster?.remove()]))
 it.each(["cluster", "single"])("a failover from the site %s repeats no output", { timeout: 120_000 }, async (name) => {
   const node = new Broker(cluster.node(1))
   const [a, b] = name === "single" ? [single, node] : [node, single]
-  const [input, keyed, keyless, bound, dead] = ["input", "keyed", "keyless", "bound", "dead"].map((one) => `${name}.${one}`)
+  const [input, keyed, keyless, bound, dead, stream] = ["input", "keyed", "keyless", "bound", "dead", "stream"].map(
+    (one) => `${name}.${one}`
+  )
   const uncopied = `uncopied.${name}`
   const rule = {
     sql: `SELECT 10 div offset AS share FROM "$topics/${input}"`,
@@ -33,13 +35,21 @@ it.each(["cluster", "single"])("a failover from the site %s repeats no output", 
       { to: "topic", topic: keyed },
       { to: "topic", topic: keyless, key: "" },
       { to: "exchange", exchange: "amq.topic", routingKey: `${name}.share` },
+      { to: "queue", queue: stream },
       { to: "topic", topic: uncopied }
     ]
   }
   const feed = async (site: Broker, count: number) => {
     for (let index = 0; index < count; index++) await site.admin("POST", `records/${input}`, { key: `k${index}`, payload: "" })
   }
-  const countsAt = (site: Broker) => Promise.all([input, keyed, keyless, bound, dead].map((topic) => countIn(site, topic)))
+  const countsAt = (site: Broker) =>
+    Promise.all([input, keyed, keyless, bound, dead, stream].map((topic) => countIn(site, topic)))
+  const declare = (site: Broker, queue: string) =>
+    site.admin("PUT", `amqp/queues/${queue}`, { arguments: { "x-queue-type": "stream" } })
+  // An exchange can also reach a stream that was declared on an existing topic.
+  const existing = `existing.${name}`
+  await a.admin("PUT", `topics/${existing}`, { partitions: 1 })
+  for (const queue of [stream, existing]) await declare(a, queue)
   await a.admin("PUT", `topics/${input}`, { partitions: 1 })
   await a.admin("PUT", `topics/${bound}`, { partitions: 1, mqttFilter: `${name}/#` })
   for (const topic of [keyed, keyless]) await a.admin("PUT", `topics/${topic}`, { partitions: 3 })
@@ -48,20 +58,23 @@ it.each(["cluster", "single"])("a failover from the site %s repeats no output", 
   await a.admin("PUT", `rules/${name}`, { ...rule, isPaused: true })
   await a.admin("DELETE", `topics/${uncopied}`)
   await a.admin("POST", `rules/${name}/resume`)
-  await eventually(() => countsAt(a)).toEqual([11, 10, 10, 10, 1])
+  await eventually(() => countsAt(a)).toEqual([11, 10, 10, 10, 1, 10])
   // The mirror stores the rule's position only when it has copied these topics.
   const resources = [{ resourceType: 2, resourceName: "__effectmq_site", configurationKeys: ["/jobs"] }]
   const reports = JSON.parse(atob((await a.call("DescribeConfigs", 4, { resources })).results[0].configs[0].value))
-  expect(reports.find(({ topic }: Fields) => topic === input).outputs).toEqual(expect.arrayContaining([keyed, bound, dead]))
+  expect(reports.find(({ topic }: Fields) => topic === input).outputs).toEqual(
+    expect.arrayContaining([keyed, bound, dead, stream, existing])
+  )
   a.close()
   await feed(a, 5)
   await b.admin("PUT", `mirrors/${name}`, { brokers: [a.address], topics: [`${name}.*`] })
   await b.shows(name, new RegExp(`rule ${name},`))
-  await eventually(() => countsAt(b)).toEqual([16, 10, 10, 10, 1])
+  await eventually(() => countsAt(b)).toEqual([16, 10, 10, 10, 1, 10])
+  await declare(b, stream)
 
   await b.admin("POST", `mirrors/${name}/failover`)
   await b.admin("PUT", `rules/${name}`, rule)
   await feed(b, 2)
-  await eventually(async () => (await b.admin("GET", `rules/${name}`)).status).toMatchObject({ sent: 4 * 17, deadLetters: 1 })
-  expect([await countsAt(b), await countIn(b, uncopied)]).toEqual([[18, 17, 17, 17, 1], 17])
+  await eventually(async () => (await b.admin("GET", `rules/${name}`)).status).toMatchObject({ sent: 5 * 17, deadLetters: 1 })
+  expect([await countsAt(b), await countIn(b, uncopied)]).toEqual([[18, 17, 17, 17, 1, 17], 17])
 })

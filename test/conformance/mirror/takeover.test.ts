@@ -115,6 +115,7 @@ it("a connector goes back for the dead letters that were not copied, and no furt
   const defineHooks = async (site: Broker) => {
     for (const name of names)
       await site.admin("PUT", `connectors/${name}`, { type: "webhook", url, topic: "hook.in", deadLetterTopic: `hook.${name}` })
+    await site.admin("PUT", "connectors/own", { type: "webhook", url, filter: "own/#", deadLetterTopic: "hook.own" })
   }
   await remote.createTopic("hook.in")
   await remote.produce("hook.in", 0, ["before-the-connector"])
@@ -122,14 +123,22 @@ it("a connector goes back for the dead letters that were not copied, and no furt
   await remote.produce("hook.in", 0, ["first"])
   for (const name of names) await eventually(() => statusOf(remote, name)).toMatchObject({ deadLetters: 1, lag: 0 })
   // The mirror cannot copy into a topic that has other records.
-  await b.createTopic("hook.missed")
-  await b.produce("hook.missed", 0, ["local"])
-  await b.admin("PUT", "mirrors/remote", { brokers: [remote.address], topics: ["hook.*"] })
+  for (const topic of ["hook.missed", "hook.own"]) {
+    await b.createTopic(topic)
+    await b.produce(topic, 0, ["local"])
+  }
+  await b.admin("PUT", "mirrors/remote", { brokers: [remote.address], topics: ["hook.*", "connector.own"] })
   for (const topic of ["hook.in", "hook.covered"]) await caughtUp(remote, b, topic)
   await awaitQuestion("asked", remote, "remote")
+  // Without a mirror, this record would be trimmed within a second, which is less than the time between two questions.
+  await remote.produce("connector.own", 0, ["own/sent"])
+  await eventually(() => statusOf(remote, "own")).toMatchObject({ deadLetters: 1, lag: 0 })
+  await awaitQuestion("again", remote, "remote")
+  await caughtUp(remote, b, "connector.own")
   await b.admin("POST", "mirrors/remote/failover")
   await defineHooks(b)
   await b.produce("hook.in", 0, ["second"])
   await eventually(() => keysIn(b, "hook.missed")).toEqual(["local", "first", "second"])
+  await eventually(() => keysIn(b, "hook.own")).toEqual(["local", "own/sent"])
   await eventually(() => keysIn(b, "hook.covered")).toEqual(["first", "second"])
 })

@@ -8,6 +8,7 @@ import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { groupOf } from "./Groups.js"
 import { type Image, nameKey, topicOf } from "./Image.js"
 import { amqpHomesTopic, hostGroupOf, hostSlot, ownerOf } from "./Placement.js"
+import { Table } from "./Table.js"
 
 /** Names of topics have fewer characters than those of queues. */
 export const streamTopicOf = (queue: string): string =>
@@ -18,9 +19,22 @@ export const streamTopicOf = (queue: string): string =>
 /** The argument `x-queue-type: stream` in a field table [AMQP 4.2.5.5]. */
 const streamArgument = "\x0cx-queue-typeS\0\0\0\x06stream"
 
+const namesStreamType = (queue: { readonly arguments: string }): boolean =>
+  Buffer.from(queue.arguments, "base64").includes(streamArgument)
+
+const streamTopicNames = Table.summary(
+  (definitions: ReadonlyArray<AmqpDefinition>) =>
+    definitions.flatMap((one) => (one.kind === "queue" && namesStreamType(one) ? [streamTopicOf(one.name)] : [])),
+  (parts) => parts.flat()
+)
+
+/** The topics of a tenant's streams. It may also return a topic that has the name of another tenant's stream. */
+export const streamTopicsOf = (image: Image, tenant: string): ReadonlyArray<Topic> =>
+  streamTopicNames(image.amqpByKey).flatMap((name) => topicOf(image, tenant, name) ?? [])
+
 /** The topic that was created for the definition, if that is a stream. */
 export const topicMadeFor = (image: Image, tenant: string, definition: AmqpDefinition): Topic | undefined => {
-  if (definition.kind !== "queue" || !Buffer.from(definition.arguments, "base64").includes(streamArgument)) return undefined
+  if (definition.kind !== "queue" || !namesStreamType(definition)) return undefined
   const topic = topicOf(image, tenant, streamTopicOf(definition.name))
   return topic !== undefined && streamOfTopic(topic) === definition.name ? topic : undefined
 }

@@ -110,6 +110,8 @@ export class Refusal {
 
 export const notConverted = (error: unknown): Refusal => new Refusal("a message cannot be converted", messageOf(error))
 
+export const refusedAtOtherSite = new Refusal("the record was refused before this site took the connector over")
+
 export type Rejection = readonly [LogRecord, Refusal]
 
 /** A sink reports each record's outcome here as soon as it knows it. Records without an outcome are sent again. */
@@ -185,6 +187,8 @@ export interface Sink extends DeliveryLimits {
    * no later than the records, and keeps it when it skips records. The position is usually close to `near`.
    */
   storedPosition?(partition: Partition, near: number): Effect.Effect<StoredPosition | undefined, Outage>
+  /** A sink with `position` that can refuse records needs it: the offsets in this range that became dead letters, in ascending order. */
+  refusedOffsets?(partition: Partition, from: number, until: number): Effect.Effect<ReadonlyArray<number>, Outage>
   /** With `position`: an effect that waits until the connection of the last request has ended. A failover may have lost records then. */
   disconnection?(): Effect.Effect<void>
   /** With `position`: it changes when the connector is given another target, which is not owed the earlier records. */

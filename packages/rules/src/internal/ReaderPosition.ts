@@ -19,6 +19,9 @@
  * | `<run>/handover`        | the id of the last `Handover` that the run has seen               |
  * | `<run>/inherited`       | the end of the records that have the names of the mirror's source |
  * | `<run>/successor`       | 1 if the run continues the one at the mirror's source             |
+ * | `<run>/refused`         | the first offset whose dead letter the mirror may not have copied |
+ * | `<run>/kept`            | in a connector's own topic: the end of the next delayed trim      |
+ * | `<run>/kept-at`         | the time at which that end was the position                       |
  * | `site-<shared id>`      | the id of the last `Handover` that any run has continued          |
  */
 import { clusterHas } from "@effectmq/schemas/Features"
@@ -32,6 +35,7 @@ import * as Effect from "effect/Effect"
 import { type Branch, branchAt, commonForks, divergenceOf, forksAfter } from "../core/forks.js"
 import { type LogRecord, Outage, outageOf, type Partition, type Sink } from "./Connector.js"
 import type { Job } from "./Job.js"
+import { deadLettersIdOf } from "./jobIdentity.js"
 import { firstLifeOf, type LogLife } from "./LogLife.js"
 import { type Handover, handoverOf } from "./secondSite.js"
 import { type BatchEvidence, TargetHistory } from "./TargetHistory.js"
@@ -48,6 +52,11 @@ type Key =
   | "/handover"
   | "/inherited"
   | "/successor"
+  | "/refused"
+  | "/kept"
+  | "/kept-at"
+
+const trimDelayMs = 10 * 60_000
 
 export interface ReadLog {
   readonly topic: () => Topic
@@ -69,6 +78,8 @@ export class ReaderPosition {
   private forks: ReadonlyArray<Fork> = []
   private branch: Branch = branchAt([], 0)
   private handover: Handover | undefined
+  /** Whether a mirror has asked for the position since the last delayed trim. It is undefined until either has happened. */
+  private isMirrored: boolean | undefined
 
   constructor(
     private readonly job: Job,
@@ -102,9 +113,36 @@ export class ReaderPosition {
 
   /** For the same job at a second site. */
   report(): JobPosition {
+    this.isMirrored = true
     const branch = this.branchAt(this.offset)
     const { logId, run } = this.placeOf(branch)
     return { offset: this.offset, logId, run, checksumsFrom: this.checksumsIn(branch) }
+  }
+
+  /** The records before the position whose dead letters may exist only at the other site. */
+  get uncopiedRefusals() {
+    const [from, until] = [this.get("/refused"), Math.min(this.offset, this.inheritedUntil)]
+    return from === undefined || from >= until ? undefined : { place: this.placeOf(this.branchAt(from)), from, until }
+  }
+
+  /** Is called once those dead letters are stored here. */
+  settleRefusals(): void {
+    if (this.get("/refused") !== undefined) this.set("/refused", undefined)
+  }
+
+  /**
+   * Returns the offset up to which the connector's own topic is trimmed now. While a mirror asks for the position, sent records stay for
+   * one to two `trimDelayMs`. The mirror follows each trim, and its site needs a record until the record's dead letter is copied.
+   */
+  nextTrim(nowMs: number): number {
+    const [kept, keptAtMs] = [this.get("/kept"), this.get("/kept-at") ?? 0]
+    if (kept === undefined && this.isMirrored !== true) return this.offset
+    if (kept !== undefined && Math.abs(nowMs - keptAtMs) < trimDelayMs) return 0
+    const isOver = this.isMirrored === false
+    this.set("/kept", isOver ? undefined : this.offset)
+    this.set("/kept-at", isOver ? undefined : Math.floor(nowMs))
+    this.isMirrored = false
+    return Math.min(kept ?? 0, this.offset)
   }
 
   /** Finds the position from what is stored here and at the sink. It must succeed before any other member is used. */
@@ -241,6 +279,8 @@ export class ReaderPosition {
     this.set("", this.offset)
     this.set("/taken", undefined)
     this.set("/first", this.offset)
+    const ofDeadLetters = { sharedId: deadLettersIdOf(job.settings.sharedId) }
+    this.set("/refused", handoverOf(job.host.metadata.image(), topic(), shard.id.partition, ofDeadLetters)?.offset)
     this.set("/target", sink.targetId ?? 0)
     return true
   }

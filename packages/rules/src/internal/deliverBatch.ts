@@ -34,7 +34,7 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
       // An offset is used again if its record was lost, so the id also covers the record's time and content.
       const sourceId = sourceIdOf(
         "connector",
-        job.settings.run,
+        batch.run ?? job.settings.run,
         logId,
         source,
         timestampMs,

@@ -13,6 +13,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { TopicHandle } from "@effectmq/metadata/TopicHandle"
 import type { InTurn } from "@effectmq/schemas/limits/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
@@ -22,6 +23,7 @@ import { deliverBatch } from "./deliverBatch.js"
 import type { Job } from "./Job.js"
 import { LogLife } from "./LogLife.js"
 import { ReaderPosition } from "./ReaderPosition.js"
+import { recoverDeadLetters } from "./recoverDeadLetters.js"
 
 export interface GroupPositions {
   readonly positions: StreamPositions
@@ -110,9 +112,10 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       const [key, report] = [`${given.topicId}/${partition}`, () => position.report()]
       const saveNow = () => position.save()
       const save = Effect.map(Effect.ignore(life.observe()), saveNow)
-      const trim = Effect.suspend(() =>
-        position.isOwn && position.offset > shard.startOffset() ? Effect.ignore(shard.trim(position.offset)) : Effect.void
-      )
+      const trim = Effect.suspend(() => {
+        const until = position.isOwn && position.uncopiedRefusals === undefined ? position.nextTrim(agreedNowMs()) : 0
+        return until > shard.startOffset() ? Effect.ignore(shard.trim(until)) : Effect.void
+      })
       yield* Effect.acquireRelease(
         Effect.sync(() => {
           savers.add(saveNow)
@@ -196,6 +199,12 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
           disconnection = sink.disconnection?.()
         }
         yield* arrival()
+      })
+      yield* recoverDeadLetters(job, sink, position, {
+        admitted,
+        isLost: group.isLost,
+        startOffset: () => shard.startOffset(),
+        read: (from) => batchOf(reader, topic(), from, sink)
       })
       working()
       for (let isBehind = false; ; ) {

@@ -54,6 +54,9 @@ const targetOf = (options: AnyConnectorOptions): ReadonlyArray<string | undefine
 export const sharedIdOfConnector = (name: string, options: AnyConnectorOptions): string =>
   digestOf(options.type, options.type === "parquet" && options.iceberg !== undefined ? "" : name, ...targetOf(options))
 
+/** A connector whose target has its position reports a second position under this id, which waits for the copy of its dead letters. */
+export const deadLettersIdOf = (sharedId: string | undefined): string => digestOf("dead letters", sharedId)
+
 /** Identifies the part of a connector that reads another system. It is undefined if there is no such part. */
 export const inboundIdOf = (name: string, options: AnyConnectorOptions): string | undefined => {
   const sharedId = sharedIdOfConnector(name, options)

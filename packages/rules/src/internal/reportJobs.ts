@@ -5,6 +5,7 @@ import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { limits } from "@effectmq/metadata/core/limits"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { topicsWhere, topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
+import { streamTopicOf, streamTopicsOf } from "@effectmq/metadata/core/withStreams"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { anyConnectors, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
@@ -15,7 +16,7 @@ import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { hasConnectorMark } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"
 import { mayOverlap, mayReadBound } from "./filterHandover.js"
-import { hasRelativeSource, hasRelativeTarget } from "./jobIdentity.js"
+import { deadLettersIdOf, hasRelativeSource, hasRelativeTarget } from "./jobIdentity.js"
 import { firstLifeOf } from "./LogLife.js"
 import { sharedRunOf } from "./outputIds.js"
 import type { RunningRule } from "./RunningRule.js"
@@ -35,23 +36,21 @@ const cautions = {
   session: "It needs the same --client-id at both sites, or it misses the messages that arrive during a switch"
 }
 
-const streams = topicsWhere((topic) => streamOfTopic(topic) !== undefined)
+const madeForStreams = topicsWhere((topic) => streamOfTopic(topic) !== undefined)
 
 /** The stored topics that a rule or connector may write. */
 const outputsOf = (image: Image, { job: { kind, name, settings, tenant } }: Work): ReadonlyArray<string> => {
   const namesOf = (topics: ReadonlyArray<Topic>) => topics.flatMap((topic) => (topic.tenant === tenant ? [topic.name] : []))
+  // A stream that was declared on an existing topic, such as a mirrored one, has left no mark on it.
+  const streams = () => namesOf([...madeForStreams(image), ...streamTopicsOf(image, tenant)])
   const ofAction = (action: RuleAction): ReadonlyArray<string> => {
     if (action.to === "connector") return [ownTopicOf(action.connector)]
     if (action.to === "topic") return [action.topic.includes("${") ? "*" : action.topic]
-    if (action.to === "exchange") return [...namesOf(streams(image)), ...namesOf(topicsWithFilter(image))]
+    if (action.to === "exchange") return [...streams(), ...namesOf(topicsWithFilter(image))]
     if (action.to === "queue") {
-      if (action.queue.includes("${")) return namesOf(streams(image))
-      const isNamed = (topic: Topic) => streamOfTopic(topic) === action.queue
-      return namesOf(
-        streams(image)
-          .filter(isNamed)
-          .concat(topicOf(image, tenant, action.queue) ?? [])
-      )
+      if (action.queue.includes("${")) return streams()
+      const topic = topicOf(image, tenant, streamTopicOf(action.queue))
+      return topic === undefined ? [] : [topic.name]
     }
     const filter = action.topic.replace(/\$\{.*/s, "#")
     return topicsWithFilter(image).flatMap((topic) => (topic.tenant === tenant && mayOverlap(topic, filter) ? [topic.name] : []))
@@ -102,7 +101,7 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
   const { kind, name, settings, tenant } = job
   const options = kind === "connector" ? Definitions.get(image, anyConnectors, tenant, name)?.value.options : undefined
   const type = options?.type
-  // Such a connector continues at the position in its target, so an earlier position would not bring its dead letters back.
+  // Such a position must not wait for dead letters, because an earlier one could repeat rows. Parquet and Iceberg refuse no record.
   const hasPositionInTarget = type === "parquet" || type === "postgres"
   const common = {
     id: settings.sharedId ?? "",
@@ -112,8 +111,8 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
     caution: options !== undefined && hasRelativeTarget(options) ? cautions.relativeTarget : undefined
   }
   const sharedRun = rule && sharedRunOf(settings.run)
-  const positionsIn = (topic: Topic): ReadonlyArray<JobPosition> => {
-    const awaited = awaitedPositionsOf(image, topic, settings.sharedId)
+  const positionsIn = (topic: Topic, id: string): ReadonlyArray<JobPosition> => {
+    const awaited = awaitedPositionsOf(image, topic, id)
     if (awaited !== undefined) return awaited
     const firstLogId = `${firstLifeOf(topic)}${topic.topicId}`
     const wasMirrored = mirrorStateOf(image, topic) !== undefined
@@ -131,6 +130,7 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
       return { ...position, run: type === "webhook" || type === "postgres" ? (position.run ?? settings.run) : undefined }
     })
   }
+  const parts = type === "postgres" ? [common, { ...common, id: deadLettersIdOf(common.id), outputs }] : [common]
   const { actions = [], sql = "" } = (rule && Definitions.get(image, rules, tenant, name)?.value) ?? {}
   const isReplayVisible =
     /\b(username|peerhost)\b|select\s+\*/i.test(sql) || actions.some((action) => action.to === "mqtt" && action.retain === true)
@@ -138,7 +138,7 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
   return [
     ...topics
       .flatMap((one) => topicOf(image, tenant, one) ?? [])
-      .map((topic) => ({ ...common, topic: topic.name, positions: positionsIn(topic) })),
+      .flatMap((topic) => parts.map((part) => ({ ...part, topic: topic.name, positions: positionsIn(topic, part.id) }))),
     ...(readsFilters
       ? [{ ...common, topic: "", positions: [], outputs: [], caution: isReplayVisible ? cautions.replay : undefined }]
       : [])

@@ -13,6 +13,7 @@ import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import pg from "pg"
 import { type Batch, type Partition, PositionLost, type StoredPosition } from "../Connector.js"
 import type { Job } from "../Job.js"
+import { readRefusals, storeRefusals } from "./postgresRefusals.js"
 
 export type EvidencePlace = "column" | "rows" | "nowhere"
 
@@ -130,6 +131,26 @@ export class PostgresPositions {
       await client.query(storePartsSql(positions), [evidenceKeyOf(key), batch.partition, partsOf(evidence)])
     await client.query("COMMIT")
     this.seenByPartition.set(key.join(), until)
+  }
+
+  /** Must be called between `lock` and `commit`. */
+  storeRefused(connection: PositionsConnection, batch: Batch, offsets: ReadonlyArray<number>): Promise<void> {
+    return storeRefusals({ ...connection, key: this.keyOf(batch) }, offsets)
+  }
+
+  /** As `Sink.refusedOffsets`. */
+  async readRefused(
+    connection: PositionsConnection,
+    partition: Partition,
+    from: number,
+    until: number
+  ): Promise<ReadonlyArray<number>> {
+    const { knownFrom, offsets } = await readRefusals({ ...connection, key: this.keyOf(partition) })
+    if (from < knownFrom) {
+      const range = `offsets ${from} to ${Math.min(until, knownFrom) - 1} of partition ${partition.partition} of ${partition.name}`
+      this.job.note(`dead letters may be missing for ${range}: the other site has had too many since`)
+    }
+    return offsets.filter((offset) => offset >= from && offset < until)
   }
 
   private keyOf({ logId, name, partition, run = this.job.settings.run }: Partition) {

@@ -57,6 +57,8 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
         inTurn,
         position: (partition) => Effect.map(storedPosition(partition), (stored) => stored?.until),
         storedPosition,
+        refusedOffsets: (...range) =>
+          inTurn(use((connection) => withTimeouts(connection, () => positions.readRefused(connection, ...range)))),
         send: (batch, outcomes) => use((connection) => write(connection, batch, outcomes))
       }
     }

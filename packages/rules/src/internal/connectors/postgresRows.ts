@@ -24,7 +24,8 @@ import {
   type Objection,
   type Outcomes,
   Refusal,
-  type Rejection
+  type Rejection,
+  refusedAtOtherSite
 } from "../Connector.js"
 import type { Job } from "../Job.js"
 import type { PositionsConnection, PostgresPositions } from "./PostgresPositions.js"
@@ -238,13 +239,24 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
     return { count, rejections }
   }
 
+  /** The other site may have passed records of an inherited batch, and its dead letters may not have been mirrored. */
+  const skip = async (connection: Connection, batch: Batch, records: ReadonlyArray<LogRecord>, outcomes: Outcomes) => {
+    if (batch.run !== undefined && records.length > 0) {
+      const until = records[records.length - 1].offset + 1
+      const offsets = new Set(await positions.readRefused(connection, batch, records[0].offset, until))
+      const refused = records.filter(({ offset }) => offsets.has(offset))
+      await Promise.all(refused.map((record) => outcomes.storeDeadLetter(record, refusedAtOtherSite)))
+    }
+    outcomes.skipped(records)
+  }
+
   const write = async (connection: Connection, batch: Batch, outcomes: Outcomes, isSingly = false): Promise<Objection> => {
     const { client } = connection
     await client.query(begin)
     const from = await positions.lock(connection, batch)
     const skipped = batch.records.filter(({ offset }) => offset < from)
     const records = batch.records.slice(skipped.length)
-    outcomes.skipped(skipped)
+    await skip(connection, batch, skipped, outcomes)
     const written = await (isSingly ? writeSingly : writeInParts)(await transactionOf(connection, records), records)
     if (written instanceof Refusal) return records.length > singleRowsMax ? written : write(connection, batch, outcomes, true)
     // The columns are read after the rows are written, whose lock keeps the table from being altered until the commit.
@@ -257,6 +269,11 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
     }
     const done = records.slice(0, written.count)
     await Promise.all(written.rejections.map(([record, refusal]) => outcomes.storeDeadLetter(record, refusal)))
+    await positions.storeRefused(
+      connection,
+      batch,
+      written.rejections.map(([{ offset }]) => offset)
+    )
     await positions.commit(connection, batch, from, Math.max(from, (done.at(-1)?.offset ?? -1) + 1))
     for (const [record, refusal] of written.rejections) outcomes.refused(record, refusal)
     const refused = new Set(written.rejections.map(([record]) => record))

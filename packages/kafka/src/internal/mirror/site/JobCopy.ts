@@ -128,7 +128,12 @@ export class JobCopy {
     }
     if (problems.length === 0 && answers.includes(undefined))
       texts.push("the source runs a release that does not tell the positions of its rules and connectors")
-    return { problems, warnings, differences: texts.map((text): MirrorDifference => ({ area: "jobs", text })) }
+    // One job can have several reports.
+    return {
+      problems,
+      warnings: [...new Set(warnings)],
+      differences: [...new Set(texts)].map((text): MirrorDifference => ({ area: "jobs", text }))
+    }
   }
 
   private concerns({ isInbound, isStandby, topic }: JobReport): boolean {
