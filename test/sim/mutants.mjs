@@ -459,7 +459,7 @@ export const mutants = {
   "a destination stores a message that the broker passes on again": {
     suite: "server",
     path: "packages/eventsource/src/DestinationSources.ts",
-    find: "return this.storedIds.has(sourceId) || this.waitersById.has(sourceId)",
+    find: "return this.storedIds.has(sourceId) || this.claimedIds.has(sourceId)",
     replace: "return false",
     seed: 1
   },

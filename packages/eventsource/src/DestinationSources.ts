@@ -15,9 +15,11 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { NumberedBatches } from "./internal/NumberedBatches.js"
 import type { SourceBatch } from "./internal/SourceBatch.js"
-import { isNumbered } from "./NumberedSource.js"
+import { countOf, idsOf, type PackedIds, packIds, pushId, SourceIdSet } from "./internal/SourceIdSet.js"
 import type { SourceId } from "./SourceId.js"
 import type { Written } from "./StateTable.js"
+
+export type { PackedIds }
 
 /** What a destination needs of its `SourceTable`. */
 export interface SourceStore {
@@ -42,8 +44,8 @@ export interface SourcedAppend {
   isReady: boolean
 }
 
-/** The ids of a stored batch. `offset` is the offset that follows the batch. */
-export type StoredSources = Readonly<Omit<SourceBatch, "state">>
+/** The ids of a stored batch, without the numbered ones. `offset` is the offset that follows the batch. */
+export type StoredSources = Readonly<Omit<SourceBatch, "state" | "blocks">>
 
 /** In memory, a batch costs about as much as this many ids. */
 const batchWeight = 2
@@ -51,7 +53,7 @@ const volatileIdsMax = 1024
 /** Other writers can append between `begin` and the batch, but only for as long as one commit takes. */
 const searchedBytesMax = 64 * 1024 * 1024
 
-const weightOf = ({ sourceIds }: SourceBatch): number => sourceIds.length + batchWeight
+const weightOf = (batch: SourceBatch): number => countOf(batch) + batchWeight
 
 /** The offset that follows the first batch with this checksum, or undefined if there is none. */
 const findBatch = (shard: Shard, fromOffset: number, crc: number): Effect.Effect<number | undefined, StorageError> =>
@@ -92,10 +94,12 @@ export class DestinationSources {
   readonly batchesByNumber = new Map<number, SourceBatch>()
   /** The number of ids, plus `batchWeight` for each batch. */
   weight = 0
-  private readonly storedIds = new Set<SourceId>()
-  /** The ids that are claimed, with the repeats that wait for the outcome of their append. */
-  private readonly waitersById = new Map<SourceId, Array<Written> | undefined>()
+  private readonly storedIds = new SourceIdSet()
+  private readonly claimedIds = new SourceIdSet()
+  /** The repeats that wait for the outcome of a claimed id's append. */
+  private waitersById: Map<SourceId, Array<Written>> | undefined
   private volatile: SourceBatch | undefined
+  private volatileCount = 0
   /** Stored batches that the table still shows as doubtful. Numbered ids are usually released so soon that their mark is never written. */
   private unmarked: Map<number, SourceBatch> | undefined
   /** It exists only once a mirror has asked for ids. */
@@ -113,7 +117,7 @@ export class DestinationSources {
 
   /** Whether a message with this id is stored, or is being stored. */
   isRepeat(sourceId: SourceId): boolean {
-    return this.storedIds.has(sourceId) || this.waitersById.has(sourceId)
+    return this.storedIds.has(sourceId) || this.claimedIds.has(sourceId)
   }
 
   isStored(sourceId: SourceId): boolean {
@@ -122,22 +126,27 @@ export class DestinationSources {
 
   /** For a repeat: calls `done` with the outcome of the first copy, at once if that is stored already. */
   whenStored(sourceId: SourceId, done: Written): void {
-    if (!this.waitersById.has(sourceId)) return done(undefined)
+    if (!this.claimedIds.has(sourceId)) return done(undefined)
+    this.waitersById ??= new Map()
     const waiters = this.waitersById.get(sourceId)
     if (waiters === undefined) this.waitersById.set(sourceId, [done])
     else waiters.push(done)
   }
 
-  /** The message is about to be stored. Either `begin` or `release` must follow. */
-  claim(sourceId: SourceId): void {
+  /** The message is about to be stored. `begin`, `prepare` or `release` must follow. The id is added to `claimed`, if that is given. */
+  claim(sourceId: SourceId, claimed?: PackedIds): void {
+    if (claimed !== undefined) pushId(claimed, sourceId)
     // A copied id can be claimed, and then counts only if this append succeeds.
     this.storedIds.delete(sourceId)
-    this.waitersById.set(sourceId, undefined)
+    this.claimedIds.add(sourceId)
   }
 
   /** Ends the claims, and passes the outcome to the repeats that wait. */
-  release(sourceIds: ReadonlyArray<SourceId>, error: StorageError | undefined): void {
-    for (const sourceId of sourceIds) {
+  release(claimed: ReadonlyArray<SourceId> | PackedIds, error: StorageError | undefined): void {
+    const ids = "length" in claimed ? packIds(claimed) : claimed
+    this.claimedIds.deleteAll(ids)
+    if (this.waitersById === undefined || this.waitersById.size === 0) return
+    for (const sourceId of idsOf(ids)) {
       const waiters = this.waitersById.get(sourceId)
       this.waitersById.delete(sourceId)
       // A waiter may append again, which must not happen in the middle of the caller's work.
@@ -147,11 +156,13 @@ export class DestinationSources {
 
   /** For a message that does not outlive the process. */
   remember(sourceId: SourceId): void {
-    if (this.volatile === undefined || this.volatile.sourceIds.length >= volatileIdsMax) {
-      this.volatile = { state: "volatile", offset: 0, crc: 0, sourceIds: [sourceId] }
+    if (this.volatile === undefined || this.volatileCount >= volatileIdsMax) {
+      this.volatile = { state: "volatile", offset: 0, crc: 0, ...packIds([sourceId]) }
+      this.volatileCount = 1
       this.put(this.store.nextNumber(), this.volatile)
     } else {
-      this.volatile.sourceIds.push(sourceId)
+      pushId(this.volatile, sourceId)
+      this.volatileCount++
       this.resize(1)
     }
     this.storedIds.add(sourceId)
@@ -163,7 +174,15 @@ export class DestinationSources {
    * at once, `ready` is called later, with an error if the records must not be appended. In every case `end` must follow.
    */
   begin(sourceIds: Array<SourceId>, records: Uint8Array, fromOffset: number, engineName: string, ready: Written): SourcedAppend {
-    const batch: SourceBatch = { state: "writing", offset: fromOffset, crc: readBatchHeader(records).crc, sourceIds }
+    const append = this.prepare(packIds(sourceIds), records, fromOffset, engineName, ready)
+    this.store.flush()
+    return append
+  }
+
+  /** Like `begin`, but the caller flushes the table before it appends the records. So many destinations can share one write. */
+  prepare(ids: PackedIds, records: Uint8Array, fromOffset: number, engineName: string, ready: Written): SourcedAppend {
+    const { blocks, sourceIds } = ids
+    const batch: SourceBatch = { state: "writing", offset: fromOffset, crc: readBatchHeader(records).crc, sourceIds, blocks }
     const append: SourcedAppend = { number: this.store.nextNumber(), batch, isReady: this.store.precedes(engineName) }
     const written: Written = (error) => {
       append.isReady = error === undefined
@@ -171,7 +190,6 @@ export class DestinationSources {
     }
     this.put(append.number, batch)
     this.store.write(this.name, append.number, batch, append.isReady ? undefined : written)
-    this.store.flush()
     return append
   }
 
@@ -182,7 +200,7 @@ export class DestinationSources {
       batch.state = "doubtful"
       if (error.isOutcomeUnknown !== true) this.remove(number)
     }
-    this.release(batch.sourceIds, error)
+    this.release(batch, error)
   }
 
   /** The stored batches whose end offsets are in this inclusive range. It takes one step for each offset. */
@@ -277,15 +295,15 @@ export class DestinationSources {
     else this.batchesByNumber.set(number, batch)
     this.store.numbered?.put(this, number, batch)
     if (before !== undefined && before !== batch && (before.state === "stored" || before.state === "volatile")) {
-      for (const sourceId of before.sourceIds) this.storedIds.delete(sourceId)
+      this.storedIds.deleteAll(before)
       if (before === this.volatile) this.volatile = undefined
       if (this.storedByEnd?.get(before.offset) === before) this.storedByEnd.delete(before.offset)
     }
     if (batch?.state === "stored") {
-      for (const sourceId of batch.sourceIds) this.storedIds.add(sourceId)
+      this.storedIds.addAll(batch)
       this.storedByEnd?.set(batch.offset, batch)
     }
-    this.resize((batch === undefined ? 0 : weightOf(batch)) - (before === undefined ? 0 : weightOf(before)))
+    if (batch !== before) this.resize((batch === undefined ? 0 : weightOf(batch)) - (before === undefined ? 0 : weightOf(before)))
   }
 
   private confirm(number: number, batch: SourceBatch, endOffset: number): void {
@@ -294,7 +312,7 @@ export class DestinationSources {
     // The batch is missing if the destination was removed, or the batch was evicted, during the append.
     if (!this.batchesByNumber.has(number)) return
     this.put(number, batch)
-    if (batch.sourceIds.every(isNumbered)) this.unmarked = (this.unmarked ?? new Map()).set(number, batch)
+    if (batch.sourceIds.length === 0) this.unmarked = (this.unmarked ?? new Map()).set(number, batch)
     else this.store.write(this.name, number, batch)
     this.store.keepWithinLimits(this)
   }

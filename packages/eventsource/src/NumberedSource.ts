@@ -17,10 +17,12 @@ export const senderOf = (sourceId: SourceId): string => sourceId.slice(0, number
 
 export class NumberedSource {
   private readonly bytes = Buffer.concat([Buffer.from(mark, "latin1"), randomBytes(sourceIdBytes - mark.length)])
+  private readonly words = new DataView(this.bytes.buffer, this.bytes.byteOffset, sourceIdBytes)
 
   /** The result is valid until the next call. */
   bytesOf(number: number): Buffer {
-    this.bytes.writeUIntBE(number, numberStart, numberBytes)
+    this.words.setUint16(numberStart, number / 2 ** 32)
+    this.words.setUint32(numberStart + 2, number)
     return this.bytes
   }
 

@@ -19,6 +19,14 @@ export type BatchSourceIds = ReadonlyArray<SourceId | undefined>
 export const sourceIdOf = (...parts: ReadonlyArray<string | number>): SourceId =>
   createHash("sha256").update(JSON.stringify(parts)).digest().toString("latin1", 0, sourceIdBytes)
 
+/** This is several times as fast as `toString`, which calls native code. */
+// biome-ignore format: The arguments are a table.
+export const sourceIdAt = (bytes: Uint8Array, at: number): SourceId =>
+  String.fromCharCode(
+    bytes[at], bytes[at + 1], bytes[at + 2], bytes[at + 3], bytes[at + 4], bytes[at + 5], bytes[at + 6], bytes[at + 7],
+    bytes[at + 8], bytes[at + 9], bytes[at + 10], bytes[at + 11], bytes[at + 12], bytes[at + 13], bytes[at + 14], bytes[at + 15]
+  )
+
 const [sequenceStart, positionStart] = [8, 12]
 
 /**

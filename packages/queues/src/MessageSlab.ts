@@ -14,7 +14,8 @@ export class MessageSlab {
 
   /** The message as it should be kept. `count`: how many messages are about to be kept, including this one. */
   keep(message: QueueMessage, count = 1): QueueMessage {
-    if (message.bytes.buffer.byteLength <= slabBytes) return message
+    // The second test is slow, because it calls native code.
+    if (message.bytes.length <= slabBytes && message.bytes.buffer.byteLength <= slabBytes) return message
     // In a record the properties stand behind the body.
     const { isFramed } = message
     const start = isFramed ? message.propertiesStart - frameLeadBytes : Math.min(message.bodyStart, message.propertiesStart)

@@ -7,8 +7,7 @@
  * - A `SplitMessage` is committed when its last part is.
  * - `unsettledBytes` counts bodies from the lowest unsettled message to the end.
  */
-import type { DestinationSources, SourcedAppend } from "@effectmq/eventsource/DestinationSources"
-import type { SourceId } from "@effectmq/eventsource/SourceId"
+import type { DestinationSources } from "@effectmq/eventsource/DestinationSources"
 import type { SourceTable } from "@effectmq/eventsource/SourceTable"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
@@ -24,6 +23,7 @@ import { SettledOffsets } from "./core/SettledOffsets.js"
 import type { TickWriter } from "./Turns.js"
 import type { WritePressure } from "./WritePressure.js"
 import { Fifo } from "./core/Fifo.js"
+import { LaneBatch } from "./internal/LaneBatch.js"
 import { borrowBuilder, finishBorrowed } from "./internal/spareBuilders.js"
 import { encodePart, isLaterPart, joinParts, partCountOf, partsMax } from "./internal/SplitMessage.js"
 
@@ -56,28 +56,7 @@ export interface ShardLanePorts {
   readonly sources?: { readonly table: SourceTable; readonly engineName: string } | undefined
 }
 
-/** Messages of one batch, and who is told of them. */
-class Batch {
-  readonly entries: Array<Entry> = []
-  readonly publishers: Array<Publisher> = []
-  readonly tags: Array<number> = []
-  otherCount = 0
-  otherBytes = 0
-  /** Of all bodies. */
-  bytes = 0
-  /** Of a `SplitMessage`: its offset. */
-  splitOffset: number | undefined
-  sourceIds: Array<SourceId> | undefined
-  /** Set when the batch is complete, if it has source ids. */
-  sourced: SourcedAppend | undefined
-}
-
 const notSent = new StorageError({ reason: "io", message: "the queue did not store the message", isOutcomeUnknown: false })
-
-const answer = ({ publishers, tags }: Batch, accepted: boolean): void => {
-  for (let index = 0; index < publishers.length; index++)
-    (publishers[index] as Publisher).settled(tags[index] as number, accepted)
-}
 
 /** A batch that has its offsets and waits for the shard. */
 interface Outgoing {
@@ -86,14 +65,14 @@ interface Outgoing {
   readonly sizeBytes: number
   readonly encode: () => Buffer
   /** Absent from all parts of a message but the last. */
-  readonly batch: Batch | undefined
+  readonly batch: LaneBatch | undefined
 }
 
 export class ShardLane implements LaneStore, TickWriter {
   /** Set only while a batch gathers. */
   private builder: RecordBatchBuilder | undefined
   private readonly writer = new MessageWriter()
-  private gathered: Batch | undefined
+  private gathered: LaneBatch | undefined
   private isScheduled = false
   private readonly outgoing = new Fifo<Outgoing>()
   private outgoingCount = 0
@@ -178,7 +157,7 @@ export class ShardLane implements LaneStore, TickWriter {
     const isLarge = message.sizeBytes > gatheredBytesMax
     if (isLarge) this.seal()
     const offset = this.endOffset()
-    const gathered = (this.gathered ??= new Batch())
+    const gathered = (this.gathered ??= new LaneBatch())
     if (!isLarge) this.writer.append((this.builder ??= borrowBuilder()), message, arrivedAtMs)
     this.unsettledBytes += message.bodySize
     this.waitingBytes += message.bodySize
@@ -199,9 +178,8 @@ export class ShardLane implements LaneStore, TickWriter {
       gathered.tags.push(tag)
     }
     if (message.sourceId !== undefined && this.sources() !== undefined) {
-      this.destination?.claim(message.sourceId)
-      gathered.sourceIds ??= []
-      gathered.sourceIds.push(message.sourceId)
+      gathered.sourceIds ??= { sourceIds: [], blocks: undefined }
+      this.destination?.claim(message.sourceId, gathered.sourceIds)
     }
     if (isLarge) this.sealLarge(message, arrivedAtMs)
     else if ((this.builder?.sizeBytes ?? 0) >= batchBytesMax) this.seal()
@@ -213,6 +191,11 @@ export class ShardLane implements LaneStore, TickWriter {
     return offset
   }
 
+  /** The source ids of all lanes of a tick then leave in one write. */
+  prepareFlush(): void {
+    if (this.gathered?.sourceIds !== undefined) this.enqueueGathered()
+  }
+
   /** Appends what has gathered. */
   flush(): void {
     this.isScheduled = false
@@ -222,21 +205,25 @@ export class ShardLane implements LaneStore, TickWriter {
     if (this.outgoing.length > 0 && this.ports.pressure.isOverrun) this.refuseAll()
   }
 
-  private takeGathered(): Batch {
-    const batch = this.gathered ?? new Batch()
+  private takeGathered(): LaneBatch {
+    const batch = this.gathered ?? new LaneBatch()
     this.gathered = undefined
     this.writer.forget()
     return batch
   }
 
   private seal(): void {
+    if (this.enqueueGathered()) this.send()
+  }
+
+  private enqueueGathered(): boolean {
     const { builder } = this
-    if (builder === undefined || builder.count === 0) return
+    if (builder === undefined || builder.count === 0) return false
     const { count } = builder
     const bytes = finishBorrowed(builder)
     this.builder = undefined
     this.enqueue(count, bytes.length, () => bytes, this.takeGathered())
-    this.send()
+    return true
   }
 
   private sealLarge(message: QueueMessage, arrivedAtMs: number): void {
@@ -256,12 +243,12 @@ export class ShardLane implements LaneStore, TickWriter {
     this.send()
   }
 
-  private enqueue(count: number, sizeBytes: number, encode: () => Buffer, batch: Batch | undefined): void {
+  private enqueue(count: number, sizeBytes: number, encode: () => Buffer, batch: LaneBatch | undefined): void {
     const baseOffset = this.endOffset()
     const bytes = batch?.sourceIds && encode()
     if (bytes !== undefined && batch?.sourceIds !== undefined) {
       const ready = (error: StorageError | undefined) => (error === undefined ? this.send() : this.refuseAll())
-      batch.sourced = this.destination?.begin(batch.sourceIds, bytes, baseOffset, this.ports.sources?.engineName ?? "", ready)
+      batch.sourced = this.destination?.prepare(batch.sourceIds, bytes, baseOffset, this.ports.sources?.engineName ?? "", ready)
     }
     this.outgoing.push({ baseOffset, count, sizeBytes, encode: bytes === undefined ? encode : () => bytes, batch })
     this.outgoingCount += count
@@ -279,6 +266,7 @@ export class ShardLane implements LaneStore, TickWriter {
     // Where the offsets differ, the shard has refused a batch and is about to say so.
     while (shard !== undefined && !this.waitsForEngine && outgoing.at(0)?.baseOffset === shard.endOffset()) {
       const { baseOffset, batch, count, encode, sizeBytes } = outgoing.at(0) as Outgoing
+      if (batch?.sourced !== undefined) this.ports.sources?.table.flush()
       if (batch?.sourced?.isReady === false) return
       this.waitsForEngine = !pressure.beginAppend(sizeBytes, this.sendAgain)
       if (this.waitsForEngine) return
@@ -295,8 +283,8 @@ export class ShardLane implements LaneStore, TickWriter {
   }
 
   /** Takes back all that the shard has not been given. */
-  private takeUnsent(): ReadonlyArray<Batch> {
-    const batches: Array<Batch> = []
+  private takeUnsent(): ReadonlyArray<LaneBatch> {
+    const batches: Array<LaneBatch> = []
     let bytes = 0
     for (let one = this.outgoing.shift(); one !== undefined; one = this.outgoing.shift()) {
       if (one.batch !== undefined) batches.push(one.batch)
@@ -317,26 +305,26 @@ export class ShardLane implements LaneStore, TickWriter {
     this.splitOffsets.splice(this.splitOffsets.indexOf(offset), 1)
   }
 
-  private stored(batch: Batch): void {
+  private stored(batch: LaneBatch): void {
     if (batch.splitOffset !== undefined) this.endSplit(batch.splitOffset)
     this.waitingBytes -= batch.bytes
-    answer(batch, true)
+    batch.answer(true)
     if (this.reads.length > 0) this.readAgain()
     this.owner?.committed()
     this.touch()
   }
 
-  private refuse(failed: Batch | undefined, fromOffset: number): void {
+  private refuse(failed: LaneBatch | undefined, fromOffset: number): void {
     this.settled.rollBack(fromOffset)
     const batches = [...(failed === undefined ? [] : [failed]), ...this.takeUnsent()]
     for (const batch of batches) this.takeBack(batch)
-    for (const batch of batches) answer(batch, false)
+    for (const batch of batches) batch.answer(false)
     this.readAgain()
   }
 
   /** Its queue is deleted: what has gathered is accepted and never written, and no shard is made for it. */
   discard(): void {
-    for (const batch of this.takeUnsent()) this.ports.flushLater({ flush: () => answer(batch, true) })
+    for (const batch of this.takeUnsent()) this.ports.flushLater({ flush: () => batch.answer(true) })
   }
 
   /** Refuses what the shard has not been given: it cannot be opened, or is too far behind. */
@@ -344,7 +332,7 @@ export class ShardLane implements LaneStore, TickWriter {
     this.refuse(undefined, this.shard?.endOffset() ?? 0)
   }
 
-  private takeBack({ bytes, entries, otherCount, otherBytes, splitOffset }: Batch): void {
+  private takeBack({ bytes, entries, otherCount, otherBytes, splitOffset }: LaneBatch): void {
     if (splitOffset !== undefined) {
       this.endSplit(splitOffset)
       // Its first parts may be stored.

@@ -19,6 +19,8 @@ export interface DeliveryLease {
 }
 
 export interface TickWriter {
+  /** Called for all writers of a tick before the first is flushed. */
+  prepareFlush?(): void
   flush(): void
 }
 
@@ -86,7 +88,9 @@ export class Turns {
     const { writers } = this
     if (writers.length === 0) return
     const count = Math.max(flushesPerTickMin, Math.ceil(writers.length * flushedShareMin))
-    for (const writer of writers.splice(0, count)) writer.flush()
+    const due = writers.splice(0, count)
+    for (const writer of due) writer.prepareFlush?.()
+    for (const writer of due) writer.flush()
     if (writers.length > 0) this.schedule()
   }
 }

@@ -2,10 +2,11 @@
  * Removes batches of numbered source ids once their senders have released them. Without that, the publishes of clients would fill the table
  * and evict the ids of dead letters and delayed messages.
  */
-import { isNumbered, senderOf } from "../NumberedSource.js"
+import { senderOf } from "../NumberedSource.js"
 import type { SourceId } from "../SourceId.js"
 import type { WriterTime } from "../StateWriter.js"
 import type { SourceBatch } from "./SourceBatch.js"
+import { highestIdOf, type IdBlock } from "./SourceIdSet.js"
 
 const sweepMs = 250
 /** A sender that has crashed releases nothing. Sweeps are counted instead of time, so a jump of the clock removes no id. */
@@ -26,7 +27,7 @@ export class NumberedBatches {
   /** Follows a change of the table. An undefined batch has been removed. */
   put(owner: BatchOwner, number: number, batch: SourceBatch | undefined): void {
     if (batch === undefined) this.batchesByNumber.delete(number)
-    else if (isNumbered(batch.sourceIds[0] ?? "")) this.batchesByNumber.set(number, { owner, batch, sweep: this.sweepCount })
+    else if (batch.blocks !== undefined) this.batchesByNumber.set(number, { owner, batch, sweep: this.sweepCount })
   }
 
   /** The sender of this id will not repeat any message with a lower number. */
@@ -42,22 +43,14 @@ export class NumberedBatches {
     const oldestKept = ++this.sweepCount - keptSweepsMax
     for (const [number, { batch, owner, sweep }] of this.batchesByNumber) {
       if (batch.state === "writing") continue
-      const kept = this.lastUnreleased(batch)
-      if (kept === undefined || (sweep < oldestKept && batch.sourceIds.every(isNumbered))) owner.remove(number)
-      else if (!isNumbered(kept) || sweep < oldestKept) this.batchesByNumber.delete(number)
+      if (batch.sourceIds.length > 0) this.batchesByNumber.delete(number)
+      else if (sweep < oldestKept || batch.blocks?.every(this.isReleased)) owner.remove(number)
     }
     for (const [sender, { sweep }] of this.releasesBySender) if (sweep < oldestKept) this.releasesBySender.delete(sender)
   }
 
-  private lastUnreleased({ sourceIds }: SourceBatch): SourceId | undefined {
-    let sender: string | undefined
-    let before = ""
-    return sourceIds.findLast((sourceId) => {
-      if (sender === undefined || !sourceId.startsWith(sender)) {
-        sender = senderOf(sourceId)
-        before = this.releasesBySender.get(sender)?.before ?? ""
-      }
-      return sourceId >= before
-    })
+  private readonly isReleased = (block: IdBlock): boolean => {
+    const release = this.releasesBySender.get(senderOf(block.first))
+    return release !== undefined && highestIdOf(block) < release.before
   }
 }

@@ -8,9 +8,10 @@
 import type { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { type SourceId, sourceIdBytes } from "../SourceId.js"
+import { sourceIdAt, sourceIdBytes } from "../SourceId.js"
+import { countOf, type IdBlock, idsPerBlock, noBlocks, type PackedIds, pushId, sizeOfBlock } from "./SourceIdSet.js"
 
-export interface SourceBatch {
+export interface SourceBatch extends PackedIds {
   /**
    * - `writing`: the append is under way.
    * - `doubtful`: the outcome of the append is unknown. Only the destination's shard can tell.
@@ -22,19 +23,31 @@ export interface SourceBatch {
   offset: number
   /** The checksum in the header of the record batch, by which a recovery finds it. */
   readonly crc: number
-  readonly sourceIds: Array<SourceId>
 }
 
 const version = 1
 
-export const writeSourceBatch = (writer: ByteWriter, { crc, offset, sourceIds, state }: SourceBatch): void => {
+const writeBlock = (writer: ByteWriter, block: IdBlock): void => {
+  const sizeBytes = sizeOfBlock(block) * sourceIdBytes
+  let at = writer.ensure(sizeBytes)
+  writer.position = at + sizeBytes
+  const bytes = writer.buffer.fill(block.first, at, at + sizeBytes, "latin1")
+  for (let index = 0; index < idsPerBlock; index++) {
+    if ((block.bits & (1 << index)) === 0) continue
+    at += sourceIdBytes
+    bytes[at - 1] += index
+  }
+}
+
+export const writeSourceBatch = (writer: ByteWriter, batch: SourceBatch): void => {
+  const { blocks, crc, offset, sourceIds, state } = batch
   writer.uint8(version)
   writer.uint8(state === "stored" ? 1 : 0)
   writer.varlong(offset)
   writer.varlong(crc)
-  writer.varlong(sourceIds.length)
-  const bytes = Buffer.from(sourceIds.join(""), "latin1")
-  writer.bytes(bytes, 0, bytes.length)
+  writer.varlong(countOf(batch))
+  if (sourceIds.length > 0) writer.bytes(Buffer.from(sourceIds.join(""), "latin1"))
+  for (const block of blocks ?? noBlocks) writeBlock(writer, block)
 }
 
 /** @throws BytesError */
@@ -45,7 +58,7 @@ export const readSourceBatch = (reader: ByteReader): SourceBatch => {
   const offset = reader.varlong()
   const crc = reader.varlong()
   const bytes = reader.bytes(reader.varlong() * sourceIdBytes)
-  const sourceIds: Array<SourceId> = []
-  for (let at = 0; at < bytes.length; at += sourceIdBytes) sourceIds.push(bytes.toString("latin1", at, at + sourceIdBytes))
-  return { state, offset, crc, sourceIds }
+  const batch: SourceBatch = { state, offset, crc, sourceIds: [], blocks: undefined }
+  for (let at = 0; at < bytes.length; at += sourceIdBytes) pushId(batch, sourceIdAt(bytes, at))
+  return batch
 }

@@ -29,6 +29,11 @@ export class Fifo<T> {
     return index < this.length ? this.ring[(this.head + index) & (this.ring.length - 1)] : undefined
   }
 
+  /** Replaces the item at `index`, which must exist. */
+  set(index: number, item: T): void {
+    this.ring[(this.head + index) & (this.ring.length - 1)] = item
+  }
+
   peek(): T | undefined {
     return this.at(0)
   }

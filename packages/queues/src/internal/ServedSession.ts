@@ -3,7 +3,7 @@
  */
 import type { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { sourceIdBytes } from "@effectmq/eventsource/SourceId"
+import { sourceIdAt, sourceIdBytes } from "@effectmq/eventsource/SourceId"
 import type { NodeLink } from "@effectmq/network/NodeTransport"
 import {
   type LetterOutcome,
@@ -29,6 +29,7 @@ import type { QueueMessage } from "../QueueMessage.js"
 import type { Time } from "../Time.js"
 import { Wire, type WireHandler } from "../Wire.js"
 import { ChangedStates } from "./ChangedStates.js"
+import { HeldById } from "./HeldById.js"
 import { stateOf } from "./LinkTypes.js"
 
 /** How long a queue that would end without consumers waits for those of a broken link. */
@@ -128,9 +129,9 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
   readonly queuesByHandle = new Map<number, Queue>()
   readonly changedStates = new ChangedStates(this.queuesByHandle)
   private readonly consumers = new Map<number, ServedConsumer>()
-  private readonly held = new Map<number, Held>()
+  private readonly held = new HeldById<Held>()
   private readonly letters = new Map<number, (outcome: LetterOutcome) => void>()
-  private lastId = 0
+  private lastLetter = 0
   private publishCount = 0
   private receiptCount = 0
   private repeatsPublishes = false
@@ -165,23 +166,22 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
   }
 
   hold(held: Held): number {
-    this.held.set(++this.lastId, held)
-    return this.lastId
+    return this.held.add(held)
   }
 
   sendLetter(handle: number, letter: DeadLetter, reached: ReadonlyArray<string>, routed: (outcome: LetterOutcome) => void): void {
     const { barred = [], isAtMostOnce = false, message, routingKeys } = letter
     const { sourceId } = message
-    this.letters.set(++this.lastId, routed)
+    this.letters.set(++this.lastLetter, routed)
     this.wire.control(
-      { is: "letter", handle, letter: this.lastId, routingKeys, barred, reached, isAtMostOnce, sourceId },
+      { is: "letter", handle, letter: this.lastLetter, routingKeys, barred, reached, isAtMostOnce, sourceId },
       message
     )
   }
 
   operation(operation: number, reader: ByteReader): void {
     if (operation === QueueOperation.publish || operation === QueueOperation.sourced || operation === QueueOperation.copy) {
-      const sourceId = operation !== QueueOperation.publish ? reader.bytes(sourceIdBytes).toString("latin1") : undefined
+      const sourceId = operation !== QueueOperation.publish ? sourceIdAt(reader.buffer, reader.skip(sourceIdBytes)) : undefined
       const queue = this.queueOf(reader.varlong())
       const message = operation === QueueOperation.copy ? this.copyOfLast() : (this.lastMessage = this.wire.readMessage())
       message.sourceId = sourceId
@@ -254,7 +254,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
   consumerEnded(consumer: ServedConsumer, reason: "deleted" | "timeout"): void {
     if (reason === "timeout") {
       consumer.untaken.filter(() => false)
-      for (const [id, held] of this.held) if (held.consumer === consumer) this.held.delete(id)
+      this.held.takeAll((held) => held.consumer === consumer)
     }
     this.wire.control({ is: "cancelled", consumer: consumer.number, reason })
   }
@@ -271,9 +271,9 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
         if (typeof one === "object") queue.release(one, false)
       }
     }
-    for (const { delivery, queue } of this.held.values()) queue.release(delivery, false)
+    for (const { delivery, queue } of this.held.takeAll()) queue.release(delivery, false)
     for (const routed of this.letters.values()) routed({ isAccepted: false, hasFailed: true, reached: [] })
-    for (const all of [this.consumers, this.held, this.letters]) all.clear()
+    for (const all of [this.consumers, this.letters]) all.clear()
   }
 
   private readonly sendReceipts = (): void => {
@@ -298,9 +298,8 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
   }
 
   private settle(settlement: number, id: number): void {
-    const held = this.held.get(id)
+    const held = this.held.take(id)
     if (held === undefined) return
-    this.held.delete(id)
     if (settlement === QueueSettlement.ack) held.queue.ack(held.delivery)
     else if (settlement === QueueSettlement.reject) held.queue.reject(held.delivery)
     else held.queue.release(held.delivery, settlement === QueueSettlement.fail, settlement === QueueSettlement.countedRelease)
@@ -335,8 +334,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
     subscription?.cancel(isLost)
     consumer.taken(takenCount)
     for (const one of Array.from({ length: untaken.length }, () => untaken.shift() as number | Delivery).reverse()) {
-      const delivery = typeof one === "object" ? one : this.held.get(one)?.delivery
-      if (typeof one === "number") this.held.delete(one)
+      const delivery = typeof one === "object" ? one : this.held.take(one)?.delivery
       if (delivery !== undefined && queue.recall?.(delivery) !== true) queue.release(delivery, false)
     }
   }

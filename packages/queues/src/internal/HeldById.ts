@@ -1,0 +1,49 @@
+/**
+ * Values under rising ids, most of which are removed soon and in order. A ring holds the newest ones, which saves three operations of a map
+ * for each delivery.
+ */
+import { Fifo } from "../core/Fifo.js"
+
+const ringSizeMax = 4096
+
+export class HeldById<V> {
+  size = 0
+  private readonly newest = new Fifo<V | undefined>()
+  private firstInRing = 1
+  private readonly older = new Map<number, V>()
+
+  /** Returns the value's id, which is at least 1. */
+  add(value: V): number {
+    const { newest } = this
+    while (newest.length > 0 && (newest.length >= ringSizeMax || newest.peek() === undefined)) {
+      const oldest = newest.shift()
+      if (oldest !== undefined) this.older.set(this.firstInRing, oldest)
+      this.firstInRing++
+    }
+    this.size++
+    newest.push(value)
+    return this.firstInRing + newest.length - 1
+  }
+
+  /** Removes the value and returns it, if there is one. */
+  take(id: number): V | undefined {
+    const index = id - this.firstInRing
+    const value = index < 0 ? this.older.get(id) : this.newest.at(index)
+    if (value === undefined) return undefined
+    this.size--
+    if (index < 0) this.older.delete(id)
+    else this.newest.set(index, undefined)
+    return value
+  }
+
+  /** Removes the values that match, and returns them in the order of their ids. */
+  takeAll(matches: (value: V) => boolean = () => true): ReadonlyArray<V> {
+    const taken: Array<V> = []
+    const visit = (value: V | undefined, id: number) => {
+      if (value !== undefined && matches(value)) taken.push(this.take(id) as V)
+    }
+    this.older.forEach(visit)
+    for (let index = 0; index < this.newest.length; index++) visit(this.newest.at(index), this.firstInRing + index)
+    return taken
+  }
+}
