@@ -2,9 +2,9 @@
  * Runs what must hold before a change is taken: set up, `npm test` (which includes the tidy rules), `npm run test:extended`, types and lint.
  * Tests of the simulator and a short check of the server also run on the newer releases of Node.
  *
- * The chaos suites have deadlines in real time, so they run one at a time, and they wait a lot. The tests of installation and scale keep
- * about one core busy. Lint, types and the simulations have no deadlines, and use the idle time:
- * lint and types start as soon as the build is done, and the simulations run beside the installation, scale and chaos suites.
+ * A run of Vitest leaves a core idle while it starts and while its last files end, so most suites run in two lanes side by side.
+ * The scale and chaos suites have deadlines in real time. They run after both lanes, and they wait a lot. Lint, types and the simulations
+ * have no deadlines, and use the idle time: lint and types from the end of the build, and the simulations from the end of the shorter lane.
  *
  * The last line is `N passed, N failed`: every test counts, and each other check counts as one. Exits 1 when anything
  * failed or a test file could not run. Each step has a time limit; the limits end a run that hangs, and leave room for a busy machine.
@@ -43,23 +43,24 @@ for (const signal of ["SIGINT", "SIGTERM", "SIGHUP"]) {
 
 /**
  * Runs one command in a process group of its own, until the given minute of this run at most; resolves with success.
- * A step in the background has a low priority, and its output is printed when it ends. A step with `onMessage` gets an IPC channel.
+ * A step in the background has a low priority. Its output is printed when it ends, and so is that of a step with `isBuffered`.
+ * A step with `onMessage` gets an IPC channel.
  */
-const step = (title, words, { untilMinute, isBackground = false, onMessage }) =>
+const step = (title, words, { untilMinute, isBackground = false, isBuffered = isBackground, env, onMessage }) =>
   new Promise((resolve) => {
     const startedAt = Date.now()
     const minutesMax = Math.max(1, untilMinute - Math.ceil(performance.now() / 60_000))
     const outputPath = join(reports, `${title}.log`)
-    const output = isBackground ? openSync(outputPath, "w") : "inherit"
+    const output = isBuffered ? openSync(outputPath, "w") : "inherit"
     process.stdout.write(`\n== ${title}${isBackground ? ", in the background" : ""}: ${words.join(" ")}\n`)
     const [command, ...args] = isBackground ? [...atLowPriority, ...words] : words
     const child = spawn(command, args, {
       cwd: root,
       stdio: ["ignore", output, output, ...(onMessage === undefined ? [] : ["ipc"])],
-      env: { ...process.env, CI: "true", CHECKS_COUNTS: countsPathOf(title) },
+      env: { ...process.env, ...env, CI: "true", CHECKS_COUNTS: countsPathOf(title) },
       detached: true
     })
-    if (isBackground) closeSync(output)
+    if (isBuffered) closeSync(output)
     if (onMessage !== undefined) child.on("message", onMessage)
     groupIds.add(child.pid)
     const timer = setTimeout(() => {
@@ -69,7 +70,7 @@ const step = (title, words, { untilMinute, isBackground = false, onMessage }) =>
     const done = (ok) => {
       clearTimeout(timer)
       groupIds.delete(child.pid)
-      if (isBackground) process.stdout.write(`\n== output of ${title}\n${readFileSync(outputPath, "utf8")}`)
+      if (isBuffered) process.stdout.write(`\n== output of ${title}\n${readFileSync(outputPath, "utf8")}`)
       const seconds = Math.round((Date.now() - startedAt) / 1000)
       process.stdout.write(`== ${title}: ${ok ? "passed" : "FAILED"} after ${seconds} s\n`)
       resolve(ok)
@@ -99,11 +100,10 @@ const runCheck = async (title, script, options) => {
   else failures.push(title)
 }
 
-const [chaos, simulations] = ["test/chaos/", "test/sim/"]
-const load = ["test/install/", "test/scale/"]
+const [chaos, installation, scale, simulations] = ["test/chaos/", "test/install/", "test/scale/", "test/sim/"]
 const rings = readdirSync(join(root, "test"), { withFileTypes: true }).filter((entry) => entry.isDirectory())
 const otherFolders = ["schemas/", "packages/", "services/", ...rings.map(({ name }) => `test/${name}/`)].filter(
-  (folder) => ![chaos, simulations, ...load].includes(folder)
+  (folder) => ![chaos, installation, scale, simulations].includes(folder)
 )
 
 const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxForks=2"]
@@ -118,13 +118,13 @@ const dependsOnNode = [
 /** Whole services cost as much as all the other files, so they run only on the newest release. */
 const filesByNode = { 24: dependsOnNode, 26: [...dependsOnNode, "test/sim/Services.test.ts"] }
 
-const testOnNewerNodes = async () => {
+const testOnNewerNodes = async (options) => {
   if (process.platform !== "linux" || process.arch !== "x64") {
     process.stdout.write("did not run: the tests on newer releases of Node need Linux on x64\n")
     return
   }
   for (const [node, files] of Object.entries(filesByNode)) {
-    await runTests(`tests on Node ${node}`, ["test", ...files, ...twoWorkers], { untilMinute: 85, node })
+    await runTests(`tests on Node ${node}`, ["test", ...files, ...twoWorkers], { ...options, node })
   }
 }
 
@@ -137,18 +137,31 @@ const startSourceChecks = () => (sourceChecks ??= checkSources())
 
 const isSetUp = await step("set up", ["node", ".ci/setup.mjs", "--test-tools"], { untilMinute: 13, onMessage: startSourceChecks })
 if (!isSetUp) failures.push("set up")
-await runTests("tests", ["test"], { untilMinute: 28 })
-await runTests("extended tests", ["test:extended", ...otherFolders], { untilMinute: 48 })
 // After a failed build, they have not started yet.
-await startSourceChecks()
+startSourceChecks()
 
-const foreground = async () => {
-  await runTests("installation and scale", ["test:extended", ...load], { untilMinute: 58 })
-  await runTests("chaos", ["test:extended", chaos], { untilMinute: 80 })
-  await testOnNewerNodes()
+const firstLane = async () => {
+  const env = { EFFECTMQ_TEST_PORTS: "23000-27500" }
+  await runTests("tests", ["test", ...twoWorkers], { untilMinute: 48, env })
+  await runTests("installation", ["test:extended", installation], { untilMinute: 56, env })
+  await testOnNewerNodes({ untilMinute: 62, env })
 }
-const background = runTests("simulations", ["test:extended", simulations, ...twoWorkers], { untilMinute: 85, isBackground: true })
-await Promise.all([foreground(), background])
+const secondLane = () => {
+  const options = { untilMinute: 62, isBuffered: true, env: { EFFECTMQ_TEST_PORTS: "27500-32000" } }
+  return runTests("extended tests", ["test:extended", ...otherFolders, ...twoWorkers], options)
+}
+const lanes = [firstLane(), secondLane()]
+
+const withDeadlines = async () => {
+  await Promise.all([...lanes, sourceChecks])
+  await runTests("scale", ["test:extended", scale], { untilMinute: 66 })
+  await runTests("chaos", ["test:extended", chaos], { untilMinute: 85 })
+}
+const inIdleTime = async () => {
+  await Promise.race(lanes)
+  await runTests("simulations", ["test:extended", simulations, ...twoWorkers], { untilMinute: 85, isBackground: true })
+}
+await Promise.all([withDeadlines(), inIdleTime()])
 
 rmSync(reports, { recursive: true, force: true })
 for (const failure of failures) process.stdout.write(`FAILED ${failure}\n`)

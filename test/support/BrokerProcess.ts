@@ -67,12 +67,14 @@ const isFree = (port: number): Promise<boolean> =>
     server.listen(port, "0.0.0.0", () => server.close(() => resolve(true)))
   })
 
-/** A port that nobody listens on now, another one each time. */
+/** A port that nobody listens on now, and that was not returned recently. */
 export const freePort = async (): Promise<number> => {
   for (;;) {
     const port = randomInt(portMin, portMax)
     if (port % lanes !== lane || portsGiven.has(port) || !(await isFree(port))) continue
     portsGiven.add(port)
+    // The oldest ports are given out again, or a long run would use up its range and search for ever.
+    if (portsGiven.size > (0.8 * (portMax - portMin)) / lanes) portsGiven.delete(portsGiven.values().next().value as number)
     return port
   }
 }
