@@ -15,7 +15,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type { NumberedBatches } from "./internal/NumberedBatches.js"
 import type { SourceBatch } from "./internal/SourceBatch.js"
-import { countOf, idsOf, type PackedIds, packIds, pushId, SourceIdSet } from "./internal/SourceIdSet.js"
+import { countOf, idsOf, isAllNumbered, type PackedIds, packIds, pushId, SourceIdSet } from "./internal/SourceIdSet.js"
 import type { SourceId } from "./SourceId.js"
 import type { Written } from "./StateTable.js"
 
@@ -179,7 +179,7 @@ export class DestinationSources {
     return append
   }
 
-  /** Like `begin`, but the caller flushes the table before it appends the records. So many destinations can share one write. */
+  /** Like `begin`, but the caller flushes the table before any append to the engine. This lets several destinations share one write. */
   prepare(ids: PackedIds, records: Uint8Array, fromOffset: number, engineName: string, ready: Written): SourcedAppend {
     const { blocks, sourceIds } = ids
     const batch: SourceBatch = { state: "writing", offset: fromOffset, crc: readBatchHeader(records).crc, sourceIds, blocks }
@@ -312,7 +312,7 @@ export class DestinationSources {
     // The batch is missing if the destination was removed, or the batch was evicted, during the append.
     if (!this.batchesByNumber.has(number)) return
     this.put(number, batch)
-    if (batch.sourceIds.length === 0) this.unmarked = (this.unmarked ?? new Map()).set(number, batch)
+    if (isAllNumbered(batch)) this.unmarked = (this.unmarked ?? new Map()).set(number, batch)
     else this.store.write(this.name, number, batch)
     this.store.keepWithinLimits(this)
   }

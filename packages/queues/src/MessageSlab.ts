@@ -14,7 +14,7 @@ export class MessageSlab {
 
   /** The message as it should be kept. `count`: how many messages are about to be kept, including this one. */
   keep(message: QueueMessage, count = 1): QueueMessage {
-    // The second test is slow, because it calls native code.
+    // The first test only saves the second, which calls native code.
     if (message.bytes.length <= slabBytes && message.bytes.buffer.byteLength <= slabBytes) return message
     // In a record the properties stand behind the body.
     const { isFramed } = message

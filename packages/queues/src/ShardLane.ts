@@ -178,8 +178,8 @@ export class ShardLane implements LaneStore, TickWriter {
       gathered.tags.push(tag)
     }
     if (message.sourceId !== undefined && this.sources() !== undefined) {
-      gathered.sourceIds ??= { sourceIds: [], blocks: undefined }
-      this.destination?.claim(message.sourceId, gathered.sourceIds)
+      gathered.claimedIds ??= { sourceIds: [], blocks: undefined }
+      this.destination?.claim(message.sourceId, gathered.claimedIds)
     }
     if (isLarge) this.sealLarge(message, arrivedAtMs)
     else if ((this.builder?.sizeBytes ?? 0) >= batchBytesMax) this.seal()
@@ -191,9 +191,9 @@ export class ShardLane implements LaneStore, TickWriter {
     return offset
   }
 
-  /** The source ids of all lanes of a tick then leave in one write. */
-  prepareFlush(): void {
-    if (this.gathered?.sourceIds !== undefined) this.enqueueGathered()
+  /** Gives the source ids to their table early, so that all lanes of a tick share one write. */
+  prepareFlush(): TickWriter | undefined {
+    return this.gathered?.claimedIds !== undefined && this.enqueueGathered() ? this.ports.sources?.table : undefined
   }
 
   /** Appends what has gathered. */
@@ -245,10 +245,10 @@ export class ShardLane implements LaneStore, TickWriter {
 
   private enqueue(count: number, sizeBytes: number, encode: () => Buffer, batch: LaneBatch | undefined): void {
     const baseOffset = this.endOffset()
-    const bytes = batch?.sourceIds && encode()
-    if (bytes !== undefined && batch?.sourceIds !== undefined) {
+    const bytes = batch?.claimedIds && encode()
+    if (bytes !== undefined && batch?.claimedIds !== undefined) {
       const ready = (error: StorageError | undefined) => (error === undefined ? this.send() : this.refuseAll())
-      batch.sourced = this.destination?.prepare(batch.sourceIds, bytes, baseOffset, this.ports.sources?.engineName ?? "", ready)
+      batch.sourced = this.destination?.prepare(batch.claimedIds, bytes, baseOffset, this.ports.sources?.engineName ?? "", ready)
     }
     this.outgoing.push({ baseOffset, count, sizeBytes, encode: bytes === undefined ? encode : () => bytes, batch })
     this.outgoingCount += count
@@ -263,10 +263,11 @@ export class ShardLane implements LaneStore, TickWriter {
   private send(): void {
     const { outgoing, shard } = this
     const { pressure } = this.ports
+    // Source ids must reach the engine before their batch.
+    this.ports.sources?.table.flush()
     // Where the offsets differ, the shard has refused a batch and is about to say so.
     while (shard !== undefined && !this.waitsForEngine && outgoing.at(0)?.baseOffset === shard.endOffset()) {
       const { baseOffset, batch, count, encode, sizeBytes } = outgoing.at(0) as Outgoing
-      if (batch?.sourced !== undefined) this.ports.sources?.table.flush()
       if (batch?.sourced?.isReady === false) return
       this.waitsForEngine = !pressure.beginAppend(sizeBytes, this.sendAgain)
       if (this.waitsForEngine) return
@@ -294,9 +295,9 @@ export class ShardLane implements LaneStore, TickWriter {
     this.builder = undefined
     this.outgoingCount = 0
     this.ports.after(0, () => this.ports.pressure.remove(bytes))
-    for (const { sourced, sourceIds } of batches) {
+    for (const { sourced, claimedIds } of batches) {
       if (sourced !== undefined) this.destination?.end(sourced, notSent, -1)
-      else if (sourceIds !== undefined) this.destination?.release(sourceIds, notSent)
+      else if (claimedIds !== undefined) this.destination?.release(claimedIds, notSent)
     }
     return batches
   }

@@ -19,8 +19,8 @@ export interface DeliveryLease {
 }
 
 export interface TickWriter {
-  /** Called for all writers of a tick before the first is flushed. */
-  prepareFlush?(): void
+  /** Called for all writers of a tick before the first is flushed. It returns a writer that must be flushed before them. */
+  prepareFlush?(): TickWriter | undefined
   flush(): void
 }
 
@@ -89,7 +89,7 @@ export class Turns {
     if (writers.length === 0) return
     const count = Math.max(flushesPerTickMin, Math.ceil(writers.length * flushedShareMin))
     const due = writers.splice(0, count)
-    for (const writer of due) writer.prepareFlush?.()
+    for (const shared of due.map((writer) => writer.prepareFlush?.())) shared?.flush()
     for (const writer of due) writer.flush()
     if (writers.length > 0) this.schedule()
   }

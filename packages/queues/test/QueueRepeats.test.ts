@@ -8,7 +8,7 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import type { QueueDeclaration } from "../src/Queue.js"
 import { plainSettings, type QueueSettings } from "../src/QueueSettings.js"
 import { StoredQueues } from "../src/StoredQueues.js"
@@ -100,6 +100,20 @@ it.each([0, 1])("after a crash that keeps %i unanswered appends, each message is
   const after = await before.crash(extra)
   for (const id of [1, 2]) after.publish(id)
   expect((await after.consume()).ids).toEqual([2])
+})
+
+it.each([
+  ["two lanes of a tick share one write of ids", 10, [true, false, false]],
+  ["a large message has its own write of ids", 100_000, [true, false, true, false]]
+])("%s, which precedes the messages", async (_, bodySize, areIds) => {
+  const node = await start({ priorityMax: 1 })
+  for (const priority of [0, 1]) node.publish(priority, { priority })
+  await node.settle()
+  const append = vi.spyOn(ManualShard.prototype, "append")
+  onTestFinished(() => append.mockRestore())
+  for (const priority of [0, 1]) node.publish(2 + priority, { priority, bodySize })
+  node.world.time.endTick()
+  expect(append.mock.contexts.map((shard) => (shard as ManualShard).id.topic === "__effectmq_sources_queues")).toEqual(areIds)
 })
 
 it("a queue that is declared again has no ids", async () => {

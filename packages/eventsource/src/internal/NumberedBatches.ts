@@ -6,7 +6,7 @@ import { senderOf } from "../NumberedSource.js"
 import type { SourceId } from "../SourceId.js"
 import type { WriterTime } from "../StateWriter.js"
 import type { SourceBatch } from "./SourceBatch.js"
-import { highestIdOf, type IdBlock } from "./SourceIdSet.js"
+import { highestIdOf, type IdBlock, isAllNumbered } from "./SourceIdSet.js"
 
 const sweepMs = 250
 /** A sender that has crashed releases nothing. Sweeps are counted instead of time, so a jump of the clock removes no id. */
@@ -43,7 +43,7 @@ export class NumberedBatches {
     const oldestKept = ++this.sweepCount - keptSweepsMax
     for (const [number, { batch, owner, sweep }] of this.batchesByNumber) {
       if (batch.state === "writing") continue
-      if (batch.sourceIds.length > 0) this.batchesByNumber.delete(number)
+      if (!isAllNumbered(batch)) this.batchesByNumber.delete(number)
       else if (sweep < oldestKept || batch.blocks?.every(this.isReleased)) owner.remove(number)
     }
     for (const [sender, { sweep }] of this.releasesBySender) if (sweep < oldestKept) this.releasesBySender.delete(sender)

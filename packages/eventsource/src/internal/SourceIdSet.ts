@@ -1,6 +1,6 @@
 /**
  * Compact collections of source ids. A busy queue gets a numbered id with every message, and hashing and keeping each of them would cost
- * a tenth of its time. So 32 consecutive numbered ids form a block, in which each id is one bit. Any other id is a block of its own.
+ * a tenth of its time. So 32 consecutive numbered ids form a block, in which each id is one bit. Other ids are kept individually.
  */
 import { isNumbered } from "../NumberedSource.js"
 import { type SourceId, sourceIdAt, sourceIdBytes } from "../SourceId.js"
@@ -33,7 +33,7 @@ const withLastByte = (sourceId: SourceId, byte: number): SourceId => {
 const latest = { sourceId: "", first: "", last: "" }
 
 /** The first id of a numbered id's block, or undefined for any other id. */
-const blockOf = (sourceId: SourceId): SourceId | undefined => {
+const firstIdOfBlock = (sourceId: SourceId): SourceId | undefined => {
   if (sourceId === latest.sourceId) return latest.first
   if (sourceId > latest.last || sourceId < latest.first) {
     if (!isNumbered(sourceId)) return undefined
@@ -64,12 +64,14 @@ export const sizeOfBlock = ({ bits }: IdBlock): number => {
   return size
 }
 
+export const isAllNumbered = ({ sourceIds }: PackedIds): boolean => sourceIds.length === 0
+
 export const countOf = ({ blocks, sourceIds }: PackedIds): number =>
   (blocks ?? noBlocks).reduce((sum, block) => sum + sizeOfBlock(block), sourceIds.length)
 
-/** The count always grows by one, as that of an array would. */
+/** A repeated id starts a new block, so `countOf` always grows by one. The weights of the table rely on that. */
 export const pushId = (packed: PackedIds, sourceId: SourceId): void => {
-  const first = blockOf(sourceId)
+  const first = firstIdOfBlock(sourceId)
   if (first === undefined) return void packed.sourceIds.push(sourceId)
   const bit = bitOf(sourceId)
   const { blocks } = packed
@@ -89,18 +91,18 @@ export class SourceIdSet {
   private readonly bitsByFirst = new Map<SourceId, number>()
 
   has(sourceId: SourceId): boolean {
-    const first = blockOf(sourceId)
+    const first = firstIdOfBlock(sourceId)
     return first === undefined ? this.bitsByFirst.has(sourceId) : ((this.bitsByFirst.get(first) ?? 0) & bitOf(sourceId)) !== 0
   }
 
   add(sourceId: SourceId): void {
-    const first = blockOf(sourceId)
+    const first = firstIdOfBlock(sourceId)
     if (first === undefined) this.bitsByFirst.set(sourceId, 1)
     else this.setBits(first, bitOf(sourceId))
   }
 
   delete(sourceId: SourceId): void {
-    const first = blockOf(sourceId)
+    const first = firstIdOfBlock(sourceId)
     if (first === undefined) this.bitsByFirst.delete(sourceId)
     else this.clearBits(first, bitOf(sourceId))
   }

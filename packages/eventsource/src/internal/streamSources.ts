@@ -2,21 +2,17 @@
  * A stream keeps its source ids with those of the queues, while a mirror reads and stores the ids of the stream's partition. This joins the two.
  */
 import type { DestinationSources, StoredSources } from "../DestinationSources.js"
-import { isNumbered } from "../NumberedSource.js"
 
 export const streamByPartition = new WeakMap<DestinationSources, DestinationSources>()
 
-/** As `storedBetween`, for a partition and its stream. Numbered ids are left out, because no sender at another site repeats or releases them. */
+/** As `storedBetween`, for a partition and its stream. */
 export const mirroredSourcesOf = (
   partition: DestinationSources,
   firstEnd: number,
   lastEnd: number
 ): ReadonlyArray<StoredSources> => [
   ...partition.storedBetween(firstEnd, lastEnd),
-  ...(streamByPartition.get(partition)?.storedBetween(firstEnd, lastEnd) ?? []).map((batch) => ({
-    ...batch,
-    sourceIds: batch.sourceIds.filter((sourceId) => !isNumbered(sourceId))
-  }))
+  ...(streamByPartition.get(partition)?.storedBetween(firstEnd, lastEnd) ?? [])
 ]
 
 /** Gives a stream the ids that a mirror has copied up to `until`. Ids that are older than the stream's own would evict those, and are left out. */

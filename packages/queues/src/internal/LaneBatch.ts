@@ -16,7 +16,7 @@ export class LaneBatch {
   bytes = 0
   /** The offset of its message, if that is a `SplitMessage`. */
   splitOffset: number | undefined
-  sourceIds: PackedIds | undefined
+  claimedIds: PackedIds | undefined
   /** Set when the batch is complete, if it has source ids. */
   sourced: SourcedAppend | undefined
 
