@@ -125,14 +125,17 @@ const hasJobs = (image: Image, tenant: string): boolean =>
   Definitions.count(image, rules, tenant) + Definitions.count(image, anyConnectors, tenant) > 0
 
 /** For `ClusterMirrors`: how far the rules and connectors of a tenant have read on this node. */
-export const jobReports: Effect.Effect<(tenant: string) => Effect.Effect<ReadonlyArray<JobReport>>, never, Metadata | NodeRules> =
-  Effect.zipWith(
-    NodeRules,
-    Metadata,
-    ({ load }, metadata) =>
-      (tenant: string) =>
-        hasJobs(metadata.image(), tenant) ? Effect.flatMap(load, (engine) => engine.reports(tenant)) : Effect.succeed([])
-  )
+export const jobReports: Effect.Effect<
+  (tenant: string, mayCopy?: (topic: string) => boolean) => Effect.Effect<ReadonlyArray<JobReport>>,
+  never,
+  Metadata | NodeRules
+> = Effect.zipWith(
+  NodeRules,
+  Metadata,
+  ({ load }, metadata) =>
+    (tenant: string, mayCopy?: (topic: string) => boolean) =>
+      hasJobs(metadata.image(), tenant) ? Effect.flatMap(load, (engine) => engine.reports(tenant, mayCopy)) : Effect.succeed([])
+)
 
 /** A node without protocols passes such requests on to a broker. */
 export const admin: Layer.Layer<ServedProtocols, never, Authenticator | Metadata | NodeRules | ServedProtocols | ShardEngines> =

@@ -9,7 +9,7 @@ import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
-import type { Sink } from "../src/internal/Connector.js"
+import type { LogRecord, Sink } from "../src/internal/Connector.js"
 import type { Job, JobSettings } from "../src/internal/Job.js"
 import { LogLife } from "../src/internal/LogLife.js"
 import { ReaderPosition } from "../src/internal/ReaderPosition.js"
@@ -31,11 +31,12 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
   const log = {
     start: 0,
     end: 0,
+    engine: "file",
     isShared: false,
     forks: [] as ReadonlyArray<Fork>
   }
   const shard = { id: { partition: 0 }, startOffset: () => log.start, committedOffset: () => log.end } as Shard
-  const topic = () => ({ name, topicId: 1, createdAtMs: 5, engine: "file", cleanup: "delete" }) as Topic
+  const topic = () => ({ name, topicId: 1, createdAtMs: 5, engine: log.engine, cleanup: "delete" }) as Topic
   const notes: Array<string> = []
   const tally = { skipped: 0 }
   const note = (text: string) => void notes.push(text)
@@ -219,15 +220,36 @@ it("outputs get shared ids only after the records that an earlier release may ha
 it("delays the trims of an own topic while a mirror asks for the position, also across a restart", async () => {
   const start = await (await world("connector.c")).open(100)
   let position = await start({})
-  const trimAt = (minute: number) => {
-    position.pass(minute, undefined)
-    return position.nextTrim(minute * 60_000)
-  }
-  expect(trimAt(1)).toBe(1)
+  const trimAt = (minute: number) => position.trim.next(minute, minute * 60_000)
+  // A site also reads its own reports.
   position.report()
+  expect(trimAt(1)).toBe(1)
+  position.trim.noteMirror()
   expect(trimAt(2)).toBe(0)
   position = await start({})
   expect([11, 12].map(trimAt)).toEqual([0, 2])
-  position.report()
+  position.trim.noteMirror()
   expect([22, 23, 32, 33].map(trimAt)).toEqual([12, 0, 22, 33])
+})
+
+it("keeps a limited size of sent records for a mirror, and none in memory", async () => {
+  const { log, open } = await world("connector.c")
+  const { trim } = await (await open(100))({})
+  const record: LogRecord = {
+    topic: "t",
+    partition: 0,
+    offset: 0,
+    timestampMs: 0,
+    key: undefined,
+    value: Buffer.alloc(2 ** 20),
+    headers: []
+  }
+  const trimAfter32MiB = (offset: number) => {
+    trim.noteMirror()
+    trim.noteSent(Array(32).fill(record))
+    return trim.next(offset, 0)
+  }
+  expect([1, 2, 3, 4, 5].map(trimAfter32MiB)).toEqual([0, 0, 1, 0, 3])
+  log.engine = "memory"
+  expect(trimAfter32MiB(6)).toBe(6)
 })

@@ -215,12 +215,13 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
     return {
       serve: (group: ActiveGroup) => serveGroup(group, works),
       compile,
-      reports: (tenant: string) =>
+      reports: (tenant: string, mayCopy?: (topic: string) => boolean) =>
         Effect.suspend(() =>
           reportJobs(
             metadata.image(),
             [...byKey.values()].filter(({ job }) => job.tenant === tenant),
-            messaging.spaces().filter((space) => space.tenant === tenant)
+            messaging.spaces().filter((space) => space.tenant === tenant),
+            mayCopy
           )
         ),
       tryReaders: (tenant: string, arrival: Arrival) =>

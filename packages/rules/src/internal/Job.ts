@@ -69,12 +69,18 @@ const outageOfFailure = (summary: string, { code, reason }: PublishFailure): Out
     ? new Outage(`${summary}: its topic refuses it`, 0, `${summary}: ${reason}`)
     : new Outage(`${summary}: ${reason}`)
 
+/** What the reports for a mirror need of a `ReaderPosition`. */
+interface ReportedPosition {
+  readonly trim: { noteMirror(): void }
+  report(): JobPosition
+}
+
 export class Job {
   readonly sender: Sender
   readonly tally: Tally
   readonly environment: Environment
   /** Where it is in the partitions that this node reads, by `<topic id>/<partition>`. */
-  readonly positionsByPartition = new Map<string, () => JobPosition>()
+  readonly positionsByPartition = new Map<string, ReportedPosition>()
   /** Each returns the positions in the remote Kafka partitions that one shard group of this node copies. */
   readonly remotePositions = new Set<() => Iterable<readonly [partition: number, position: JobPosition]>>()
   /** Its definition has changed or is gone. */

@@ -34,6 +34,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { type Branch, branchAt, commonForks, divergenceOf, forksAfter } from "../core/forks.js"
 import { type LogRecord, Outage, outageOf, type Partition, type Sink } from "./Connector.js"
+import { DelayedTrim, type TrimKey } from "./DelayedTrim.js"
 import type { Job } from "./Job.js"
 import { deadLettersIdOf } from "./jobIdentity.js"
 import { firstLifeOf, type LogLife } from "./LogLife.js"
@@ -53,10 +54,7 @@ type Key =
   | "/inherited"
   | "/successor"
   | "/refused"
-  | "/kept"
-  | "/kept-at"
-
-const trimDelayMs = 10 * 60_000
+  | TrimKey
 
 export interface ReadLog {
   readonly topic: () => Topic
@@ -70,6 +68,11 @@ export class ReaderPosition {
   offset = 0
   /** The log is the connector's own topic, which is trimmed up to the position. */
   readonly isOwn: boolean
+  readonly trim = new DelayedTrim({
+    isInMemory: () => this.log.topic().engine === "memory",
+    get: (key) => this.get(key),
+    set: (key, value) => this.set(key, value)
+  })
   /** The sink can lose only records before this offset. The position is higher after transaction markers and removed records. */
   private taken: number | undefined
   private readonly target: TargetHistory | undefined
@@ -78,8 +81,6 @@ export class ReaderPosition {
   private forks: ReadonlyArray<Fork> = []
   private branch: Branch = branchAt([], 0)
   private handover: Handover | undefined
-  /** Whether a mirror has asked for the position since the last delayed trim. It is undefined until either has happened. */
-  private isMirrored: boolean | undefined
 
   constructor(
     private readonly job: Job,
@@ -113,7 +114,6 @@ export class ReaderPosition {
 
   /** For the same job at a second site. */
   report(): JobPosition {
-    this.isMirrored = true
     const branch = this.branchAt(this.offset)
     const { logId, run } = this.placeOf(branch)
     return { offset: this.offset, logId, run, checksumsFrom: this.checksumsIn(branch) }
@@ -128,21 +128,6 @@ export class ReaderPosition {
   /** Is called once those dead letters are stored here. */
   settleRefusals(): void {
     if (this.get("/refused") !== undefined) this.set("/refused", undefined)
-  }
-
-  /**
-   * Returns the offset up to which the connector's own topic is trimmed now. While a mirror asks for the position, sent records stay for
-   * one to two `trimDelayMs`. The mirror follows each trim, and its site needs a record until the record's dead letter is copied.
-   */
-  nextTrim(nowMs: number): number {
-    const [kept, keptAtMs] = [this.get("/kept"), this.get("/kept-at") ?? 0]
-    if (kept === undefined && this.isMirrored !== true) return this.offset
-    if (kept !== undefined && Math.abs(nowMs - keptAtMs) < trimDelayMs) return 0
-    const isOver = this.isMirrored === false
-    this.set("/kept", isOver ? undefined : this.offset)
-    this.set("/kept-at", isOver ? undefined : Math.floor(nowMs))
-    this.isMirrored = false
-    return Math.min(kept ?? 0, this.offset)
   }
 
   /** Finds the position from what is stored here and at the sink. It must succeed before any other member is used. */

@@ -109,23 +109,24 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       /** Ends with the connection over which the sink last confirmed its position. */
       let disconnection = sink.disconnection?.()
 
-      const [key, report] = [`${given.topicId}/${partition}`, () => position.report()]
+      const key = `${given.topicId}/${partition}`
       const saveNow = () => position.save()
       const save = Effect.map(Effect.ignore(life.observe()), saveNow)
       const trim = Effect.suspend(() => {
-        const until = position.isOwn && position.uncopiedRefusals === undefined ? position.nextTrim(agreedNowMs()) : 0
+        const until =
+          position.isOwn && position.uncopiedRefusals === undefined ? position.trim.next(position.offset, agreedNowMs()) : 0
         return until > shard.startOffset() ? Effect.ignore(shard.trim(until)) : Effect.void
       })
       yield* Effect.acquireRelease(
         Effect.sync(() => {
           savers.add(saveNow)
-          job.positionsByPartition.set(key, report)
+          job.positionsByPartition.set(key, position)
         }),
         () =>
           Effect.sync(() => {
             saveNow()
             savers.delete(saveNow)
-            if (job.positionsByPartition.get(key) === report) job.positionsByPartition.delete(key)
+            if (job.positionsByPartition.get(key) === position) job.positionsByPartition.delete(key)
           })
       )
       if (settings.isPaused === true) return yield* save.pipe(repeatEvery(saveEveryMs))
@@ -185,6 +186,7 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
         if (records.length === 0) pass(undefined)
         else yield* sink.readsAhead === true && isFull ? Effect.zipLeft(sent, readAhead(until), { concurrent: true }) : sent
         evidence?.settle()
+        if (position.isOwn) position.trim.noteSent(records)
         if (records.length > 0) disconnection = sink.disconnection?.()
         if (isFull && sink.savesEachBatch === true) saveNow()
         return isFull

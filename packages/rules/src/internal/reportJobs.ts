@@ -118,7 +118,7 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
     const wasMirrored = mirrorStateOf(image, topic) !== undefined
     return byPartition(topic.partitions, (partition) => {
       const startOffset = settings.startOffsets[topic.topicId]?.[partition]
-      const current: JobPosition = job.positionsByPartition.get(`${topic.topicId}/${partition}`)?.() ?? {
+      const current: JobPosition = job.positionsByPartition.get(`${topic.topicId}/${partition}`)?.report() ?? {
         offset: startOffset ?? 0,
         logId: firstLogId,
         checksumsFrom: 0,
@@ -145,12 +145,19 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
   ]
 }
 
-/** `works` and `spaces` are those of one tenant. */
-export const reportJobs = (image: Image, works: ReadonlyArray<Work>, spaces: ReadonlyArray<TenantSpace>) =>
+/** `works` and `spaces` are those of one tenant. `mayCopy` tells which topics the asking mirror may read. */
+export const reportJobs = (
+  image: Image,
+  works: ReadonlyArray<Work>,
+  spaces: ReadonlyArray<TenantSpace>,
+  mayCopy?: (topic: string) => boolean
+) =>
   Effect.gen(function* () {
     const reports: Array<JobReport> = []
     const outputsByRule = new Map<RunningRule, ReadonlyArray<string>>()
     yield* visitInSteps("rules.report-jobs", works, (work) => {
+      if (mayCopy?.(ownTopicOf(work.job.name)) === true)
+        for (const { trim } of work.job.positionsByPartition.values()) trim.noteMirror()
       const outputs = outputsOf(image, work)
       if (work.rule !== undefined) outputsByRule.set(work.rule, outputs)
       reports.push(...reportReader(image, work, outputs), ...reportInbound(image, work, outputs))

@@ -37,8 +37,8 @@ export interface RegistrySource {
 /** Copies the subjects of another schema registry with their ids, and returns what could not be copied. */
 export type CopySchemas = (source: RegistrySource) => Effect.Effect<ReadonlyArray<string>, Error, Metadata | Controller>
 
-/** How far the rules and connectors of a tenant have read on this node. */
-export type JobReports = (tenant: string) => Effect.Effect<ReadonlyArray<JobReport>>
+/** How far the rules and connectors of a tenant have read on this node. Connectors keep sent records for a mirror that `mayCopy` their topic. */
+export type JobReports = (tenant: string, mayCopy?: (topic: string) => boolean) => Effect.Effect<ReadonlyArray<JobReport>>
 
 export interface MirrorHost extends KafkaParts {
   readonly metadata: MetadataService

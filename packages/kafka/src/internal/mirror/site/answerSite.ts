@@ -41,7 +41,7 @@ const jobsOf = (site: Site, { client, mayDescribe }: SiteQuestion) => {
     const topic = client.topics.get(name)
     return topic !== undefined && mayRead(client, topic)
   }
-  return Effect.map(site.jobReports(client.principal.tenant), (reports) =>
+  return Effect.map(site.jobReports(client.principal.tenant, isReadable), (reports) =>
     reports
       .filter(({ topic }) => topic === "" || isReadable(topic))
       .map((report) => ({
