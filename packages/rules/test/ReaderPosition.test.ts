@@ -13,6 +13,7 @@ import type { LogRecord, Sink } from "../src/internal/Connector.js"
 import type { Job, JobSettings } from "../src/internal/Job.js"
 import { LogLife } from "../src/internal/LogLife.js"
 import { ReaderPosition } from "../src/internal/ReaderPosition.js"
+import { refusalRangesOf } from "../src/internal/secondSite.js"
 
 const run = Effect.runPromise
 
@@ -252,4 +253,14 @@ it("keeps a limited size of sent records for a mirror, and none in memory", asyn
   expect([1, 2, 3, 4, 5].map(trimAfter32MiB)).toEqual([0, 0, 1, 0, 3])
   log.engine = "memory"
   expect(trimAfter32MiB(6)).toBe(6)
+})
+
+it.each([
+  ["in one log", { logId: "2", run: "b", offset: 120 }, ["2/b: 120-150"]],
+  ["across a switch", { logId: "1", run: "a", offset: 80 }, ["1/a: 80-100", "2/b: 100-150"]],
+  ["but not among the records that a restore has lost", { logId: "1", run: "b", offset: 600 }, ["2/b: 100-150"]],
+  ["across a new start", { logId: "2", run: "a", offset: 170 }, ["2/a: 170-200", "2/b: 100-150"]]
+])("looks for uncopied refusals %s", (_, copied, expected) => {
+  const ranges = refusalRangesOf(copied, { logId: "2", run: "b", startOffset: 100, offset: 150, until: 200 })
+  expect(ranges.map(({ from, logId, run, until }) => `${logId}/${run}: ${from}-${until}`)).toEqual(expected)
 })

@@ -38,7 +38,7 @@ import { DelayedTrim, type TrimKey } from "./DelayedTrim.js"
 import type { Job } from "./Job.js"
 import { deadLettersIdOf } from "./jobIdentity.js"
 import { firstLifeOf, type LogLife } from "./LogLife.js"
-import { type Handover, handoverOf } from "./secondSite.js"
+import { type Handover, handoverOf, refusalRangesOf } from "./secondSite.js"
 import { type BatchEvidence, TargetHistory } from "./TargetHistory.js"
 
 type Key =
@@ -104,6 +104,11 @@ export class ReaderPosition {
     return this.branch.until
   }
 
+  /** The first offset that has the reported log id. */
+  get logStartOffset(): number {
+    return this.branchAt(this.offset).from
+  }
+
   get checksumsFrom(): number | undefined {
     return this.checksumsIn(this.branch)
   }
@@ -119,10 +124,23 @@ export class ReaderPosition {
     return { offset: this.offset, logId, run, checksumsFrom: this.checksumsIn(branch) }
   }
 
+  /** As `report`, but it stays before the dead letters that are yet to be recovered. */
+  reportDeadLetters(): JobPosition {
+    const first = this.uncopiedRefusals.at(0)
+    return first === undefined ? this.report() : { offset: first.from, logId: first.place.logId, run: first.place.run }
+  }
+
   /** The records before the position whose dead letters may exist only at the other site. */
   get uncopiedRefusals() {
-    const [from, until] = [this.get("/refused"), Math.min(this.offset, this.inheritedUntil)]
-    return from === undefined || from >= until ? undefined : { place: this.placeOf(this.branchAt(from)), from, until }
+    const { handover, inheritedUntil, offset } = this
+    const from = this.get("/refused")
+    if (from === undefined || handover === undefined) return []
+    const place = this.placeOf({ forkId: undefined, isInherited: true })
+    const copied = { ...(this.handoverOfDeadLetters() ?? handover), offset: from }
+    return refusalRangesOf(copied, { ...handover, offset, until: inheritedUntil }).map(({ logId, run, ...range }) => ({
+      ...range,
+      place: { ...place, logId, run }
+    }))
   }
 
   /** Is called once those dead letters are stored here. */
@@ -264,10 +282,15 @@ export class ReaderPosition {
     this.set("", this.offset)
     this.set("/taken", undefined)
     this.set("/first", this.offset)
-    const ofDeadLetters = { sharedId: deadLettersIdOf(job.settings.sharedId) }
-    this.set("/refused", handoverOf(job.host.metadata.image(), topic(), shard.id.partition, ofDeadLetters)?.offset)
+    this.set("/refused", this.handoverOfDeadLetters()?.offset)
     this.set("/target", sink.targetId ?? 0)
     return true
+  }
+
+  private handoverOfDeadLetters(): Handover | undefined {
+    const { job, log } = this
+    const sharedId = deadLettersIdOf(job.settings.sharedId)
+    return handoverOf(job.host.metadata.image(), log.topic(), log.shard.id.partition, { sharedId })
   }
 
   private get inheritedUntil(): number {

@@ -114,7 +114,7 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       const save = Effect.map(Effect.ignore(life.observe()), saveNow)
       const trim = Effect.suspend(() => {
         const until =
-          position.isOwn && position.uncopiedRefusals === undefined ? position.trim.next(position.offset, agreedNowMs()) : 0
+          position.isOwn && position.uncopiedRefusals.length === 0 ? position.trim.next(position.offset, agreedNowMs()) : 0
         return until > shard.startOffset() ? Effect.ignore(shard.trim(until)) : Effect.void
       })
       yield* Effect.acquireRelease(

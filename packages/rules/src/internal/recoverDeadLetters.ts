@@ -27,22 +27,22 @@ export const recoverDeadLetters = (
   log: RecoveredLog
 ): Effect.Effect<void, Outage, ShardEngines> =>
   Effect.gen(function* () {
-    const range = position.uncopiedRefusals
-    if (range === undefined || sink.refusedOffsets === undefined) return position.settleRefusals()
-    const { place } = range
+    if (sink.refusedOffsets === undefined) return position.settleRefusals()
     const refusing: Sink = { recordsMax: sink.recordsMax, bytesMax: sink.bytesMax, send: refuseAll }
-    const missing = new Set(yield* sink.refusedOffsets(place, range.from, range.until))
-    let readUntil = 0
-    for (const from of missing) {
-      if (from < Math.max(readUntil, log.startOffset())) continue
-      const read = yield* log.read(from)
-      const records = read.records.filter(({ offset }) => missing.delete(offset))
-      yield* deliverBatch(job, refusing, { ...place, from, records }, { ...log, pass: () => {} })
-      readUntil = read.until
+    for (const { place, ...range } of position.uncopiedRefusals) {
+      const missing = new Set(yield* sink.refusedOffsets(place, range.from, range.until))
+      let readUntil = 0
+      for (const from of missing) {
+        if (from < Math.max(readUntil, log.startOffset())) continue
+        const read = yield* log.read(from)
+        const records = read.records.filter(({ offset }) => missing.delete(offset))
+        yield* deliverBatch(job, refusing, { ...place, from, records }, { ...log, pass: () => {} })
+        readUntil = read.until
+      }
+      if (missing.size > 0)
+        job.note(
+          `${missing.size} dead letters of the other site may be missing: partition ${place.partition} of ${place.name} no longer has their records`
+        )
     }
-    if (missing.size > 0)
-      job.note(
-        `${missing.size} dead letters of the other site may be missing: partition ${place.partition} of ${place.name} no longer has their records`
-      )
     position.settleRefusals()
   })

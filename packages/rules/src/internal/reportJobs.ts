@@ -118,12 +118,16 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
     const wasMirrored = mirrorStateOf(image, topic) !== undefined
     return byPartition(topic.partitions, (partition) => {
       const startOffset = settings.startOffsets[topic.topicId]?.[partition]
-      const current: JobPosition = job.positionsByPartition.get(`${topic.topicId}/${partition}`)?.report() ?? {
+      const reader = job.positionsByPartition.get(`${topic.topicId}/${partition}`)
+      const current: JobPosition = (id === common.id ? reader?.report() : reader?.reportDeadLetters()) ?? {
         offset: startOffset ?? 0,
         logId: firstLogId,
         checksumsFrom: 0,
         isInitial: true
       }
+      // `refusalRangesOf` needs the start of the log. This position waits for no outputs, so it never falls back to that start.
+      if (type === "postgres" && id === common.id)
+        return { ...current, startOffset: reader?.logStartOffset, run: current.run ?? settings.run }
       // A new history of the log, or a takeover, can move a job back before its start.
       const position = current.logId === firstLogId && !wasMirrored ? { ...current, startOffset } : current
       if (sharedRun !== undefined) return { ...position, run: position.run ?? sharedRun }
