@@ -19,11 +19,11 @@ interface TrimmedLog {
   set(key: TrimKey, value: number | undefined): void
 }
 
-const bytesOf = ({ headers, key, value }: LogRecord): number =>
-  headers.reduce(
-    (sum, header) => sum + header.name.length + (header.value?.length ?? 0),
-    recordOverheadBytes + (key?.length ?? 0) + (value?.length ?? 0)
-  )
+const bytesOf = (record: LogRecord): number =>
+  recordOverheadBytes +
+  (record.key?.length ?? 0) +
+  (record.value?.length ?? 0) +
+  (record.encodedHeaders?.length ?? record.headers.reduce((sum, { name, value }) => sum + name.length + (value?.length ?? 0), 0))
 
 export class DelayedTrim {
   /** Whether a mirror has asked in this period. It is undefined if the period began before this reader did. */
