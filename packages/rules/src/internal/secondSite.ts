@@ -2,7 +2,8 @@
  * A job that is defined at two sites runs at the one that takes the writes. At the other, it waits until the mirror of its topic has ended.
  *
  * It then sends the rest of the copied records under the names that the source's job uses in the target, and later records under its own.
- * A target that stores positions therefore gets each record once, even if the source still runs or comes back.
+ * A target that stores positions therefore gets each copied record once, even if the source still runs or comes back.
+ * An uncopied output that a rule writes again is a new record here, so the target can get it from both sites.
  */
 import { clusterHas } from "@effectmq/schemas/Features"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
