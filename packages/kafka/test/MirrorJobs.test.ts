@@ -1,6 +1,6 @@
-import { filterRulesId, type JobPosition, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
+import { filterRulesId, type JobPosition, sourceJobs, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
 import { expect, it } from "vitest"
-import { FilterPositions, merged } from "../src/internal/mirror/site/jobPositions.js"
+import { FilterPositions, fitted, merged } from "../src/internal/mirror/site/jobPositions.js"
 import { PendingPositions } from "../src/internal/mirror/site/PendingPositions.js"
 
 const known = (offset: number): JobPosition => ({ offset, logId: "0" })
@@ -26,6 +26,23 @@ it("combines the positions of nodes and of rounds", () => {
     [initial(3), initial(3), known(4), initial(9)]
   ]
   expect(merged(filterRulesId, before, news)).toEqual([initial(3), initial(2), known(5), known(5)])
+})
+
+it("a position that waits for newer outputs goes back to a restore of the source", () => {
+  const restored = { logId: "7", earlier: [{ logId: "0", until: 100 }] }
+  const news = Array(2).fill({ ...initial(0), ...restored })
+  const after = merged("other", [known(50), known(600)], news)
+  expect(after).toEqual([50, 100].map((offset) => ({ ...restored, offset })))
+  expect(merged("other", after, [news[0], initial(0)])).toEqual(after)
+})
+
+it("keeps the newest branches that fit into a definition", () => {
+  const names = { logId: "1".repeat(32), run: "a".repeat(32) }
+  const position = { ...names, offset: 0, earlier: Array.from({ length: 16 }, (_, at) => ({ ...names, until: at + 1 })) }
+  expect(fitted([position])).toEqual([position])
+  const many = fitted(Array(1024).fill(position))
+  expect(many[0].earlier).toEqual(position.earlier.slice(-1))
+  expect(JSON.stringify(many).length).toBeLessThan(sourceJobs.valueLengthMax)
 })
 
 it("a topic whose copy lags holds back only the positions of the jobs that write it", async () => {

@@ -1,5 +1,6 @@
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { systemTime } from "@effectmq/messaging/Time"
+import type { JobPosition } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Fork } from "@effectmq/schemas/state/PartitionForks"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
@@ -9,15 +10,15 @@ import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
-import type { LogRecord, Sink } from "../src/internal/Connector.js"
+import { type LogRecord, Outage, type Sink } from "../src/internal/Connector.js"
 import type { Job, JobSettings } from "../src/internal/Job.js"
+import { refusalRangesOf } from "../src/internal/jobBranches.js"
 import { LogLife } from "../src/internal/LogLife.js"
 import { ReaderPosition } from "../src/internal/ReaderPosition.js"
-import { refusalRangesOf } from "../src/internal/secondSite.js"
 
 const run = Effect.runPromise
 
-type TestSink = Pick<Sink, "namesRecords" | "position" | "sharesIds" | "targetId">
+type TestSink = Pick<Sink, "namesRecords" | "position" | "sharesIds" | "storedPosition" | "targetId">
 
 /** A log with the id 51, and a sink that stores a position for each log id, as PostgreSQL does. */
 const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
@@ -30,6 +31,7 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
   const positions = await run(StreamPositions.open(table, systemTime))
   const markers = new Set<number>()
   const log = {
+    createdAtMs: 5,
     start: 0,
     end: 0,
     engine: "file",
@@ -37,12 +39,22 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     forks: [] as ReadonlyArray<Fork>
   }
   const shard = { id: { partition: 0 }, startOffset: () => log.start, committedOffset: () => log.end } as Shard
-  const topic = () => ({ name, topicId: 1, createdAtMs: 5, engine: log.engine, cleanup: "delete" }) as Topic
+  const topic = () => ({ name, topicId: 1, createdAtMs: log.createdAtMs, engine: log.engine, cleanup: "delete" }) as Topic
   const notes: Array<string> = []
   const tally = { skipped: 0 }
   const note = (text: string) => void notes.push(text)
   const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: "0.7.1" }]))
-  const host = { metadata: { image: () => ({ nodesById }) } } as unknown as Job["host"]
+  const byName = new Map<string, object>()
+  /** Makes the log a copy up to `endOffset` of a source that has reported this position. */
+  const failOver = (position: JobPosition, endOffset: number) => {
+    const define = (key: string, value: object) =>
+      byName.set(key, { revision: 1, value: JSON.stringify({ sourceTopicId: "t", ...value }) })
+    define(name, { topicId: 1, mirror: "m", mirrorId: "m", sourceClusterId: "c", seals: [{ endOffset }] })
+    define(`m/${settings.sharedId}/${name}`, { positions: [position], askedAtVersion: 0 })
+  }
+  const host = {
+    metadata: { image: () => ({ nodesById, definitions: { setOf: () => ({ byName }) } }) }
+  } as unknown as Job["host"]
   const job = { kind: "connector", name: "c", host, settings: { run: "r", startOffsets: {}, ...settings }, tally, note } as Job
   const rows = new Map<string, number>()
   const database = { targetId: 1, position: ({ logId }: { logId: string }) => Effect.sync(() => rows.get(logId)) }
@@ -60,9 +72,9 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     }
     log.end = end
     const life = await run(LogLife.open(shard, topic, positions, undefined, history))
-    return async (sink: TestSink) => {
+    return async (sink: TestSink, onReportable?: (position: ReaderPosition) => void) => {
       const position = new ReaderPosition(job, sink, { topic, shard, life, positions })
-      await run(position.resume())
+      await run(position.resume(() => onReportable?.(position)))
       return position
     }
   }
@@ -90,7 +102,7 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     positions.set(1, 0, position, "r")
   }
   const checksumsFrom = () => positions.get(1, 0, "r/checksums")
-  return { checksumsFrom, database, fork, log, markers, nodesById, notes, open, read, rewind, rows, tally }
+  return { checksumsFrom, database, failOver, fork, log, markers, nodesById, notes, open, read, rewind, rows, tally }
 }
 
 it("records before a fork keep their log id, and later ones get another", async () => {
@@ -255,12 +267,70 @@ it("keeps a limited size of sent records for a mirror, and none in memory", asyn
   expect(trimAfter32MiB(6)).toBe(6)
 })
 
+const siteAfter = async (source: ReaderPosition, endOffset: number, createdAtMs: number) => {
+  const site = await world("orders", { sharedId: "s" })
+  site.log.createdAtMs = createdAtMs
+  site.failOver(source.report(), endOffset)
+  return site
+}
+
+it("a site continues under the name of each branch of its source, after a restore and after a switch", async () => {
+  const a = await world()
+  await a.read(50)
+  a.fork(100)
+  const b = await siteAfter(await (await a.open(200))({}), 200, 6)
+  const c = await siteAfter(await (await b.open(300))({}), 300, 7)
+  const inherited = ["51: 50-100", "517: 100-200", "61: 200-300"]
+  expect(await b.read(300)).toEqual(inherited)
+  expect(await c.read(400)).toEqual([...inherited, "71: 300-400"])
+  for (const logId of ["61", "71"]) c.rows.delete(logId)
+  c.rows.set("517", 150)
+  expect(await c.read(400)).toEqual(["517: 150-200", "61: 200-300", "71: 300-400"])
+})
+
+it("a site keeps the names of its source before a fork of its own", async () => {
+  const b = await siteAfter(await (await (await world()).open(100))({}), 100, 6)
+  await (await b.open(200))({})
+  b.fork(150)
+  expect(await b.read(200)).toEqual(["51: 0-100", "61: 100-150", "617: 150-200"])
+})
+
+it("reports a private fork also while the target is down", async () => {
+  const { log, open } = await world()
+  log.isShared = true
+  log.forks = [{ id: 7, offset: 100, version: 1, within: 0 }]
+  const start = await open(200)
+  await start({ storedPosition: () => Effect.succeed({ until: 150, evidence: undefined }) })
+  const reports: Array<JobPosition> = []
+  const down = { storedPosition: () => Effect.fail(new Outage("down")) }
+  await expect(start(down, (position) => reports.push(position.report()))).rejects.toThrow("down")
+  expect(reports).toEqual([{ offset: 0, logId: "517", earlier: [{ logId: "51", until: 100 }] }])
+})
+
+it("reports a limited number of branches, and only one that retention has removed", async () => {
+  const { fork, log, open, read } = await world()
+  for (let offset = 1; offset <= 20; offset++) fork(offset)
+  await read(30)
+  const position = await (await open(30))({})
+  expect(position.report().earlier).toHaveLength(16)
+  log.start = 19
+  expect(position.report().earlier?.map(({ until }) => until)).toEqual([19, 20])
+})
+
+const [switched, restored] = ["a", "b"].map((run) => [{ logId: "1", run, until: 100 }])
+
 it.each([
-  ["in one log", { logId: "2", run: "b", offset: 120 }, ["2/b: 120-150"]],
-  ["across a switch", { logId: "1", run: "a", offset: 80 }, ["1/a: 80-100", "2/b: 100-150"]],
-  ["but not among the records that a restore has lost", { logId: "1", run: "b", offset: 600 }, ["2/b: 100-150"]],
-  ["across a new start", { logId: "2", run: "a", offset: 170 }, ["2/a: 170-200", "2/b: 100-150"]]
-])("looks for uncopied refusals %s", (_, copied, expected) => {
-  const ranges = refusalRangesOf(copied, { logId: "2", run: "b", startOffset: 100, offset: 150, until: 200 })
+  ["in one log", { logId: "2", run: "b", offset: 120, earlier: switched }, switched, ["2/b: 120-150"]],
+  ["across a switch", { logId: "1", run: "a", offset: 80 }, switched, ["1/a: 80-100", "2/b: 100-150"]],
+  ["but not among the records that a restore has lost", { logId: "1", run: "b", offset: 600 }, restored, ["2/b: 100-150"]],
+  ["across a new start", { logId: "2", run: "a", offset: 170, earlier: switched }, switched, ["2/a: 170-200", "2/b: 100-150"]],
+  [
+    "under a third name",
+    { logId: "1", run: "a", offset: 80 },
+    [...switched, { logId: "3", run: "c", until: 120 }],
+    ["1/a: 80-100", "3/c: 100-120", "2/b: 120-150"]
+  ]
+])("looks for uncopied refusals %s", (_, copied, earlier, expected) => {
+  const ranges = refusalRangesOf(copied, { logId: "2", run: "b", earlier, offset: 150, until: 200 })
   expect(ranges.map(({ from, logId, run, until }) => `${logId}/${run}: ${from}-${until}`)).toEqual(expected)
 })

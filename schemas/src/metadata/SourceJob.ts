@@ -6,16 +6,30 @@ import { definitionKind } from "./Definition.js"
 
 const offset = Schema.Int.pipe(Schema.nonNegative())
 
+/** How a job's target knows the records of one branch of a log. A restore or a switch of sites begins a new branch. */
+const branchNames = {
+  /** The name of the log in the job's target. It becomes a part of file names. */
+  logId: Schema.String.pipe(Schema.pattern(/^\d{1,64}$/)),
+  /** The run of a connector whose target knows it, or a digest of the secret run of a rule. */
+  run: Schema.optional(Schema.String.pipe(Schema.pattern(/^[\da-f]{1,32}$/))),
+  checksumsFrom: Schema.optional(offset)
+}
+
+/** A branch begins at the end of the one before it. */
+export const JobBranch = Schema.Struct({ ...branchNames, until: offset })
+export type JobBranch = typeof JobBranch.Type
+
+export const earlierBranchesMax = 16
+
+/** Its own names are those of the log's last branch, wherever `offset` lies. */
 export const JobPosition = Schema.Struct({
   /** The job has sent all records before this offset. */
   offset,
   /** The job has never read the records before this offset. */
   startOffset: Schema.optional(offset),
-  /** The name of the log in the job's target. It becomes a part of file names. */
-  logId: Schema.String.pipe(Schema.pattern(/^\d{1,64}$/)),
-  /** The run of a connector whose target knows it, or a digest of the secret run of a rule. */
-  run: Schema.optional(Schema.String.pipe(Schema.pattern(/^[\da-f]{1,32}$/))),
-  checksumsFrom: Schema.optional(offset),
+  ...branchNames,
+  /** The branches before the last, in order. Leaving out the oldest skips no record, because a job sends the branches in order. */
+  earlier: Schema.optional(Schema.Array(JobBranch).pipe(Schema.maxItems(earlierBranchesMax))),
   /** For a connector that copies a remote Kafka topic: the last record that it has copied. */
   last: Schema.optional(Schema.Struct({ offset, checksum: Schema.Int })),
   /** The node that answered does not read the partition, so this is only where the job began. */

@@ -1,6 +1,7 @@
 /**
  * Reads the forks of a partition. They divide its offsets into branches, and a record keeps the id of its branch for good.
  */
+import type { JobBranch } from "@effectmq/schemas/metadata/SourceJob"
 import type { Fork } from "@effectmq/schemas/state/PartitionForks"
 
 /** The offsets from `from` up to `until`. The first branch of a partition has no fork. */
@@ -8,8 +9,8 @@ export interface Branch {
   readonly forkId: number | undefined
   readonly from: number
   readonly until: number
-  /** A mirror has copied these records, and the target knows them by the names of the mirror's source. */
-  readonly isInherited?: boolean
+  /** A mirror has copied these records, and the target knows them by these names of the mirror's source. */
+  readonly inherited?: Omit<JobBranch, "until">
 }
 
 /** The first offset that these forks have given to other records. It is infinite if there are none. */

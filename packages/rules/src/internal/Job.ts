@@ -72,7 +72,6 @@ const outageOfFailure = (summary: string, { code, reason }: PublishFailure): Out
 /** What the reports for a mirror need of a `ReaderPosition`. */
 interface ReportedPosition {
   readonly trim: { noteMirror(): void }
-  readonly logStartOffset: number
   report(): JobPosition
   reportDeadLetters(): JobPosition
 }

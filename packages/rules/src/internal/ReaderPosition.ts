@@ -11,6 +11,7 @@
  * | `<run>`                 | the position                                                      |
  * | `<run>/life`            | the `LogLife` in which the position was taken                     |
  * | `<run>/fork`            | the id of the newest common fork when the position was taken      |
+ * | `<run>/fork-<id>`       | 1 if that private fork applied when the target was last asked     |
  * | `<run>/target`          | the `targetId` of the sink                                        |
  * | `<run>/first`           | the first offset that this target has to get again if it loses it |
  * | `<run>/taken`           | the offset after the last record that the sink has taken          |
@@ -27,24 +28,26 @@
 import { clusterHas } from "@effectmq/schemas/Features"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { ownTopicOf } from "@effectmq/schemas/metadata/Connector"
-import type { JobPosition } from "@effectmq/schemas/metadata/SourceJob"
+import { earlierBranchesMax, type JobBranch, type JobPosition } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Fork } from "@effectmq/schemas/state/PartitionForks"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
-import { type Branch, branchAt, commonForks, divergenceOf, forksAfter } from "../core/forks.js"
+import { type Branch, branchAt, commonForks, divergenceOf, forksAfter, forksOfTarget, isPrivate } from "../core/forks.js"
 import { type LogRecord, Outage, outageOf, type Partition, type Sink } from "./Connector.js"
 import { DelayedTrim, type TrimKey } from "./DelayedTrim.js"
 import type { Job } from "./Job.js"
+import { jobBranchAt, refusalRangesOf } from "./jobBranches.js"
 import { deadLettersIdOf } from "./jobIdentity.js"
 import { firstLifeOf, type LogLife } from "./LogLife.js"
-import { type Handover, handoverOf, refusalRangesOf } from "./secondSite.js"
+import { type Handover, handoverOf } from "./secondSite.js"
 import { type BatchEvidence, TargetHistory } from "./TargetHistory.js"
 
 type Key =
   | ""
   | "/life"
   | "/fork"
+  | `/fork-${number}`
   | "/target"
   | "/first"
   | "/taken"
@@ -104,30 +107,38 @@ export class ReaderPosition {
     return this.branch.until
   }
 
-  /** The first offset that has the reported log id. */
-  get logStartOffset(): number {
-    return this.branchAt(this.offset).from
-  }
-
   get checksumsFrom(): number | undefined {
     return this.checksumsIn(this.branch)
   }
 
   get sharedIdsFrom(): number | undefined {
-    return this.branch.isInherited === true ? 0 : this.get("/shared")
+    return this.branch.inherited !== undefined ? 0 : this.get("/shared")
   }
 
-  /** For the same job at a second site. */
+  /** For the same job at a second site. It does not need the target, which may be down, and which a paused job does not ask. */
   report(): JobPosition {
-    const branch = this.branchAt(this.offset)
-    const { logId, run } = this.placeOf(branch)
-    return { offset: this.offset, logId, run, checksumsFrom: this.checksumsIn(branch) }
+    const privateIds = this.followed.flatMap(({ id }) => (this.get(`/fork-${id}`) === undefined ? [] : [id]))
+    const forks = forksOfTarget(this.followed, new Set(privateIds))
+    const namesOf = (branch: Branch) => {
+      const { logId, run } = this.placeOf(branch)
+      return { logId, run, checksumsFrom: this.checksumsIn(branch) }
+    }
+    const last = this.branchAt(Number.MAX_SAFE_INTEGER, forks)
+    const keptFrom = Math.min(this.offset, this.log.shard.startOffset())
+    const earlier: Array<JobBranch> = []
+    // The newest of the removed branches is included, because the mirror may still have its records.
+    for (let branch = last; branch.from > 0 && branch.until > keptFrom && earlier.length < earlierBranchesMax; ) {
+      branch = this.branchAt(branch.from - 1, forks)
+      earlier.unshift({ ...namesOf(branch), until: branch.until })
+    }
+    return { offset: this.offset, ...namesOf(last), earlier: earlier.length > 0 ? earlier : undefined }
   }
 
   /** As `report`, but it stays before the dead letters that are yet to be recovered. */
   reportDeadLetters(): JobPosition {
-    const first = this.uncopiedRefusals.at(0)
-    return first === undefined ? this.report() : { offset: first.from, logId: first.place.logId, run: first.place.run }
+    const [first, copied] = [this.uncopiedRefusals.at(0), this.handoverOfDeadLetters() ?? this.handover]
+    if (first === undefined || copied === undefined) return this.report()
+    return { offset: first.from, logId: copied.logId, run: copied.run, earlier: copied.earlier }
   }
 
   /** The records before the position whose dead letters may exist only at the other site. */
@@ -135,11 +146,10 @@ export class ReaderPosition {
     const { handover, inheritedUntil, offset } = this
     const from = this.get("/refused")
     if (from === undefined || handover === undefined) return []
-    const place = this.placeOf({ forkId: undefined, isInherited: true })
     const copied = { ...(this.handoverOfDeadLetters() ?? handover), offset: from }
     return refusalRangesOf(copied, { ...handover, offset, until: inheritedUntil }).map(({ logId, run, ...range }) => ({
       ...range,
-      place: { ...place, logId, run }
+      place: { ...this.place, logId, run }
     }))
   }
 
@@ -148,8 +158,11 @@ export class ReaderPosition {
     if (this.get("/refused") !== undefined) this.set("/refused", undefined)
   }
 
-  /** Finds the position from what is stored here and at the sink. It must succeed before any other member is used. */
-  resume(): Effect.Effect<void, Outage> {
+  /**
+   * Finds the position from what is stored here and at the sink. It must succeed before any other member is used, except that the reports
+   * are valid once it has called `onReportable`.
+   */
+  resume(onReportable?: () => void): Effect.Effect<void, Outage> {
     return Effect.gen(this, function* () {
       const { life, shard, topic } = this.log
       const { settings } = this.job
@@ -172,9 +185,11 @@ export class ReaderPosition {
         this.offset = Math.min(this.offset, topic().engine === "memory" ? shard.startOffset() : shard.committedOffset())
       }
       if (this.target !== undefined) yield* life.recordOpenings()
+      onReportable?.()
       if (settings.isPaused === true) return
       if (this.target !== undefined) yield* this.target.findForks(this.offset)
       this.followForks(0)
+      this.savePrivateForks()
       yield* this.askSink(stored !== undefined && isSameLife && !hasTakenOver)
     })
   }
@@ -297,15 +312,18 @@ export class ReaderPosition {
     return this.handover === undefined ? 0 : (this.get("/inherited") ?? 0)
   }
 
-  private branchAt(offset: number): Branch {
+  private branchAt(offset: number, forks = this.forks): Branch {
     const until = this.inheritedUntil
-    if (offset < until) return { forkId: undefined, from: 0, until, isInherited: true }
-    const own = branchAt(this.forks, offset)
+    if (this.handover !== undefined && offset < until) {
+      const inherited = jobBranchAt(this.handover, offset)
+      return { forkId: undefined, from: inherited.from, until: Math.min(inherited.until, until), inherited }
+    }
+    const own = branchAt(forks, offset)
     return { ...own, from: Math.max(own.from, until) }
   }
 
-  private checksumsIn({ isInherited }: Branch): number | undefined {
-    return isInherited === true ? this.handover?.checksumsFrom : this.get("/checksums")
+  private checksumsIn({ inherited }: Branch): number | undefined {
+    return inherited === undefined ? this.get("/checksums") : inherited.checksumsFrom
   }
 
   /**
@@ -347,8 +365,8 @@ export class ReaderPosition {
       const sent = this.isOnlyTrimmed() ? Math.max(this.offset, log.shard.startOffset()) : this.offset
       let branch = this.branchAt(sent)
       let known = yield* sink.position(this.placeOf(branch))
-      // A position before the inherited records end is from an earlier time at which this site ran the job.
-      while ((known === undefined || known < this.inheritedUntil) && branch.from > 0) {
+      // A position before a switch of sites is from an earlier time at which the same site ran the job.
+      while ((known === undefined || known < Math.min(branch.from, this.inheritedUntil)) && branch.from > 0) {
         branch = this.branchAt(branch.from - 1)
         known = yield* sink.position(this.placeOf(branch))
       }
@@ -379,6 +397,7 @@ export class ReaderPosition {
       const divergence = this.target && (yield* this.target.compare(branch, this.offset))
       if (divergence !== undefined) {
         this.followForks(0)
+        this.savePrivateForks()
         // A connector that was created again with a later start is not owed the records before that start.
         const offset = Math.min(this.offset, Math.max(divergence, this.startOffset() ?? 0))
         this.goBack(offset, `has a new history from offset ${divergence} on`)
@@ -409,18 +428,24 @@ export class ReaderPosition {
     this.forks = this.target?.forks() ?? common
     const news = forksAfter(common, this.get("/fork")).filter(({ version }) => version >= sinceVersion)
     const divergence = divergenceOf(news)
-    if (news.length > 0) this.goBack(Math.min(this.offset, divergence), `has a new history from offset ${divergence} on`)
+    if (news.length > 0)
+      this.goBack(Math.min(this.offset, divergence), `has a new history from offset ${divergence} on`, divergence)
     for (const key of ["/checksums", "/shared"] as const) if (divergence < (this.get(key) ?? 0)) this.set(key, divergence)
     this.set("/fork", common.at(-1)?.id)
   }
 
-  private goBack(offset: number, reason: string): void {
+  private savePrivateForks(): void {
+    for (const fork of this.followed.filter(isPrivate)) this.set(`/fork-${fork.id}`, this.forks.includes(fork) ? 1 : undefined)
+  }
+
+  /** The records before `divergence` keep their names. */
+  private goBack(offset: number, reason: string, divergence = offset): void {
     const first = this.get("/first")
     this.offset = offset
     this.set("", offset)
     if (this.taken !== undefined) this.taken = Math.min(this.taken, offset)
     this.set("/taken", this.taken)
-    if (offset < (this.get("/inherited") ?? 0)) this.set("/inherited", offset)
+    if (divergence < (this.get("/inherited") ?? 0)) this.set("/inherited", divergence)
     if (first !== undefined) this.set("/first", Math.min(first, offset))
     this.job.note(`${this.name()} ${reason}: the ${this.job.kind} continues from offset ${offset}`)
   }
@@ -434,11 +459,11 @@ export class ReaderPosition {
     return this.isOwn && retentionMs === undefined && retentionBytes === undefined
   }
 
-  private placeOf({ forkId, isInherited }: Pick<Branch, "forkId" | "isInherited">): Partition {
+  private placeOf({ forkId, inherited }: Pick<Branch, "forkId" | "inherited">): Partition {
     const { life, shard, topic } = this.log
-    if (isInherited === true && this.handover !== undefined) {
-      const run = this.get("/successor") === undefined ? undefined : this.handover.run
-      return { name: topic().name, logId: this.handover.logId, run, partition: shard.id.partition }
+    if (inherited !== undefined) {
+      const run = this.get("/successor") === undefined ? undefined : inherited.run
+      return { name: topic().name, logId: inherited.logId, run, partition: shard.id.partition }
     }
     return { name: topic().name, logId: `${life.id}${topic().topicId}${forkId ?? ""}`, partition: shard.id.partition }
   }

@@ -33,7 +33,7 @@ export class TargetHistory {
     private readonly run: string,
     private readonly storedPosition: NonNullable<Sink["storedPosition"]>,
     private readonly log: { readonly shard: Shard; readonly life: LogLife },
-    private readonly placeOf: (branch: Pick<Branch, "forkId" | "isInherited">) => Partition,
+    private readonly placeOf: (branch: Pick<Branch, "forkId" | "inherited">) => Partition,
     private readonly repeatsUndecided: ComparedLog["repeatsUndecided"]
   ) {}
 
@@ -59,7 +59,7 @@ export class TargetHistory {
       this.evidence = evidence
       this.storedUntil = stored?.until ?? 0
       // The mirror has compared these records with those of its source.
-      if (branch.isInherited === true) return undefined
+      if (branch.inherited !== undefined) return undefined
       // A rollback does not affect a shared store, and other nodes may have appended to it.
       if (stored === undefined || !Number.isFinite(life.openedAt)) return undefined
       const neededFrom = Math.min(position, life.openedAt)

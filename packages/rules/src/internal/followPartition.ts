@@ -93,7 +93,13 @@ const more = (reader: TopicReader, shard: Shard, from: number) =>
     return Effect.sync(stop)
   })
 
-const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: GroupPositions, gauge: { lag: () => number }) =>
+/** What a reader shows of itself, also between its attempts. */
+interface Gauge {
+  lag: () => number
+  report(position: ReaderPosition): void
+}
+
+const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: GroupPositions, gauge: Gauge) =>
   job.retried((working) =>
     Effect.gen(function* () {
       const { positions, savers } = group
@@ -105,11 +111,10 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       const life = yield* lifeOf(group, shard, topic)
       const position = new ReaderPosition(job, sink, { topic, shard, life, positions })
       gauge.lag = () => Math.max(0, shard.committedOffset() - Math.max(position.offset, shard.startOffset()))
-      yield* position.resume()
+      yield* position.resume(() => gauge.report(position))
       /** Ends with the connection over which the sink last confirmed its position. */
       let disconnection = sink.disconnection?.()
 
-      const key = `${given.topicId}/${partition}`
       const saveNow = () => position.save()
       const save = Effect.map(Effect.ignore(life.observe()), saveNow)
       const trim = Effect.suspend(() => {
@@ -118,15 +123,11 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
         return until > shard.startOffset() ? Effect.ignore(shard.trim(until)) : Effect.void
       })
       yield* Effect.acquireRelease(
-        Effect.sync(() => {
-          savers.add(saveNow)
-          job.positionsByPartition.set(key, position)
-        }),
+        Effect.sync(() => savers.add(saveNow)),
         () =>
           Effect.sync(() => {
             saveNow()
             savers.delete(saveNow)
-            if (job.positionsByPartition.get(key) === position) job.positionsByPartition.delete(key)
           })
       )
       if (settings.isPaused === true) return yield* save.pipe(repeatEvery(saveEveryMs))
@@ -224,11 +225,17 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
 /** The lag also counts between attempts, so that a target which refuses the first request does not seem to be up to date. */
 export const followPartition = (job: Job, sink: Sink, topic: Topic, partition: number, group: GroupPositions) =>
   Effect.suspend(() => {
-    const gauge = { lag: () => Number.NaN }
+    const key = `${topic.topicId}/${partition}`
+    let reported: ReaderPosition | undefined
+    const gauge: Gauge = { lag: () => Number.NaN, report: (position) => job.positionsByPartition.set(key, (reported = position)) }
     const lag = () => gauge.lag()
     return Effect.acquireUseRelease(
       Effect.sync(() => job.tally.lags.add(lag)),
       () => follow(job, sink, topic, partition, group, gauge),
-      () => Effect.sync(() => job.tally.lags.delete(lag))
+      () =>
+        Effect.sync(() => {
+          job.tally.lags.delete(lag)
+          if (job.positionsByPartition.get(key) === reported) job.positionsByPartition.delete(key)
+        })
     )
   })

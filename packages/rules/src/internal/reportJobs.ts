@@ -16,6 +16,7 @@ import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { hasConnectorMark } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"
 import { mayOverlap, mayReadBound } from "./filterHandover.js"
+import { jobBranchAt, withRun } from "./jobBranches.js"
 import { deadLettersIdOf, hasRelativeSource, hasRelativeTarget } from "./jobIdentity.js"
 import { firstLifeOf } from "./LogLife.js"
 import { sharedRunOf } from "./outputIds.js"
@@ -110,7 +111,8 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
     outputs: hasPositionInTarget ? [] : outputs,
     caution: options !== undefined && hasRelativeTarget(options) ? cautions.relativeTarget : undefined
   }
-  const sharedRun = rule && sharedRunOf(settings.run)
+  const run =
+    rule !== undefined ? sharedRunOf(settings.run) : type === "webhook" || type === "postgres" ? settings.run : undefined
   const positionsIn = (topic: Topic, id: string): ReadonlyArray<JobPosition> => {
     const awaited = awaitedPositionsOf(image, topic, id)
     if (awaited !== undefined) return awaited
@@ -125,13 +127,9 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
         checksumsFrom: 0,
         isInitial: true
       }
-      // `refusalRangesOf` needs the start of the log. This position waits for no outputs, so it never falls back to that start.
-      if (type === "postgres" && id === common.id)
-        return { ...current, startOffset: reader?.logStartOffset, run: current.run ?? settings.run }
       // A new history of the log, or a takeover, can move a job back before its start.
-      const position = current.logId === firstLogId && !wasMirrored ? { ...current, startOffset } : current
-      if (sharedRun !== undefined) return { ...position, run: position.run ?? sharedRun }
-      return { ...position, run: type === "webhook" || type === "postgres" ? (position.run ?? settings.run) : undefined }
+      const keepsStart = jobBranchAt(current, current.offset).logId === firstLogId && !wasMirrored
+      return withRun(keepsStart ? { ...current, startOffset } : current, run)
     })
   }
   const parts = type === "postgres" ? [common, { ...common, id: deadLettersIdOf(common.id), outputs }] : [common]

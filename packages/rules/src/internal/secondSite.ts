@@ -97,20 +97,6 @@ export const handoverOf = (image: Image, topic: Topic, partition: number, job: I
   return { ...position, id: handoverIdOf(state.value.mirrorId), until, version: state.revision }
 }
 
-/**
- * Where to look for refusals between the position whose dead letters are `copied` and the one that was `sent`. After a restore, a switch or a
- * new start, the target has them under two names. The earlier log ends where the later starts, because its further offsets were other records.
- */
-export const refusalRangesOf = (copied: JobPosition, sent: JobPosition & Pick<Handover, "until">) => {
-  const rangeIn = ({ logId, run }: JobPosition, from: number, end: number) => {
-    const until = Math.min(end, sent.until)
-    return from < until ? [{ logId, run, from, until }] : []
-  }
-  const [isSameLog, startOffset] = [copied.logId === sent.logId, sent.startOffset ?? 0]
-  if (isSameLog && copied.run === sent.run) return rangeIn(sent, copied.offset, sent.offset)
-  return [...rangeIn(copied, copied.offset, isSameLog ? sent.until : startOffset), ...rangeIn(sent, startOffset, sent.offset)]
-}
-
 /** For a rule that reads MQTT filters: whether a record of a bound topic was copied from a site that has the same rule. */
 export const isHandledAtSource = (
   image: Image,

@@ -23,7 +23,7 @@ import type { SourceMetadata } from "../source/SourceCluster.js"
 import { copiedEndOf, endsOf, type SourceEnd } from "../sourceEnds.js"
 import type { Findings } from "../syncTopics.js"
 import { askSite, isSite } from "./askSite.js"
-import { FilterPositions, keyOf, merged, unconfirmed } from "./jobPositions.js"
+import { FilterPositions, fitted, keyOf, merged, unconfirmed } from "./jobPositions.js"
 import { PendingPositions } from "./PendingPositions.js"
 
 /** Positions and definitions in one change of the metadata. */
@@ -214,7 +214,7 @@ export class JobCopy {
           const { revision = 0, value: before } = Definitions.get(image, sourceJobs, identity.tenant, name) ?? {}
           const after = {
             sourceTopicId,
-            positions: merged(id, before?.sourceTopicId === sourceTopicId ? before.positions : [], positions)
+            positions: fitted(merged(id, before?.sourceTopicId === sourceTopicId ? before.positions : [], positions))
           }
           const isSame =
             before?.sourceTopicId === sourceTopicId && JSON.stringify(after.positions) === JSON.stringify(before.positions)

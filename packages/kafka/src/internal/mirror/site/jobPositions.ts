@@ -1,17 +1,44 @@
 /**
  * Combines the positions that the nodes of a source report, and that they have reported before.
  */
-import { filterRulesId, type JobPosition, type JobReport } from "@effectmq/schemas/metadata/SourceJob"
+import {
+  earlierBranchesMax,
+  filterRulesId,
+  type JobPosition,
+  type JobReport,
+  sourceJobs
+} from "@effectmq/schemas/metadata/SourceJob"
 
 type Positions = ReadonlyArray<JobPosition>
 
 export const keyOf = ({ id, topic }: Pick<JobReport, "id" | "topic">): string => `${id}/${topic}`
 
+/** A position that stays in force must learn where its last branch has ended, because the later offsets may be other records now. */
+const withNewBranches = (old: JobPosition, next: JobPosition): JobPosition => {
+  const from = old.earlier?.at(-1)?.until ?? 0
+  const ended = next.earlier?.find(({ logId, run, until }) => logId === old.logId && run === old.run && until > from)
+  return ended === undefined ? old : { ...next, offset: Math.min(old.offset, ended.until), isInitial: old.isInitial }
+}
+
+/** The rest of a definition is for its other fields. */
+const positionsLengthMax = sourceJobs.valueLengthMax - 256
+
+/** Leaves out the oldest branches until the positions fit into one definition. */
+export const fitted = (positions: Positions, branchesMax = earlierBranchesMax): Positions => {
+  if (branchesMax === 0 || JSON.stringify(positions).length <= positionsLengthMax) return positions
+  const count = branchesMax >> 1
+  return fitted(
+    positions.map((one) => ({ ...one, earlier: count === 0 ? undefined : one.earlier?.slice(-count) })),
+    count
+  )
+}
+
 /** A known position replaces an initial one. The position of the rules on MQTT filters never moves back once it is known. */
 export const merged = (jobId: string, before: Positions, news: Positions): Positions =>
   Array.from({ length: Math.max(before.length, news.length) }, (_, partition) => {
     const [old, next] = [before[partition] ?? news[partition], news[partition] ?? before[partition]]
-    if (jobId !== filterRulesId || old.isInitial !== next.isInitial) return next.isInitial === true ? old : next
+    if (jobId !== filterRulesId || old.isInitial !== next.isInitial)
+      return next.isInitial === true ? withNewBranches(old, next) : next
     const [lower, higher] = old.offset <= next.offset ? [old, next] : [next, old]
     return next.isInitial === true ? lower : higher
   })
