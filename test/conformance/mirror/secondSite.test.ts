@@ -62,6 +62,12 @@ describe("a second site", { timeout: 90_000 }, () => {
       sql: 'SELECT offset FROM "$topics/orders"',
       actions: [{ to: "topic", topic: "copies" }]
     })
+    await site.admin("PUT", "connectors/rows", { type: "parquet", folder: join(lake, "rows"), isPaused: true })
+    await site.admin("PUT", "rules/rows", {
+      sql: 'SELECT offset FROM "$topics/orders"',
+      actions: [{ to: "connector", connector: "rows" }],
+      isPaused: true
+    })
     await site.admin("PUT", "rules/live", {
       sql: 'SELECT topic FROM "plant/#"',
       actions: [{ to: "connector", connector: "own" }]
@@ -82,13 +88,27 @@ describe("a second site", { timeout: 90_000 }, () => {
     for (const path of ["/shared", "/own"]) await eventually(() => received[path]).toEqual(range(0, count))
     await eventually(() => site.offset("copies", 0, -1)).toBe(count)
   }
+  /** Asks the first site without a login. */
+  const ask = async (path: string) => {
+    const client = await RawKafkaClient.open(a.port)
+    const resources = [{ resourceType: 2, resourceName: "__effectmq_site", configurationKeys: [path] }]
+    const { results } = await client.call("DescribeConfigs", 4, { resources }).finally(() => client.socket.destroy())
+    return JSON.parse(atob(results[0].configs[0].value))
+  }
 
-  it("has the schemas, and runs only the connectors whose target is its own", async () => {
+  it("keeps no sent records for a client that may not read the connector's own topic", async () => {
     await a.createTopic("orders", 1, { "effectmq.mqtt.filter": "plant/#" })
     await registry(a, "/subjects/orders%2F%C3%A4+x/versions", "Order")
     await define(a)
-    await a.produce("orders", 0, range(0, 10))
+    await a.produce("orders", 0, range(0, 5))
+    await eventually(() => received["/own"]).toEqual(range(0, 5))
+    expect(new Set((await ask("/jobs")).map(({ topic }: Fields) => topic))).toEqual(new Set(["", "orders"]))
+    await a.produce("orders", 0, range(5, 10))
     await expectEachOnce(a, 10)
+    await eventually(() => a.admin("GET", "topics/connector.own/partitions")).toMatchObject([{ startOffset: 10 }])
+  })
+
+  it("has the schemas, and runs only the connectors whose target is its own", async () => {
     await follow(b, a)
     for (const topic of ["orders", "copies"]) await caughtUp(a, b, topic)
     await b.shows("other", /"name":"connector.own"/)
@@ -104,11 +124,6 @@ describe("a second site", { timeout: 90_000 }, () => {
   })
 
   it("tells a client nothing about the subjects and topics that it may not read", async () => {
-    const client = await RawKafkaClient.open(a.port)
-    const ask = async (path: string) => {
-      const resources = [{ resourceType: 2, resourceName: "__effectmq_site", configurationKeys: [path] }]
-      return JSON.parse(atob((await client.call("DescribeConfigs", 4, { resources })).results[0].configs[0].value))
-    }
     expect(await ask("/sources/copies/0/0/20")).not.toEqual([])
     expect(await ask("/sources/copies/0/x")).toEqual([])
     await a.admin("PUT", "acl/rules/closed", { effect: "deny", who: {}, action: "subscribe", filter: "#" })
@@ -116,7 +131,6 @@ describe("a second site", { timeout: 90_000 }, () => {
     expect(await ask("/registry/subjects?deleted=true")).toEqual([])
     expect(await ask("/registry/subjects/orders%2F%C3%A4%2Bx/versions/1")).toBeNull()
     expect(await ask("/jobs")).toEqual([{ id: expect.any(String), topic: "", positions: [], outputs: [], mayRepeat: true }])
-    client.socket.destroy()
   })
 
   it("is not promoted or deleted by a script while that would open rights", async () => {
@@ -142,6 +156,7 @@ describe("a second site", { timeout: 90_000 }, () => {
     await eventually(() => received["/own"].length).toBe(30)
     const { differences } = await b.admin("POST", "mirrors/other/promote")
     expect(differences).toContainEqual({ area: "users", text: expect.stringContaining("only-at-a") })
+    expect(JSON.stringify(differences).match(/rule \w+(?= can give .{30,40} twice)/g)).toEqual(["rule rows"])
     await b.admin("DELETE", "mirrors/other")
     await b.produce("orders", 0, range(30, 40))
     await expectEachOnce(b, 40)

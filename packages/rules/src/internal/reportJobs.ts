@@ -34,6 +34,7 @@ const cautions = {
   relativeSource: "It waits here, so give it another name if its address means another broker at this site",
   replay:
     "reads its last records again after a failover. They have no username or peerhost, and their retained outputs can replace newer ones",
+  rows: "can give a connector's table or files a row twice after a failover, if the source has sent an output that is not copied yet. Let the connector read the rule's input, or use PostgreSQL's --upsert",
   session: "It needs the same --client-id at both sites, or it misses the messages that arrive during a switch"
 }
 
@@ -98,10 +99,19 @@ const reportInbound = (image: Image, { into, job }: Work, outputs: ReadonlyArray
   return [{ ...common, topic: into, positions, outputs: outputs.concat(into) }]
 }
 
+/** Whether the action feeds a target that otherwise gets each record once, and that would store a repeated output as another row. */
+const appendsRows = (image: Image, tenant: string, action: RuleAction): boolean => {
+  const options =
+    action.to === "connector" ? Definitions.get(image, anyConnectors, tenant, action.connector)?.value.options : undefined
+  return options?.type === "parquet" || (options?.type === "postgres" && options.upsertKeys === undefined)
+}
+
 const reportReader = (image: Image, { job, rule, topics }: Work, outputs: ReadonlyArray<string>): ReadonlyArray<JobReport> => {
   const { kind, name, settings, tenant } = job
   const options = kind === "connector" ? Definitions.get(image, anyConnectors, tenant, name)?.value.options : undefined
   const type = options?.type
+  const { actions = [], sql = "" } = (rule && Definitions.get(image, rules, tenant, name)?.value) ?? {}
+  const rowsCaution = actions.some((action) => appendsRows(image, tenant, action)) ? cautions.rows : undefined
   // Such a position must not wait for dead letters, because an earlier one could repeat rows. Parquet and Iceberg refuse no record.
   const hasPositionInTarget = type === "parquet" || type === "postgres"
   const common = {
@@ -109,7 +119,7 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
     title: `${kind} ${name}`,
     mayRepeat: settings.isPaused !== true && !hasPositionInTarget,
     outputs: hasPositionInTarget ? [] : outputs,
-    caution: options !== undefined && hasRelativeTarget(options) ? cautions.relativeTarget : undefined
+    caution: options !== undefined && hasRelativeTarget(options) ? cautions.relativeTarget : rowsCaution
   }
   const run =
     rule !== undefined ? sharedRunOf(settings.run) : type === "webhook" || type === "postgres" ? settings.run : undefined
@@ -133,17 +143,15 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
     })
   }
   const parts = type === "postgres" ? [common, { ...common, id: deadLettersIdOf(common.id), outputs }] : [common]
-  const { actions = [], sql = "" } = (rule && Definitions.get(image, rules, tenant, name)?.value) ?? {}
   const isReplayVisible =
     /\b(username|peerhost)\b|select\s+\*/i.test(sql) || actions.some((action) => action.to === "mqtt" && action.retain === true)
+  const filterCaution = [isReplayVisible && cautions.replay, rowsCaution].filter(Boolean).join(". It ") || undefined
   const readsFilters = rule?.compiled.query.sources.some(({ is }) => is === "filter") === true
   return [
     ...topics
       .flatMap((one) => topicOf(image, tenant, one) ?? [])
       .flatMap((topic) => parts.map((part) => ({ ...part, topic: topic.name, positions: positionsIn(topic, part.id) }))),
-    ...(readsFilters
-      ? [{ ...common, topic: "", positions: [], outputs: [], caution: isReplayVisible ? cautions.replay : undefined }]
-      : [])
+    ...(readsFilters ? [{ ...common, topic: "", positions: [], outputs: [], caution: filterCaution }] : [])
   ]
 }
 
