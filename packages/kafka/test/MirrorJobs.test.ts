@@ -1,6 +1,6 @@
 import { filterRulesId, type JobPosition, sourceJobs, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
 import { expect, it } from "vitest"
-import { FilterPositions, fitted, merged } from "../src/internal/mirror/site/jobPositions.js"
+import { FilterPositions, fitted, limitedToCopy, merged } from "../src/internal/mirror/site/jobPositions.js"
 import { PendingPositions } from "../src/internal/mirror/site/PendingPositions.js"
 
 const known = (offset: number): JobPosition => ({ offset, logId: "0" })
@@ -34,6 +34,28 @@ it("a position that waits for newer outputs goes back to a restore of the source
   const after = merged("other", [known(50), known(600)], news)
   expect(after).toEqual([50, 100].map((offset) => ({ ...restored, offset })))
   expect(merged("other", after, [news[0], initial(0)])).toEqual(after)
+})
+
+it("a waiting position goes back if the reader no longer has its branch or its run", () => {
+  const old = { offset: 600, logId: "1", run: "a" }
+  const next = { ...initial(0), logId: "17", run: "a" }
+  expect(merged("other", [old], [next], [known(9)])).toEqual([next])
+  // This node does not read the partition.
+  expect(merged("other", [old], [next])).toEqual([old])
+  const ofNewRun = { ...next, run: "b", earlier: [{ logId: "1", run: "b", until: 100 }] }
+  expect(merged("other", [old], [ofNewRun], [known(9)])).toEqual([{ ...old, offset: 100 }])
+  expect(merged("other", [old], [{ ...next, logId: "1", run: "b" }], [known(9)])).toEqual([old])
+})
+
+it("limits a position to the copied records until the source reports its new history", () => {
+  const history = { historyId: 7, endOffset: 80 }
+  const limited = limitedToCopy("other", { offset: 600, logId: "1" }, history)
+  expect(limited).toEqual({ offset: 80, logId: "07", earlier: [{ logId: "1", until: 80 }] })
+  const reported = { offset: 200, logId: "17", earlier: [{ logId: "1", until: 100 }] }
+  expect(merged("other", [limited], [{ ...reported, offset: 0, isInitial: true }])).toEqual([{ ...reported, offset: 80 }])
+  for (const kept of [limited, reported, known(600)]) expect(limitedToCopy("other", kept, history)).toBe(kept)
+  expect(limitedToCopy(filterRulesId, known(600), history)).toEqual(known(80))
+  expect(limitedToCopy(filterRulesId, initial(unknownOffset), history)).toEqual(initial(unknownOffset))
 })
 
 it("keeps the newest branches that fit into a definition", () => {

@@ -90,3 +90,39 @@ it("waits for the operator after each restore that the records do not show, and 
   expect(await historyOf("changed")).toBe(history)
   for (const site of [source, target]) expect(await site.configs("changed")).not.toHaveProperty([configName])
 })
+
+it("a job skips no record of a restored source that has not reported it since", { timeout: 90_000 }, async () => {
+  const [source, target] = await Promise.all([Broker.start(), Broker.start()])
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-mirror-"))
+  onTestFinished(async () => {
+    await Promise.all([source.remove(), target.remove()])
+    rmSync(folder, { recursive: true, force: true })
+  })
+  const backup = join(folder, "backup")
+  const { dataDir } = source.process
+  const mirror = { brokers: [source.address], topics: ["orders"], groups: [] }
+  const rule = { sql: 'SELECT offset FROM "$topics/orders"', actions: [{ to: "topic", topic: "copies" }] }
+  for (const site of [source, target]) await site.createTopic("copies")
+  await source.createTopic("orders")
+  // This record uses up the rate for minutes, so the rule's position gets ahead of the copy.
+  await source.produce("orders", 0, ["x".repeat(200_000)])
+  expect(await source.process.command("backup", backup)).toMatchObject({ code: 0 })
+  await target.admin("PUT", "mirrors/site", { ...mirror, bytesPerSecondMax: 1024 })
+  await caughtUp(source, target, "orders")
+  await source.produce("orders", 0, ["lost", "lost"])
+  await source.admin("PUT", "rules/copy", rule)
+  const isReported = async () => JSON.stringify(await target.admin("GET", "mirrors/site")).includes("which reads orders")
+  await until(isReported, "the position is copied")
+
+  await source.process.kill9()
+  rmSync(dataDir, { recursive: true })
+  expect(await source.process.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
+  await source.process.start()
+  await source.insist(() => source.offset("orders", 0, -1))
+  await source.produce("orders", 0, ["new", "new", "new"])
+  await target.admin("PUT", "mirrors/site", mirror)
+  await caughtUp(source, target, "orders")
+  await target.admin("POST", "mirrors/site/failover", {})
+  await target.admin("PUT", "rules/copy", rule)
+  await expect.poll(() => target.offset("copies", 0, -1), { timeout: 20_000 }).toBe(3)
+})

@@ -7,17 +7,13 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Partition } from "../../../topics/Partition.js"
 import type { CopiedTopic, MirrorContext } from "../MirrorContext.js"
 
-type ValuesByTopicId<A> = Map<number, { readonly topic: Topic; readonly byPartition: Map<number, A> }>
+export type ValuesByTopicId<A> = Map<number, { readonly topic: Topic; readonly byPartition: Map<number, A> }>
 
-export class PartitionChanges<A> {
+export class PartitionWrites<A> {
   private next: { readonly values: ValuesByTopicId<A>; readonly stored: Promise<void> } | undefined
   private last: Promise<unknown> = Promise.resolve()
 
-  /** @param change returns the topic's new state, or undefined to leave it as it is. */
-  constructor(
-    private readonly context: MirrorContext,
-    private readonly change: (current: CopiedTopic, byPartition: ReadonlyMap<number, A>) => MirroredTopic | undefined
-  ) {}
+  constructor(private readonly write: (values: ValuesByTopicId<A>) => Promise<void>) {}
 
   store({ index, topic }: Partition, value: A): Promise<void> {
     const { stored, values } = (this.next ??= this.nextChange())
@@ -30,12 +26,24 @@ export class PartitionChanges<A> {
     const values: ValuesByTopicId<A> = new Map()
     const stored = this.last.then(() => {
       this.next = undefined
-      const topics = Array.from(values.values(), ({ topic }) => topic)
-      return this.context.changeTopics(topics, (current) =>
-        this.change(current, values.get(current.topic.topicId)?.byPartition ?? new Map())
-      )
+      return this.write(values)
     })
     this.last = stored.catch(() => {})
     return { values, stored }
+  }
+}
+
+export class PartitionChanges<A> extends PartitionWrites<A> {
+  /** @param change returns the topic's new state, or undefined to leave it as it is. */
+  constructor(
+    context: MirrorContext,
+    change: (current: CopiedTopic, byPartition: ReadonlyMap<number, A>) => MirroredTopic | undefined
+  ) {
+    super((values) => {
+      const topics = Array.from(values.values(), ({ topic }) => topic)
+      return context.changeTopics(topics, (current) =>
+        change(current, values.get(current.topic.topicId)?.byPartition ?? new Map())
+      )
+    })
   }
 }

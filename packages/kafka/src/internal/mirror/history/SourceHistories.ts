@@ -6,12 +6,15 @@
  * - A history is read from the partition's leader, over the connection and for the leader epoch of the fetches that follow.
  * - The first history is stored before the next batch is appended. Another one replaces it only after such a fetch has returned the copy's
  *   last batch.
+ * - The copied positions of jobs are limited before a batch of another history is appended.
  */
 import type { Partition } from "../../../topics/Partition.js"
 import { inChunks, type MirrorContext } from "../MirrorContext.js"
+import type { NewHistory } from "../site/jobPositions.js"
+import { limitPositions } from "../site/limitPositions.js"
 import type { SourceConnection } from "../source/SourceConnection.js"
 import { historyConfigName, parseHistories } from "./historyConfig.js"
-import { PartitionChanges } from "./PartitionChanges.js"
+import { PartitionChanges, PartitionWrites } from "./PartitionChanges.js"
 
 /** The id of the history, "unnamed" for a source that names none, or the reason why it could not be read. */
 export type SourceHistory = number | "unnamed" | Error
@@ -20,6 +23,9 @@ const topicsPerRequest = 100
 
 export class SourceHistories {
   private readonly changes: PartitionChanges<{ readonly from: number | null; readonly to: number }>
+  private readonly limits = new PartitionWrites<NewHistory>((values) => limitPositions(this.context, values))
+  /** A resumed partition keeps its stored history until it gets a batch, and must not write its limit after every fetch. */
+  private readonly limitedHistories = new WeakMap<Partition, number>()
 
   constructor(private readonly context: MirrorContext) {
     this.changes = new PartitionChanges(context, ({ state, topic }, byPartition) => {
@@ -66,6 +72,10 @@ export class SourceHistories {
   async store(partition: Partition, history: SourceHistory | undefined, commonEnd: number): Promise<void> {
     const stored = this.storedOf(partition)
     if (typeof history !== "number" || history === stored || !this.context.isCopying) return
+    if (stored !== null && this.limitedHistories.get(partition) !== history) {
+      await this.limits.store(partition, { historyId: history, endOffset: partition.shard.endOffset() })
+      this.limitedHistories.set(partition, history)
+    }
     if (stored === null || commonEnd >= partition.shard.endOffset())
       await this.changes.store(partition, { from: stored, to: history })
   }

@@ -159,7 +159,7 @@ export class JobCopy {
     const { context } = this
     // The job here must wait from now on, even if the position cannot be stored yet.
     await this.store(
-      reports.map((report) => (report.outputs.length === 0 ? report : unconfirmed(report))),
+      reports.map((report) => (report.outputs.length === 0 ? report : { ...unconfirmed(report), reported: report.positions })),
       source,
       version
     )
@@ -200,21 +200,25 @@ export class JobCopy {
     )
   }
 
-  private async store(reports: ReadonlyArray<JobReport>, source: SourceMetadata, askedAtVersion: number): Promise<void> {
+  private async store(
+    reports: ReadonlyArray<JobReport & { readonly reported?: JobReport["positions"] }>,
+    source: SourceMetadata,
+    askedAtVersion: number
+  ): Promise<void> {
     const { context } = this
     const { host, identity } = context
     for (const chunk of inChunks(reports, changeSizeMax, ({ positions }) => positions.length + 5)) {
       const stepsIn = (image: Image) => {
         const mirror = context.definitionIn(image)
         if (mirror === undefined || !context.isCopying) return []
-        const steps = chunk.flatMap(({ id, positions, topic }) => {
+        const steps = chunk.flatMap(({ id, positions, reported, topic }) => {
           if (topic !== "" && !this.follows(topic, source)) return []
           const name = sourceJobName(identity.id, topic, id)
           const sourceTopicId = source.topicsByName.get(topic)?.topicId ?? ""
           const { revision = 0, value: before } = Definitions.get(image, sourceJobs, identity.tenant, name) ?? {}
           const after = {
             sourceTopicId,
-            positions: fitted(merged(id, before?.sourceTopicId === sourceTopicId ? before.positions : [], positions))
+            positions: fitted(merged(id, before?.sourceTopicId === sourceTopicId ? before.positions : [], positions, reported))
           }
           const isSame =
             before?.sourceTopicId === sourceTopicId && JSON.stringify(after.positions) === JSON.stringify(before.positions)

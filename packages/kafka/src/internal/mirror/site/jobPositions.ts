@@ -6,18 +6,54 @@ import {
   filterRulesId,
   type JobPosition,
   type JobReport,
-  sourceJobs
+  sourceJobs,
+  unknownOffset
 } from "@effectmq/schemas/metadata/SourceJob"
 
 type Positions = ReadonlyArray<JobPosition>
 
 export const keyOf = ({ id, topic }: Pick<JobReport, "id" | "topic">): string => `${id}/${topic}`
 
-/** A position that stays in force must learn where its last branch has ended, because the later offsets may be other records now. */
+const branchesOf = ({ checksumsFrom, earlier = [], logId, run }: JobPosition) =>
+  [...earlier, { logId, run, checksumsFrom, until: Number.POSITIVE_INFINITY }].map((branch, at) => ({
+    ...branch,
+    from: earlier[at - 1]?.until ?? 0
+  }))
+
+/** A position that stays in force holds only in the branches that the log still has, because the later offsets may be other records now. */
 const withNewBranches = (old: JobPosition, next: JobPosition): JobPosition => {
-  const from = old.earlier?.at(-1)?.until ?? 0
-  const ended = next.earlier?.find(({ logId, run, until }) => logId === old.logId && run === old.run && until > from)
-  return ended === undefined ? old : { ...next, offset: Math.min(old.offset, ended.until), isInitial: old.isInitial }
+  const current = branchesOf(next)
+  for (const branch of branchesOf(old).reverse()) {
+    const same = current.find(({ from, logId, until }) => logId === branch.logId && until > branch.from && from < branch.until)
+    if (same === undefined) continue
+    const until = Math.min(branch.until, same.until)
+    if (until === Number.POSITIVE_INFINITY) return old
+    // The refusals of an earlier run are found only under its own name.
+    return { ...(same.run === branch.run ? next : old), offset: Math.min(old.offset, until), isInitial: old.isInitial }
+  }
+  return { ...next, offset: Math.min(old.offset, next.offset) }
+}
+
+/** The source has named another history of a partition whose copy ends at `endOffset`. */
+export interface NewHistory {
+  readonly historyId: number
+  readonly endOffset: number
+}
+
+/**
+ * Limits a position from before that history to the copied records. Later records get a log id that the source's job does not use, because
+ * its target may have other records at their offsets.
+ */
+export const limitedToCopy = (jobId: string, position: JobPosition, { endOffset, historyId }: NewHistory): JobPosition => {
+  const offset = Math.min(position.offset, endOffset)
+  if (jobId === filterRulesId) return position.offset === unknownOffset ? position : { ...position, offset }
+  const isInRemoteLog = position.logId === "0"
+  // A log id ends with the id of its fork.
+  if (isInRemoteLog || (historyId > 0 && position.logId.endsWith(String(historyId)))) return position
+  const earlier = branchesOf(position)
+    .flatMap(({ from, until, ...names }) => (from < endOffset ? [{ ...names, until: Math.min(until, endOffset) }] : []))
+    .slice(-earlierBranchesMax)
+  return { ...position, offset, logId: `0${historyId}`, earlier }
 }
 
 /** The rest of a definition is for its other fields. */
@@ -33,12 +69,19 @@ export const fitted = (positions: Positions, branchesMax = earlierBranchesMax): 
   )
 }
 
-/** A known position replaces an initial one. The position of the rules on MQTT filters never moves back once it is known. */
-export const merged = (jobId: string, before: Positions, news: Positions): Positions =>
+/**
+ * A known position replaces an initial one. The position of the rules on MQTT filters never moves back once it is known.
+ * `reported` has the `news` as they were before `unconfirmed`.
+ */
+export const merged = (jobId: string, before: Positions, news: Positions, reported = news): Positions =>
   Array.from({ length: Math.max(before.length, news.length) }, (_, partition) => {
     const [old, next] = [before[partition] ?? news[partition], news[partition] ?? before[partition]]
-    if (jobId !== filterRulesId || old.isInitial !== next.isInitial)
-      return next.isInitial === true ? withNewBranches(old, next) : next
+    if (jobId !== filterRulesId || old.isInitial !== next.isInitial) {
+      if (next.isInitial !== true) return next
+      // A node that does not read the partition always names the first branch.
+      const knowsBranches = next.earlier !== undefined || reported[partition]?.isInitial !== true
+      return knowsBranches ? withNewBranches(old, next) : old
+    }
     const [lower, higher] = old.offset <= next.offset ? [old, next] : [next, old]
     return next.isInitial === true ? lower : higher
   })
