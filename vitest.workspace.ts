@@ -130,7 +130,7 @@ const project = ({ name, folders, testMs, alone = false, hasFile = () => true }:
       "test/support/seedProperties.ts",
       ...(process.env.TEST_WINDOWS_DISK === "1" ? ["test/support/windowsDisk.ts"] : [])
     ],
-    env: isFull || alone ? {} : { TEST_NODE_FLAGS: shortLivedFlags.join(" ") },
+    env: isFull || alone ? {} : { TEST_NODE_FLAGS: shortLivedFlags.join(" "), TEST_SHARES_MACHINE: "1" },
     environment: "node" as const,
     pool: "forks" as const,
     poolOptions: { forks: { singleFork: alone, isolate: false } },

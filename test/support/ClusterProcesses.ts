@@ -5,6 +5,7 @@
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import process from "node:process"
 import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import * as Schema from "effect/Schema"
 import { BrokerProcess, freePort, type Settings } from "./BrokerProcess.js"
@@ -34,6 +35,12 @@ export interface HttpAnswer {
   readonly body: unknown
   readonly stale: boolean
 }
+
+/**
+ * Suites that run side by side can leave a node a tenth of a core. A turn of 200 ms then lasts for the default timeout, and the cluster
+ * rightly fences the node. The suites that run alone, and all suites at full size, keep the default.
+ */
+const onSharedMachine: Settings = process.env.TEST_SHARES_MACHINE === "1" ? { "cluster.nodeTimeoutSeconds": 6 } : {}
 
 export class ClusterProcesses {
   private readonly folder = mkdtempSync(join(tmpdir(), "effectmq-cluster-"))
@@ -86,6 +93,7 @@ export class ClusterProcesses {
     const place = options.networks?.placeOf(nodeId)
     const settings: Settings = {
       "log.level": "warn",
+      ...onSharedMachine,
       ...(place === undefined ? {} : { "cluster.rpc.host": place.host, "cluster.secret": "a secret of the tests" }),
       ...options.settings,
       "node.id": nodeId,
