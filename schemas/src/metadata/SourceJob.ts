@@ -33,7 +33,9 @@ export const JobPosition = Schema.Struct({
   /** For a connector that copies a remote Kafka topic: the last record that it has copied. */
   last: Schema.optional(Schema.Struct({ offset, checksum: Schema.Int })),
   /** The node that answered does not read the partition, so this is only where the job began. */
-  isInitial: Schema.optional(Schema.Boolean)
+  isInitial: Schema.optional(Schema.Boolean),
+  /** The reporting site has copied this position from its own source. It holds only for the records that the site copies before its switch. */
+  isPassedOn: Schema.optional(Schema.Boolean)
 })
 export type JobPosition = typeof JobPosition.Type
 

@@ -126,3 +126,32 @@ it("a job skips no record of a restored source that has not reported it since", 
   await target.admin("PUT", "rules/copy", rule)
   await expect.poll(() => target.offset("copies", 0, -1), { timeout: 20_000 }).toBe(3)
 })
+
+it("a third site's job skips no record that the second site has written after its failover", { timeout: 90_000 }, async () => {
+  const sites = await Promise.all([Broker.start(), Broker.start(), Broker.start()])
+  onTestFinished(async () => void (await Promise.all(sites.map((site) => site.remove()))))
+  const [first, second, third] = sites
+  const mirrorOf = (source: Broker) => ({ brokers: [source.address], topics: ["orders"], groups: [] })
+  const rule = { sql: 'SELECT offset FROM "$topics/orders"', actions: [{ to: "topic", topic: "copies" }] }
+  for (const site of sites) await site.createTopic("copies")
+  await first.createTopic("orders")
+  // This record uses up the rate for minutes, so the rule's position gets ahead of the copy.
+  await first.produce("orders", 0, ["x".repeat(200_000)])
+  await second.admin("PUT", "mirrors/site", { ...mirrorOf(first), bytesPerSecondMax: 1024 })
+  await caughtUp(first, second, "orders")
+  await first.produce("orders", 0, ["lost", "lost"])
+  await first.admin("PUT", "rules/copy", rule)
+  await second.shows("site", /which reads orders/)
+  await second.admin("PUT", "rules/copy", rule)
+  await third.admin("PUT", "mirrors/site", mirrorOf(second))
+  await third.shows("site", /which reads orders/)
+
+  // Without the rule, the second site never corrects its report, as if it were lost before the next one.
+  await second.admin("DELETE", "rules/copy")
+  await second.admin("POST", "mirrors/site/failover", {})
+  await second.produce("orders", 0, ["new", "new", "new"])
+  await caughtUp(second, third, "orders")
+  await third.admin("POST", "mirrors/site/failover", {})
+  await third.admin("PUT", "rules/copy", rule)
+  await expect.poll(() => third.offset("copies", 0, -1), { timeout: 20_000 }).toBe(3)
+})

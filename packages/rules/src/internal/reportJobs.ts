@@ -71,7 +71,9 @@ const byPartition = (count: number, positionOf: (partition: number) => JobPositi
 
 /** A site that waits itself passes on the positions of its own source. */
 const awaitedPositionsOf = (image: Image, topic: Topic | undefined, sharedId: string | undefined) =>
-  topic && activeMirrorOf(image, topic) && sourceJobOf(image, topic, { sharedId })?.positions
+  topic &&
+  activeMirrorOf(image, topic) &&
+  sourceJobOf(image, topic, { sharedId })?.positions.map((position): JobPosition => ({ ...position, isPassedOn: true }))
 
 const reportInbound = (image: Image, { into, job }: Work, outputs: ReadonlyArray<string>): ReadonlyArray<JobReport> => {
   const { name, settings, tenant } = job

@@ -24,6 +24,7 @@ import { messageOf } from "./MirrorHost.js"
 import { type FetchedPartition, PartitionCopy, type SourceLog } from "./PartitionCopy.js"
 import { Pauses } from "./Pauses.js"
 import { readOutputIds } from "./site/outputIds.js"
+import { SourceSwitches } from "./site/SourceSwitches.js"
 import { epochEndOf } from "./source/epochEndOf.js"
 import { addressKey, groupBy, type SourceMetadata } from "./source/SourceCluster.js"
 import { type SourceConnection, sourceError } from "./source/SourceConnection.js"
@@ -119,6 +120,7 @@ export class Fetchers {
   private notBeforeMs = 0
   private readonly epochs: SourceEpochs
   private readonly histories: SourceHistories
+  private readonly switches: SourceSwitches
   /** Verifications run one after another, which bounds their memory. The other partitions are copied meanwhile. */
   private verifications: Promise<void> = Promise.resolve()
   private verifyingOn: SourceConnection | undefined
@@ -126,6 +128,7 @@ export class Fetchers {
   constructor(private readonly context: MirrorContext) {
     this.epochs = new SourceEpochs(context)
     this.histories = new SourceHistories(context)
+    this.switches = new SourceSwitches(context)
   }
 
   /** Opens the partitions that this node has gained, and forgets those that it has lost. */
@@ -272,6 +275,8 @@ export class Fetchers {
       maxBytes: Math.ceil(Math.min(responseBytesMax, share)),
       maxWaitMs: this.verifyingOn === connection ? waitMsWhileVerifying : waitMs
     })
+    const filled = answers.flatMap(([{ copy }, { records }]) => ((records?.length ?? 0) > 0 ? [copy.partition] : []))
+    await this.switches.beforeAppend(connection, filled)
     await Promise.all(
       answers.map(([one, answer]) => this.take(one, answer, connection).catch((error) => this.fail(one.copy, error)))
     )

@@ -5,6 +5,7 @@
 import { mirroredSourcesOf } from "@effectmq/eventsource/DeduplicatingShard"
 import { aclRulesOf, type Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
+import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { schemaCounter, storedSchemas, subjectConfigs, subjects } from "@effectmq/schemas/metadata/Registry"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
@@ -70,6 +71,12 @@ const sourcesAt = ({ client, path }: SiteQuestion): Effect.Effect<unknown> => {
   )
 }
 
+const sealsAt = (image: Image, { client, path }: SiteQuestion): ReadonlyArray<number | null> => {
+  const topic = client.topics.get(path.slice("/seals/".length))
+  const state = topic !== undefined && mayRead(client, topic) ? mirrorStateOf(image, topic) : undefined
+  return state?.seals === undefined || state.unchecked !== undefined ? [] : state.seals.map((seal) => seal?.endOffset ?? null)
+}
+
 /** Applies the rule of the registry's HTTP API: an anonymous client may read subjects only if the broker has no authentication. */
 const mayReadSubject = (client: Client, subject: string): boolean =>
   client.isManager() || (client.principal.user !== undefined && client.permissions.subscribe(`$schemas/${subject}`))
@@ -117,6 +124,7 @@ const jsonOf = (site: Site, question: SiteQuestion): Effect.Effect<unknown> => {
   const { client, path } = question
   if (path === "/access") return accessOf(site, question)
   if (path === "/jobs") return jobsOf(site, question)
+  if (path.startsWith("/seals/")) return Effect.succeed(sealsAt(site.metadata.image(), question))
   if (path.startsWith("/sources/")) return sourcesAt(question)
   if (path === "/registry/subjects?deleted=true") return subjectsOf(site.metadata.image(), client)
   return Effect.succeed(registryAt(site.metadata.image(), client, path))

@@ -14,7 +14,11 @@ import { fitted, limitedToCopy, type NewHistory } from "./jobPositions.js"
 /** Positions and definitions in one change of the metadata. */
 const changeSizeMax = 250
 
-export const limitPositions = async (context: MirrorContext, histories: ValuesByTopicId<NewHistory>): Promise<void> => {
+export const limitPositions = async (
+  context: MirrorContext,
+  histories: ValuesByTopicId<NewHistory>,
+  limit = limitedToCopy
+): Promise<void> => {
   const { host, identity } = context
   const historiesByTopic = new Map(Array.from(histories.values(), (one) => [one.topic.name, one]))
   const all = host.metadata.image().definitions.setOf(sourceJobs.kind, identity.tenant).byName.values()
@@ -32,7 +36,7 @@ export const limitPositions = async (context: MirrorContext, histories: ValuesBy
         if (stored === undefined) return []
         const positions = stored.value.positions.map((position, partition) => {
           const history = byPartition.get(partition)
-          return history === undefined ? position : limitedToCopy(jobId, position, history)
+          return history === undefined ? position : limit(jobId, position, history)
         })
         // The version rejects the earlier answers that still wait for their outputs.
         const value = { ...stored.value, positions: fitted(positions), askedAtVersion: image.version + 1 }

@@ -10,6 +10,7 @@
  * | `/jobs`         | the `JobReport`s of the broker that is asked            |
  * | `/registry`     | `SiteRegistry`                                          |
  * | `/registry/...` | what Confluent's API has at that path, or null for none |
+ * | `/seals/TOPIC`  | where a switch has ended the copy: `SourceSwitches`     |
  * | `/sources/...`  | the source ids of a partition's batches: `outputIds`    |
  */
 import type { MetadataService } from "@effectmq/metadata/Metadata"
