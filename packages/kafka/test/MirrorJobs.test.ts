@@ -84,3 +84,9 @@ it("a topic whose copy lags holds back only the positions of the jobs that write
   expect(await round(2, 0)).toEqual(["fast 2"])
   expect(await round(3, 1)).toEqual(["slow 1", "* 1", "fast 3"])
 })
+
+it("a passed-on position of the rules on MQTT filters goes back when the second site has limited it", () => {
+  const passedOn = { ...known(100), passedOnIn: "before" }
+  const news = [{ ...known(10), passedOnIn: "after" }, known(10)]
+  expect(merged(filterRulesId, [passedOn, passedOn], news)).toEqual(news)
+})

@@ -39,3 +39,9 @@ export const readOnlyReasonOf = (image: Image, topic: Topic): string | undefined
   const mirror = activeMirrorOf(image, topic)
   return mirror && `the topic ${topic.name} is read-only until the mirror ${mirror.name} is promoted`
 }
+
+/** Names the history of the source that a partition follows now. A restore of the source or another mirror changes it, and a switch ends it. */
+export const copiedHistoryOf = (image: Image, topic: Topic, partition: number): string | undefined => {
+  const state = activeMirrorOf(image, topic) && mirrorStateOf(image, topic)
+  return state && `${state.mirrorId.slice(-8)}${(state.sourceHistories?.[partition] ?? 0).toString(36)}`
+}

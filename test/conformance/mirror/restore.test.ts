@@ -145,6 +145,7 @@ it("a third site's job skips no record that the second site has written after it
   await second.admin("PUT", "rules/copy", rule)
   await third.admin("PUT", "mirrors/site", mirrorOf(second))
   await third.shows("site", /which reads orders/)
+  await caughtUp(second, third, "orders")
 
   // Without the rule, the second site never corrects its report, as if it were lost before the next one.
   await second.admin("DELETE", "rules/copy")

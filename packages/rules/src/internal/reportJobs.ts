@@ -7,7 +7,7 @@ import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { topicsWhere, topicsWithFilter } from "@effectmq/metadata/core/topicSummaries"
 import { streamTopicOf, streamTopicsOf } from "@effectmq/metadata/core/withStreams"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
+import { activeMirrorOf, copiedHistoryOf, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { anyConnectors, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import { type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
 import { filterRulesId, type JobPosition, type JobReport, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
@@ -73,7 +73,9 @@ const byPartition = (count: number, positionOf: (partition: number) => JobPositi
 const awaitedPositionsOf = (image: Image, topic: Topic | undefined, sharedId: string | undefined) =>
   topic &&
   activeMirrorOf(image, topic) &&
-  sourceJobOf(image, topic, { sharedId })?.positions.map((position): JobPosition => ({ ...position, isPassedOn: true }))
+  sourceJobOf(image, topic, { sharedId })?.positions.map(
+    (position, partition): JobPosition => ({ ...position, passedOnIn: copiedHistoryOf(image, topic, partition) })
+  )
 
 const reportInbound = (image: Image, { into, job }: Work, outputs: ReadonlyArray<string>): ReadonlyArray<JobReport> => {
   const { name, settings, tenant } = job

@@ -1,76 +1,81 @@
 /**
- * A source that is a second site itself passes on the positions of the first site's jobs. After its switch, it gives the offsets that it had
- * not copied to new records, which those positions and the jobs' targets would take for sent ones.
+ * A source that is a second site itself passes on the positions of the first site's jobs. After its switch, or a restore of the first site,
+ * other records get the offsets that it had not copied. Those positions and the jobs' targets would take them for sent records.
  *
- * Invariant: such positions are limited before a record from after the switch is appended. The source may be lost before its next report.
+ * Invariant: stored positions are limited before such a record is appended, because the source may be lost before its next report.
  */
 import { randomInt } from "node:crypto"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
+import { type JobPosition, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
 import { Steps } from "@effectmq/schemas/Ticks"
 import * as Schema from "effect/Schema"
 import type { Partition } from "../../../topics/Partition.js"
 import { PartitionWrites } from "../history/PartitionChanges.js"
-import type { MirrorContext } from "../MirrorContext.js"
+import { inChunks, type MirrorContext } from "../MirrorContext.js"
 import { groupBy } from "../source/SourceCluster.js"
 import type { SourceConnection } from "../source/SourceConnection.js"
 import { askSite } from "./askSite.js"
 import { limitedToCopy, type NewHistory } from "./jobPositions.js"
 import { limitPositions } from "./limitPositions.js"
+import { topicsPerQuestion } from "./siteQuestions.js"
 
-/** For each partition, the end of the records that the source has copied, or null while it still copies. */
-const SiteSeals = Schema.Array(Schema.NullOr(Schema.Int.pipe(Schema.nonNegative())))
+/** The `copiedHistoryOf` each partition, by topic. The list of a topic that follows no source is empty. */
+const SiteHistories = Schema.Array(Schema.Array(Schema.String))
 
-const limitedIfPassedOn: typeof limitedToCopy = (jobId, position, history) =>
-  position.isPassedOn === true ? { ...limitedToCopy(jobId, position, history), isPassedOn: undefined } : position
+interface Switch extends NewHistory {
+  readonly followed: string | undefined
+}
+
+const limitedIfOutdated = (jobId: string, position: JobPosition, change: Switch): JobPosition =>
+  position.passedOnIn === undefined || position.passedOnIn === change.followed
+    ? position
+    : { ...limitedToCopy(jobId, position, change), passedOnIn: undefined }
+
+/** By `topic/partition`, the histories in which the stored positions were passed on. */
+type PassedOn = Map<string, Set<string>>
 
 export class SourceSwitches {
-  private readonly limits = new PartitionWrites<NewHistory>((values) => limitPositions(this.context, values, limitedIfPassedOn))
-  private passedOn: { readonly jobs: object; readonly indexesByTopic: ReadonlyMap<string, ReadonlySet<number>> } | undefined
+  private readonly limits = new PartitionWrites<Switch>((values) => limitPositions(this.context, values, limitedIfOutdated))
+  private known: { readonly jobs: object; readonly passedOn: PassedOn } | undefined
 
   constructor(private readonly context: MirrorContext) {}
 
   /** Takes the partitions for which a fetch over this connection has just returned records. */
   async beforeAppend(connection: SourceConnection, partitions: ReadonlyArray<Partition>): Promise<void> {
     if (partitions.length === 0) return
-    const indexesByTopic = await this.passedOnPartitions()
-    const affected = partitions.filter(({ index, topic }) => indexesByTopic.get(topic.name)?.has(index))
-    const limit = async ([name, ofTopic]: readonly [string, ReadonlyArray<Partition>]) => {
-      const seals = await askSite(this.context, `/seals/${name}`, SiteSeals, connection)
-      if (seals === undefined) throw new Error("the source does not tell yet whether it still copies its own source")
-      // No target knows this name, so no target skips the later records.
-      const historyId = randomInt(1e13, 1e14)
-      await Promise.all(
-        ofTopic.flatMap((partition) => {
-          const endOffset = seals[partition.index] ?? null
-          return endOffset === null ? [] : [this.limits.store(partition, { historyId, endOffset })]
-        })
-      )
+    const passedOn = await this.findPassedOn()
+    const storedOf = ({ index, topic }: Partition) => passedOn.get(`${topic.name}/${index}`)
+    const byTopic = groupBy(partitions.filter(storedOf), ({ topic }) => topic.name)
+    for (const chunk of inChunks([...byTopic], topicsPerQuestion)) {
+      const histories = await askSite(this.context, `/follows/${chunk.map(([name]) => name).join()}`, SiteHistories, connection)
+      if (histories === undefined) throw new Error("the source does not tell yet whether it still copies its own source")
+      const limit = async (partition: Partition, followed: string | undefined) => {
+        if ([...(storedOf(partition) ?? [])].every((stored) => stored === followed)) return
+        // No target knows a random name, so no target skips the later records.
+        await this.limits.store(partition, { historyId: randomInt(1e13, 1e14), endOffset: partition.shard.endOffset(), followed })
+      }
+      await Promise.all(chunk.flatMap(([, ofTopic], at) => ofTopic.map((one) => limit(one, histories[at]?.[one.index]))))
     }
-    await Promise.all(
-      Array.from(
-        groupBy(affected, ({ topic }) => topic.name),
-        limit
-      )
-    )
   }
 
-  /** For each topic, the partitions in which a job has such a position. */
-  private async passedOnPartitions(): Promise<ReadonlyMap<string, ReadonlySet<number>>> {
+  private async findPassedOn(): Promise<PassedOn> {
     const { host, identity } = this.context
     const image = host.metadata.image()
     const jobs = image.definitions.setOf(sourceJobs.kind, identity.tenant)
-    if (this.passedOn?.jobs === jobs) return this.passedOn.indexesByTopic
-    const [indexesByTopic, steps] = [new Map<string, Set<number>>(), new Steps("kafka.mirror-fetchers")]
+    if (this.known?.jobs === jobs) return this.known.passedOn
+    const passedOn: PassedOn = new Map()
+    const steps = new Steps("kafka.mirror-fetchers")
     for (const { name, value } of Definitions.each(image, sourceJobs, identity.tenant)) {
       if (steps.isDue()) await steps.pause()
       const [mirrorId, , topic] = name.split("/")
       if (mirrorId !== identity.id) continue
-      value.positions.forEach(({ isPassedOn }, index) => {
-        if (isPassedOn === true) indexesByTopic.set(topic, (indexesByTopic.get(topic) ?? new Set<number>()).add(index))
+      value.positions.forEach(({ passedOnIn }, index) => {
+        if (passedOnIn === undefined) return
+        const key = `${topic}/${index}`
+        passedOn.set(key, (passedOn.get(key) ?? new Set<string>()).add(passedOnIn))
       })
     }
-    this.passedOn = { jobs, indexesByTopic }
-    return indexesByTopic
+    this.known = { jobs, passedOn }
+    return passedOn
   }
 }

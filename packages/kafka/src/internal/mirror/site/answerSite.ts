@@ -5,7 +5,7 @@
 import { mirroredSourcesOf } from "@effectmq/eventsource/DeduplicatingShard"
 import { aclRulesOf, type Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
+import { activeMirrorOf, copiedHistoryOf } from "@effectmq/metadata/MirroredTopics"
 import { schemaCounter, storedSchemas, subjectConfigs, subjects } from "@effectmq/schemas/metadata/Registry"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
@@ -16,7 +16,7 @@ import { mayRead, quietly } from "../../../topics/rights.js"
 import { bindingOf } from "../../admin/aclBindings.js"
 import { allowsAnonymous, deniesByDefault, ruleKeyOf } from "../comparison/localAccess.js"
 import type { MirrorHost } from "../MirrorHost.js"
-import type { SiteQuestion } from "./siteQuestions.js"
+import { type SiteQuestion, topicsPerQuestion } from "./siteQuestions.js"
 
 type Site = Pick<MirrorHost, "jobReports" | "metadata" | "rights" | "settings">
 
@@ -71,11 +71,16 @@ const sourcesAt = ({ client, path }: SiteQuestion): Effect.Effect<unknown> => {
   )
 }
 
-const sealsAt = (image: Image, { client, path }: SiteQuestion): ReadonlyArray<number | null> => {
-  const topic = client.topics.get(path.slice("/seals/".length))
-  const state = topic !== undefined && mayRead(client, topic) ? mirrorStateOf(image, topic) : undefined
-  return state?.seals === undefined || state.unchecked !== undefined ? [] : state.seals.map((seal) => seal?.endOffset ?? null)
-}
+const historiesAt = (image: Image, { client, path }: SiteQuestion) =>
+  Effect.gen(function* () {
+    const histories: Array<ReadonlyArray<string | undefined>> = []
+    yield* visitInSteps("kafka.mirror-answer-site", path.slice("/follows/".length).split(",", topicsPerQuestion), (name) => {
+      const topic = client.topics.get(name)
+      const isShown = topic !== undefined && mayRead(client, topic) && activeMirrorOf(image, topic) !== undefined
+      histories.push(isShown ? Array.from({ length: topic.partitions }, (_, index) => copiedHistoryOf(image, topic, index)) : [])
+    })
+    return histories
+  })
 
 /** Applies the rule of the registry's HTTP API: an anonymous client may read subjects only if the broker has no authentication. */
 const mayReadSubject = (client: Client, subject: string): boolean =>
@@ -124,7 +129,7 @@ const jsonOf = (site: Site, question: SiteQuestion): Effect.Effect<unknown> => {
   const { client, path } = question
   if (path === "/access") return accessOf(site, question)
   if (path === "/jobs") return jobsOf(site, question)
-  if (path.startsWith("/seals/")) return Effect.succeed(sealsAt(site.metadata.image(), question))
+  if (path.startsWith("/follows/")) return historiesAt(site.metadata.image(), question)
   if (path.startsWith("/sources/")) return sourcesAt(question)
   if (path === "/registry/subjects?deleted=true") return subjectsOf(site.metadata.image(), client)
   return Effect.succeed(registryAt(site.metadata.image(), client, path))

@@ -70,7 +70,7 @@ export const fitted = (positions: Positions, branchesMax = earlierBranchesMax): 
 }
 
 /**
- * A known position replaces an initial one. The position of the rules on MQTT filters never moves back once it is known.
+ * A known position replaces an initial one. The position of the rules on MQTT filters never moves back once the site that runs them has reported it.
  * `reported` has the `news` as they were before `unconfirmed`.
  */
 export const merged = (jobId: string, before: Positions, news: Positions, reported = news): Positions =>
@@ -82,6 +82,8 @@ export const merged = (jobId: string, before: Positions, news: Positions, report
       const knowsBranches = next.earlier !== undefined || reported[partition]?.isInitial !== true
       return knowsBranches ? withNewBranches(old, next) : old
     }
+    // A passed-on position goes back when the reporting site has limited it.
+    if (old.passedOnIn !== undefined && next.isInitial !== true) return next
     const [lower, higher] = old.offset <= next.offset ? [old, next] : [next, old]
     return next.isInitial === true ? lower : higher
   })

@@ -5,7 +5,7 @@
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { clusterMirrors } from "@effectmq/schemas/metadata/ClusterMirror"
-import { sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
+import { type JobPosition, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
 import * as Effect from "effect/Effect"
 import type { ValuesByTopicId } from "../history/PartitionChanges.js"
 import { inChunks, type MirrorContext } from "../MirrorContext.js"
@@ -14,10 +14,10 @@ import { fitted, limitedToCopy, type NewHistory } from "./jobPositions.js"
 /** Positions and definitions in one change of the metadata. */
 const changeSizeMax = 250
 
-export const limitPositions = async (
+export const limitPositions = async <History extends NewHistory>(
   context: MirrorContext,
-  histories: ValuesByTopicId<NewHistory>,
-  limit = limitedToCopy
+  histories: ValuesByTopicId<History>,
+  limit: (jobId: string, position: JobPosition, history: History) => JobPosition = limitedToCopy
 ): Promise<void> => {
   const { host, identity } = context
   const historiesByTopic = new Map(Array.from(histories.values(), (one) => [one.topic.name, one]))

@@ -10,7 +10,7 @@
  * | `/jobs`         | the `JobReport`s of the broker that is asked            |
  * | `/registry`     | `SiteRegistry`                                          |
  * | `/registry/...` | what Confluent's API has at that path, or null for none |
- * | `/seals/TOPIC`  | where a switch has ended the copy: `SourceSwitches`     |
+ * | `/follows/A,B`  | the histories that topics follow: `SourceSwitches`      |
  * | `/sources/...`  | the source ids of a partition's batches: `outputIds`    |
  */
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -19,6 +19,9 @@ import type { Client } from "../../../Session.js"
 import type { ShownConfig } from "../../../topics/describeConfigs.js"
 
 export const siteTopic = "__effectmq_site"
+
+/** Their names fit into one Kafka string. */
+export const topicsPerQuestion = 100
 
 export interface SiteQuestion {
   readonly path: string
