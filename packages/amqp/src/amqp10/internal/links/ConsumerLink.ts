@@ -2,6 +2,7 @@
  * A link from a queue or a stream. When it ends, what the client has not settled returns to the queue.
  */
 import type { ConsumeOptions, Consumer, Delivery, Queue, Subscription } from "@effectmq/queues/Queue"
+import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import type { AmqpMessage } from "../../../messages/AmqpMessage.js"
 import type { Settling } from "../../../amqp091/Transaction.js"
 import { ChannelTraces } from "../../../amqp091/internal/ChannelTraces.js"
@@ -120,6 +121,13 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
     if (this.subscription.whenDrained === undefined || this.creditLeft() === 0) return callback()
     this.wasAtLimit = false
     this.subscription.whenDrained(() => (this.wasAtLimit && !this.isEnded ? this.whenDrained(callback) : callback()))
+  }
+
+  /** The proxy of a queue in another shard group has the counts of its last answer. */
+  protected override whenCounted(callback: () => void): void {
+    const { queue } = this
+    if (queue instanceof RemoteQueue && queue.kind !== "stream" && hasCounts(queue)) queue.whenCurrent(callback)
+    else callback()
   }
 
   protected available(): number | undefined {

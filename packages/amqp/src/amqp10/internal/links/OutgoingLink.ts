@@ -31,6 +31,7 @@ export abstract class OutgoingLink implements Link {
   private flowCount = 0
   private isAsking = false
   private isFailing = false
+  private echoState: "none" | "asking" | "askedAgain" = "none"
   private readonly messageBytesMax: number
   private readonly encoder = new DeliveryEncoder()
 
@@ -63,7 +64,7 @@ export abstract class OutgoingLink implements Link {
     this.isDraining = drain
     this.flowCount++
     this.resume()
-    if (echo && !drain) this.sendFlow(false)
+    if (echo && !drain) this.echo()
   }
 
   hasRoom(): boolean {
@@ -81,6 +82,11 @@ export abstract class OutgoingLink implements Link {
   }
 
   protected resumeSource(): void {}
+
+  /** Calls back, perhaps at once, when `available` is up to date. */
+  protected whenCounted(callback: () => void): void {
+    callback()
+  }
 
   protected offer(message: AmqpMessage, redelivered: boolean, failures: number, delivery: Delivery | undefined): void {
     if (!this.hasRoom() || !this.transmit(message, redelivered, failures, delivery))
@@ -110,6 +116,19 @@ export abstract class OutgoingLink implements Link {
     return true
   }
 
+  /** The requests that arrive while the source is being asked share the next answer. */
+  private echo(): void {
+    if (this.echoState !== "none") return void (this.echoState = "askedAgain")
+    this.echoState = "asking"
+    this.whenCounted(() => {
+      const wasAskedAgain = this.echoState === "askedAgain"
+      this.echoState = "none"
+      if (this.isEnded) return
+      this.sendFlow(false)
+      if (wasAskedAgain) this.echo()
+    })
+  }
+
   private drain(): void {
     const { flowCount, session } = this
     const finish = (): void => {
@@ -118,20 +137,22 @@ export abstract class OutgoingLink implements Link {
       if (flowCount !== this.flowCount) return this.drain()
       // Where the window or the socket held messages back, the session resumes the link, which asks again.
       if (session.isSending(this) || (this.credit > 0 && !session.hasRoom(this))) return
+      const isEmpty = this.credit > 0
       this.isDraining = false
       this.deliveryCount = (this.deliveryCount + this.credit) >>> 0
       this.credit = 0
       this.resumeSource()
-      this.sendFlow(true)
+      this.sendFlow(true, isEmpty)
     }
     this.isAsking = true
-    if (this.credit === 0) finish()
-    else this.whenDrained(finish)
+    if (this.credit === 0) this.whenCounted(finish)
+    else this.whenDrained(() => (this.credit === 0 ? this.whenCounted(finish) : finish()))
   }
 
-  private sendFlow(drain: boolean): void {
+  private sendFlow(drain: boolean, isEmpty = false): void {
     const { credit: linkCredit, deliveryCount, handle } = this
-    const available = this.available()
-    this.session.sendFlow({ handle, deliveryCount, linkCredit, available: available && Math.min(available, 0xffffffff), drain })
+    const count = this.available()
+    const available = count && (isEmpty ? 0 : Math.min(count, 0xffffffff))
+    this.session.sendFlow({ handle, deliveryCount, linkCredit, available, drain })
   }
 }
