@@ -4,7 +4,7 @@
 import { spawn } from "node:child_process"
 import amqp from "amqplib"
 import { connectAsync } from "mqtt"
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
+import { afterAll, beforeAll, describe, expect, it, onTestFailed, onTestFinished } from "vitest"
 import { Kafka, logLevel } from "kafkajs"
 import { type Certificates, makeCertificates } from "../support/Certificates.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
@@ -19,7 +19,9 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
     let certificates: Certificates
     beforeAll(async () => {
       certificates = makeCertificates()
-      cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true, tls: certificates })
+      // Beside other suites, the busy nodes would lose their leader, and disconnect publishers for that reason. No planned move waits for these timeouts.
+      const settings = { "cluster.nodeTimeoutSeconds": 10, "cluster.electionTimeoutMs": 2000 }
+      cluster = await ClusterProcesses.start({ nodes: 3, settings, hasAllProtocols: true, tls: certificates })
     }, 120_000)
     afterAll(async () => {
       await cluster?.remove()
@@ -46,12 +48,17 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       await ownsGroups(1, 0)
     }
     const undrain = async () => {
-      await cluster.call(1, "POST", "cluster/drain", { nodeId: 1, cancel: true })
-      await cluster.call(1, "POST", "cluster/balance", {})
-      await ownsGroups(1, 2)
+      expect(await cluster.call(1, "POST", "cluster/drain", { nodeId: 1, cancel: true })).toMatchObject({ status: 200 })
+      expect(await cluster.call(1, "POST", "cluster/balance", {})).toMatchObject({ status: 200 })
+      // The balance goes by measured traffic, so the number of groups that it gives to the node varies.
+      const groups = (await cluster.call(1, "GET", "cluster/groups")).body as Array<{ target: Array<number> }>
+      const plannedCount = groups.filter(({ target }) => target[0] === 1).length
+      expect(plannedCount).toBeGreaterThan(0)
+      await ownsGroups(1, plannedCount)
     }
 
     it("stay connected and miss nothing, and their messages of QoS 0 reach topics and queues", async () => {
+      onTestFailed(() => console.log(cluster.nodeIds.map((nodeId) => cluster.node(nodeId).output.slice(-6000)).join("\n\n")))
       const { amqpPort, kafkaPort, port, tlsPort, wsPort } = cluster.node(1)
       const topic = { partitions: 6, mqttFilter: "steady/+/0" }
       expect((await cluster.call(1, "PUT", "topics/readings", topic)).status).toBe(201)

@@ -112,8 +112,9 @@ export class CephServer {
     this.daemon("ceph-mon", "-i", "a")
     this.run("ceph", "osd", "create")
     this.run("ceph-osd", "-i", "0", "--mkfs")
-    this.daemon("ceph-osd", "-i", "0")
+    // A running daemon adds itself to the map, and the command fails if it comes second.
     this.run("ceph", "osd", "crush", "add", "osd.0", "1.0", "root=default")
+    this.daemon("ceph-osd", "-i", "0")
     this.daemon("radosgw", "-n", "client.rgw")
     await until(
       () =>

@@ -226,18 +226,20 @@ export const suite = (name: string, makeStore: () => Store, { compaction = true,
       const { engine, open: openShard } = await run()
       const shard = await openShard("a", { durability: "fsync", cleanup: "compact", tombstoneRetentionMs: 0 })
       const newest = new Map<string, StoredRecord>()
+      // On a slow store, the engine's own round of cleaning can come between the appends.
+      let largestBytes = 0
       for (let index = 0; index < 300; index++) {
         const key = `key-${(index * 7) % 23}`
         const value = index % 11 === 10 ? undefined : `value-${index}`.padEnd(40)
         const offset = await append(shard, [{ key, value }])
         newest.set(key, { offset, key, value, timestampMs: 1_000_000 })
+        largestBytes = Math.max(largestBytes, shard.sizeBytes())
         if (index === 150) await Effect.runPromise(engine.clean)
       }
-      const before = shard.sizeBytes()
       await Effect.runPromise(engine.clean)
       const expected = [...newest.values()].filter((one) => one.value !== undefined).sort((a, b) => a.offset - b.offset)
       expect(await readAll(shard)).toEqual(expected)
-      expect(shard.sizeBytes()).toBeLessThan(before / 3)
+      expect(shard.sizeBytes()).toBeLessThan(largestBytes / 3)
       expect(shard.endOffset()).toBe(300)
       expect(await append(shard, [{ key: "key-1", value: "last" }])).toBe(300)
       expect((await readAll(shard, { fromOffset: 299 })).at(-1)?.value).toBe("last")
