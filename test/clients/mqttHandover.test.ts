@@ -50,7 +50,7 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
     const undrain = async () => {
       expect(await cluster.call(1, "POST", "cluster/drain", { nodeId: 1, cancel: true })).toMatchObject({ status: 200 })
       expect(await cluster.call(1, "POST", "cluster/balance", {})).toMatchObject({ status: 200 })
-      // The balance goes by measured traffic, so the number of groups that it gives to the node varies.
+      // The balancer weighs shard groups by their traffic, so node 1 does not always get two of them.
       const groups = (await cluster.call(1, "GET", "cluster/groups")).body as Array<{ target: Array<number> }>
       const plannedCount = groups.filter(({ target }) => target[0] === 1).length
       expect(plannedCount).toBeGreaterThan(0)
