@@ -184,8 +184,9 @@ describe("a mirror's access", { timeout: 60_000 }, () => {
     await until(async () => (await copiedRules()).length > 0, "the ACL is copied")
     expect(await copiedRules()).toMatchObject([{ effect: "deny", who: { user: "alice" }, filter: "typed" }])
     await until(async () => (await registry(1, "GET", "/subjects/a-whole/versions/1")).id === id, "the schemas are copied")
+    // Subjects are copied side by side, and a deletion or a compatibility level follows the versions of its subject.
     for (const path of ["/subjects", "/schemas/ids/1", "/schemas/ids/3", "/config/part"])
-      expect(await registry(1, "GET", path), path).toEqual(await registry(0, "GET", path))
+      await expect.poll(() => registry(1, "GET", path), { message: path }).toEqual(await registry(0, "GET", path))
 
     await registry(1, "PUT", "/mode/local", { mode: "IMPORT" })
     await registry(1, "POST", "/subjects/local/versions", { schema: record("Local", "int"), id: 4, version: 1 })
