@@ -1,4 +1,5 @@
-/** A link to a queue in another shard group, at `amqp.unacknowledgedMax`. */
+/** A link to a queue in another shard group: its credit at `amqp.unacknowledgedMax`, and the count in its flows. */
+import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { expect, it, vi } from "vitest"
 import { ConsumerLink } from "../../src/amqp10/internal/links/ConsumerLink.js"
 
@@ -56,4 +57,58 @@ it("asks the queue again if another link has reached the limit during a drain", 
   expect([answers.length, session.sendFlow.mock.calls.length]).toEqual([1, 0])
   answers.shift()?.()
   expect(session.sendFlow.mock.calls).toMatchObject([[{ drain: true, linkCredit: 0 }]])
+})
+
+/** The proxy has heard of 7 ready messages. `answer` ends its oldest request with a newer count. */
+const linkToProxy = () => {
+  const sendFlow = vi.fn()
+  const session = { peer: { context: {} }, hasRoom: () => true, isSending: () => false, sendFlow }
+  const requests: Array<() => void> = []
+  const ask = (callback: () => void) => requests.push(callback)
+  const counts = { ready: 7 }
+  const queue = Object.create(RemoteQueue.prototype, {
+    isAttached: { value: true },
+    fault: { value: undefined },
+    counts: { value: () => counts },
+    whenCurrent: { value: ask },
+    consume: { value: () => ({ resume: () => {}, whenDrained: ask }) }
+  })
+  const link = new ConsumerLink(session as never, { handle: 0 } as never, { queue, options: { noAck: true } } as never)
+  const answer = (ready: number) => {
+    counts.ready = ready
+    requests.shift()?.()
+  }
+  return { answer, flows: () => sendFlow.mock.calls.flat(), link, requests }
+}
+
+it.each([{ echo: true }, { drain: true }])("answers %o without credit with the current count", (request) => {
+  const { answer, flows, link } = linkToProxy()
+  link.onFlow({ linkCredit: 0, ...request } as never)
+  expect(flows()).toEqual([])
+  answer(3)
+  expect(flows()).toMatchObject([{ available: 3, drain: "drain" in request }])
+})
+
+it("reports no available messages after a drain that left credit", () => {
+  const { answer, flows, link } = linkToProxy()
+  link.onFlow({ linkCredit: 5, drain: true } as never)
+  answer(7)
+  expect(flows()).toMatchObject([{ available: 0, deliveryCount: 5, drain: true }])
+})
+
+it("makes one more request for all echoes that arrive during a request", () => {
+  const { answer, flows, link, requests } = linkToProxy()
+  for (let count = 0; count < 100; count++) link.onFlow({ echo: true } as never)
+  expect(requests).toHaveLength(1)
+  answer(3)
+  answer(2)
+  expect([requests, flows()]).toMatchObject([[], [{ available: 3 }, { available: 2 }]])
+})
+
+it.each([{ echo: true }, { drain: true }])("does not answer %o after the link has ended", (request) => {
+  const { answer, flows, link } = linkToProxy()
+  link.onFlow({ linkCredit: 0, ...request } as never)
+  link.isEnded = true
+  answer(3)
+  expect(flows()).toEqual([])
 })
