@@ -1,7 +1,10 @@
 import { filterRulesId, type JobPosition, sourceJobs, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
-import { expect, it } from "vitest"
-import { FilterPositions, fitted, limitedToCopy, merged } from "../src/internal/mirror/site/jobPositions.js"
+import { expect, it, vi } from "vitest"
+import { SourceHistories } from "../src/internal/mirror/history/SourceHistories.js"
+import type { MirrorContext } from "../src/internal/mirror/MirrorContext.js"
+import { FilterPositions, fitted, inCopiedHistories, limitedToCopy, merged } from "../src/internal/mirror/site/jobPositions.js"
 import { PendingPositions } from "../src/internal/mirror/site/PendingPositions.js"
+import type { Partition } from "../src/topics/Partition.js"
 
 const known = (offset: number): JobPosition => ({ offset, logId: "0" })
 const initial = (offset: number): JobPosition => ({ ...known(offset), isInitial: true })
@@ -56,6 +59,30 @@ it("limits a position to the copied records until the source reports its new his
   for (const kept of [limited, reported, known(600)]) expect(limitedToCopy("other", kept, history)).toBe(kept)
   expect(limitedToCopy(filterRulesId, known(600), history)).toEqual(known(80))
   expect(limitedToCopy(filterRulesId, initial(unknownOffset), history)).toEqual(initial(unknownOffset))
+})
+
+it("a position in a history that is not the copied one replaces no position", () => {
+  const old = { offset: 20, logId: "1" }
+  const restored = { offset: 600, logId: "17", earlier: [{ logId: "1", until: 10 }] }
+  const news = inCopiedHistories([...Array(3).fill({ ...restored, historyId: 7 }), restored], [0, 7, null, 0])
+  expect(news).toEqual([{ offset: 0, logId: "00", isInitial: true }, restored, restored, restored])
+  expect(merged("other", Array(4).fill(old), news)).toEqual([old, restored, restored, restored])
+})
+
+it("limits the positions once if the source's history cannot be read", async () => {
+  const run = vi.fn()
+  const definitions = { setOf: () => ({ byName: new Map([["m/job/t", { name: "m/job/t" }]]) }) }
+  const histories = new SourceHistories({
+    isCopying: true,
+    identity: { id: "m" },
+    host: { run, metadata: { image: () => ({ definitions }) } },
+    copiedTopics: () => new Map([["t", { state: { sourceHistories: [7] } }]])
+  } as unknown as MirrorContext)
+  const partition = { index: 0, topic: { name: "t", topicId: 1, partitions: 1 }, shard: { endOffset: () => 80 } } as Partition
+  await histories.store(partition, 7, 80)
+  expect(run).not.toHaveBeenCalled()
+  for (const denial of Array(2).fill(new Error("denied"))) await histories.store(partition, denial, 80)
+  expect(run).toHaveBeenCalledOnce()
 })
 
 it("keeps the newest branches that fit into a definition", () => {

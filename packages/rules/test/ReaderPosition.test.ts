@@ -139,6 +139,16 @@ it("a stored position that the log has never reached proves that the log has los
   expect(await read(300, {})).toEqual(["517: 100-300"])
 })
 
+it("names its history to a mirror, unless it has forked since the mirror may have asked", async () => {
+  const { open, read, rewind } = await world()
+  const historyId = async () => (await (await open(300))({})).historyId
+  await read(300, {})
+  expect(await historyId()).toBe(0)
+  rewind(100, 600)
+  expect(await historyId()).toBeUndefined()
+  expect(await historyId()).toBe(7)
+})
+
 it("rows that the sink has lost are sent again, across a fork and without any row of a position", async () => {
   const { database, fork, read, rows } = await world("orders", { startOffsets: { 1: [20] } })
   await read(100)

@@ -34,6 +34,8 @@ export const JobPosition = Schema.Struct({
   last: Schema.optional(Schema.Struct({ offset, checksum: Schema.Int })),
   /** The node that answered does not read the partition, so this is only where the job began. */
   isInitial: Schema.optional(Schema.Boolean),
+  /** Only in a report: the id of the history that the job reads, as the config `effectmq.mirror.history` names it. */
+  historyId: Schema.optional(Schema.Int),
   /** The reporting site has copied this position from its own source. It holds only while the partition has this `copiedHistoryOf`. */
   passedOnIn: Schema.optional(Schema.String.pipe(Schema.maxLength(32)))
 })

@@ -156,3 +156,43 @@ it("a third site's job skips no record that the second site has written after it
   await third.admin("PUT", "rules/copy", rule)
   await expect.poll(() => third.offset("copies", 0, -1), { timeout: 20_000 }).toBe(3)
 })
+
+it("a job skips no copied record that a restore has replaced at the source", { timeout: 90_000 }, async () => {
+  const [source, target] = await Promise.all([Broker.start(), Broker.start()])
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-mirror-"))
+  onTestFinished(async () => {
+    await Promise.all([source.remove(), target.remove()])
+    rmSync(folder, { recursive: true, force: true })
+  })
+  const backup = join(folder, "backup")
+  const { dataDir } = source.process
+  const rule = { sql: 'SELECT offset FROM "$topics/orders"', actions: [{ to: "topic", topic: "copies" }] }
+  for (const site of [source, target]) await site.createTopic("copies")
+  await source.createTopic("orders")
+  await source.admin("PUT", "rules/copy", { ...rule, isPaused: true })
+  expect(await source.process.command("backup", backup)).toMatchObject({ code: 0 })
+  // This batch uses up the rate for minutes, so the mirror gets the rule's next position before it notices the restore.
+  await source.produce("orders", 0, ["x".repeat(200_000), "kept"])
+  await target.admin("PUT", "mirrors/site", {
+    brokers: [source.address],
+    topics: ["orders"],
+    groups: [],
+    bytesPerSecondMax: 1024
+  })
+  await caughtUp(source, target, "orders")
+  await target.shows("site", /rule copy, which reads orders/)
+
+  await source.process.kill9()
+  rmSync(dataDir, { recursive: true })
+  expect(await source.process.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
+  await source.process.start()
+  await source.insist(() => source.offset("orders", 0, -1))
+  await source.produce("orders", 0, ["new", "new", "new"])
+  await source.admin("PUT", "rules/copy", rule)
+  await expect.poll(() => source.offset("copies", 0, -1), { timeout: 20_000 }).toBe(3)
+  await source.admin("PUT", "rules/later", rule)
+  await target.shows("site", /rule later, which reads orders/)
+  await target.admin("POST", "mirrors/site/failover", {})
+  await target.admin("PUT", "rules/copy", rule)
+  await expect.poll(() => target.offset("copies", 0, -1), { timeout: 20_000 }).toBe(2)
+})

@@ -72,6 +72,7 @@ const outageOfFailure = (summary: string, { code, reason }: PublishFailure): Out
 /** What the reports for a mirror need of a `ReaderPosition`. */
 interface ReportedPosition {
   readonly trim: { noteMirror(): void }
+  readonly historyId: number | undefined
   report(): JobPosition
   reportDeadLetters(): JobPosition
 }

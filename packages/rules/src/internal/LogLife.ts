@@ -19,6 +19,7 @@ import type { Fork, Opening } from "@effectmq/schemas/state/PartitionForks"
 import type { PartitionHistory } from "@effectmq/storage/topics/PartitionHistory"
 import { compacts, type Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
+import { commonForks } from "../core/forks.js"
 import { type Outage, outageOf } from "./Connector.js"
 
 /** The key of a life's id, among the positions and in the witness. */
@@ -50,12 +51,16 @@ const noForks: ReadonlyArray<Fork> = []
 
 const runsMax = 1000
 
+const historyIdOf = (history: PartitionHistory | undefined): number | undefined =>
+  history && (commonForks(history.forks()).at(-1)?.id ?? 0)
+
 export class LogLife {
   /** The highest offset that this owner has let a sink name without a checksum. */
   namedUntil = 0
   private anchor: Anchor | undefined = undefined
   /** The highest position that this owner has let each run store in its target. */
   private readonly givenOutByRun = new Map<string, number>()
+  private readonly historyIdAtOpening: number | undefined
 
   private constructor(
     readonly id: number,
@@ -64,7 +69,9 @@ export class LogLife {
     private readonly positions: StreamPositions,
     private readonly witness: StreamPositions | undefined,
     private readonly history: PartitionHistory | undefined
-  ) {}
+  ) {
+    this.historyIdAtOpening = historyIdOf(history)
+  }
 
   /** Once for each shard, before any of it is read. `witness`: of a log in memory. */
   static open(
@@ -93,6 +100,11 @@ export class LogLife {
 
   forks(): ReadonlyArray<Fork> {
     return this.history?.forks() ?? noForks
+  }
+
+  /** The history that mirrors copy. It is undefined once this owner has forked, because a mirror asks each owner only once. */
+  get historyId(): number | undefined {
+    return historyIdOf(this.history) === this.historyIdAtOpening ? this.historyIdAtOpening : undefined
   }
 
   /** No former owner has seen later offsets. It is infinite for a shared store, which a rollback of a data directory does not affect. */

@@ -115,6 +115,10 @@ export class ReaderPosition {
     return this.branch.inherited !== undefined ? 0 : this.get("/shared")
   }
 
+  get historyId(): number | undefined {
+    return this.log.life.historyId
+  }
+
   /** For the same job at a second site. It does not need the target, which may be down, and which a paused job does not ask. */
   report(): JobPosition {
     const privateIds = this.followed.flatMap(({ id }) => (this.get(`/fork-${id}`) === undefined ? [] : [id]))

@@ -143,7 +143,7 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
       }
       // A new history of the log, or a takeover, can move a job back before its start.
       const keepsStart = jobBranchAt(current, current.offset).logId === firstLogId && !wasMirrored
-      return withRun(keepsStart ? { ...current, startOffset } : current, run)
+      return withRun({ ...current, startOffset: keepsStart ? startOffset : undefined, historyId: reader?.historyId }, run)
     })
   }
   const parts = type === "postgres" ? [common, { ...common, id: deadLettersIdOf(common.id), outputs }] : [common]

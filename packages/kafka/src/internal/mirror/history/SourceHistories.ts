@@ -6,8 +6,9 @@
  * - A history is read from the partition's leader, over the connection and for the leader epoch of the fetches that follow.
  * - The first history is stored before the next batch is appended. Another one replaces it only after such a fetch has returned the copy's
  *   last batch.
- * - The copied positions of jobs are limited before a batch of another history is appended.
+ * - The copied positions of jobs are limited before a batch of another history is appended, or of one that could not be read.
  */
+import { randomInt } from "node:crypto"
 import type { Partition } from "../../../topics/Partition.js"
 import { inChunks, type MirrorContext } from "../MirrorContext.js"
 import type { NewHistory } from "../site/jobPositions.js"
@@ -25,7 +26,7 @@ export class SourceHistories {
   private readonly changes: PartitionChanges<{ readonly from: number | null; readonly to: number }>
   private readonly limits = new PartitionWrites<NewHistory>((values) => limitPositions(this.context, values))
   /** A resumed partition keeps its stored history until it gets a batch, and must not write its limit after every fetch. */
-  private readonly limitedHistories = new WeakMap<Partition, number>()
+  private readonly limitedHistories = new WeakMap<Partition, number | Error>()
 
   constructor(private readonly context: MirrorContext) {
     this.changes = new PartitionChanges(context, ({ state, topic }, byPartition) => {
@@ -71,12 +72,13 @@ export class SourceHistories {
   /** `commonEnd` is the end of the last copied batch that the source has returned since `history` was read. */
   async store(partition: Partition, history: SourceHistory | undefined, commonEnd: number): Promise<void> {
     const stored = this.storedOf(partition)
-    if (typeof history !== "number" || history === stored || !this.context.isCopying) return
+    if (history === undefined || history === "unnamed" || history === stored || !this.context.isCopying) return
     if (stored !== null && this.limitedHistories.get(partition) !== history) {
-      await this.limits.store(partition, { historyId: history, endOffset: partition.shard.endOffset() })
+      const historyId = history instanceof Error ? randomInt(1e13, 1e14) : history
+      await this.limits.store(partition, { historyId, endOffset: partition.shard.endOffset() })
       this.limitedHistories.set(partition, history)
     }
-    if (stored === null || commonEnd >= partition.shard.endOffset())
+    if (typeof history === "number" && (stored === null || commonEnd >= partition.shard.endOffset()))
       await this.changes.store(partition, { from: stored, to: history })
   }
 

@@ -23,7 +23,7 @@ import type { SourceMetadata } from "../source/SourceCluster.js"
 import { copiedEndOf, endsOf, type SourceEnd } from "../sourceEnds.js"
 import type { Findings } from "../syncTopics.js"
 import { askSite, isSite } from "./askSite.js"
-import { FilterPositions, fitted, keyOf, merged, unconfirmed } from "./jobPositions.js"
+import { FilterPositions, fitted, inCopiedHistories, keyOf, merged, unconfirmed } from "./jobPositions.js"
 import { PendingPositions } from "./PendingPositions.js"
 
 /** Positions and definitions in one change of the metadata. */
@@ -155,8 +155,12 @@ export class JobCopy {
       )
   }
 
-  private async storeAll(reports: ReadonlyArray<JobReport>, source: SourceMetadata, version: number): Promise<void> {
+  private async storeAll(answers: ReadonlyArray<JobReport>, source: SourceMetadata, version: number): Promise<void> {
     const { context } = this
+    const reports = answers.map((report) => ({
+      ...report,
+      positions: inCopiedHistories(report.positions, context.copiedTopics().get(report.topic)?.state.sourceHistories)
+    }))
     // The job here must wait from now on, even if the position cannot be stored yet.
     await this.store(
       reports.map((report) => (report.outputs.length === 0 ? report : { ...unconfirmed(report), reported: report.positions })),

@@ -56,6 +56,16 @@ export const limitedToCopy = (jobId: string, position: JobPosition, { endOffset,
   return { ...position, offset, logId: `0${historyId}`, earlier }
 }
 
+/**
+ * A restored source can report a job before the mirror has noticed the restore. Such a position does not describe the copied records, so it
+ * becomes an initial one, which replaces no stored position. Its log id is one that the source's job does not use.
+ */
+export const inCopiedHistories = (positions: Positions, histories: ReadonlyArray<number | null> = []): Positions =>
+  positions.map(({ historyId, ...position }, partition) => {
+    const copied = histories[partition] ?? historyId
+    return historyId === undefined || historyId === copied ? position : { offset: 0, logId: `0${copied}`, isInitial: true }
+  })
+
 /** The rest of a definition is for its other fields. */
 const positionsLengthMax = sourceJobs.valueLengthMax - 256
 
