@@ -15,7 +15,8 @@ import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEng
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as SharedTierEngine from "@effectmq/storage/SharedTierEngine"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
-import { start } from "@effectmq/testing/EngineHarness"
+import { wrapEngine } from "@effectmq/storage/wrapEngine"
+import { batchOf, idOf, plainOptions, run, start } from "@effectmq/testing/EngineHarness"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
@@ -23,7 +24,7 @@ import * as Stream from "effect/Stream"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { expect, it, onTestFinished } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { namespace } from "../../packages/cluster/src/internal/namespace.js"
 import { WriteGate } from "../../packages/cluster/src/internal/WriteGate.js"
 import { journalEngine } from "../../packages/journal/src/internal/journalEngine.js"
@@ -108,6 +109,21 @@ it.each(Object.entries(engineWrappers))("%s keeps every member of an engine that
   expect(lostMembers(members, wrapped)).toEqual([])
   expect(wrapped.damage?.()).toEqual([])
 })
+
+it.each(["ShardEngines", "TieredEngine", "SharedTierEngine", "namespace", "WriteGate"])(
+  "%s passes the options of a stored batch on",
+  async (name) => {
+    const memory = await started(MemoryEngine.layer())
+    const id = idOf("orders")
+    const stored = vi.spyOn((await run(memory.open(id, plainOptions))) as Required<Shard>, "appendStored")
+    const open: ShardEngineService["open"] = (given, options) => memory.open(given.topic === id.topic ? id : given, options)
+    const wrapped = await engineWrappers[name](wrapEngine(memory, { open, tierWriters: writers }))
+    const shard = await run(wrapped.open(id, plainOptions))
+    const options = { destination: {} }
+    await new Promise((resolve) => shard.appendStored?.(batchOf([{ key: "k", value: "v" }]), resolve, options))
+    expect(stored.mock.calls.map((call) => call[2])).toEqual([options])
+  }
+)
 
 it("RocksDB has the same members when it is opened on demand", async () => {
   const directory = mkdtempSync(join(tmpdir(), "effectmq-wrappers-"))

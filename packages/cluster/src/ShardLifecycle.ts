@@ -9,10 +9,8 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as DeletedTopics from "./internal/DeletedTopics.js"
 import * as IdlePartitions from "./internal/IdlePartitions.js"
-import * as PartitionHistories from "./internal/PartitionHistories.js"
-import * as ReadOnlyTopics from "./internal/ReadOnlyTopics.js"
+import * as PartitionGuard from "./internal/PartitionGuard.js"
 import * as TopicMoves from "./internal/TopicMoves.js"
 import { type ActiveGroup, areMoving, register } from "./ShardGroups.js"
 import * as TopicKeeper from "./TopicKeeper.js"
@@ -21,7 +19,7 @@ const ofGroup = (group: ActiveGroup) => {
   const { groupId } = group
   return Layer.provideMerge(
     Layer.mergeAll(TopicMoves.layer(groupId), IdlePartitions.layer(groupId), TopicKeeper.layer(groupId)),
-    Layer.provide(ReadOnlyTopics.layer, Layer.provide(PartitionHistories.layer(group), DeletedTopics.layer(groupId)))
+    PartitionGuard.layer(group)
   )
 }
 

@@ -17,7 +17,7 @@ import { shardOptionsOf } from "@effectmq/storage/topics/TopicShard"
 import * as TopicShards from "@effectmq/storage/topics/TopicShards"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as DeletedTopics from "../src/internal/DeletedTopics.js"
+import * as PartitionGuard from "../src/internal/PartitionGuard.js"
 
 const memory = Effect.flatMap(ShardEngines.ShardEngines, (engines) => engines.engine("memory"))
 
@@ -52,7 +52,7 @@ const recordsOf = (topic: Topic) => Effect.map(openFor(topic), (shard) => shard.
 
 /** Starts the node, lets something happen, and stops it. */
 const during = Effect.fnUntraced(function* <A, E, R>(meanwhile: Effect.Effect<A, E, R>) {
-  const result = yield* Effect.provide(meanwhile, DeletedTopics.layer(1, "memory"))
+  const result = yield* Effect.provide(meanwhile, PartitionGuard.layer({ groupId: 1 }))
   const owners = yield* open("__topics")
   yield* Effect.promise(() => expect.poll(() => owners.committedOffset()).toBe(owners.endOffset()))
   return result

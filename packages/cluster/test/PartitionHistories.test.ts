@@ -26,7 +26,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
-import * as PartitionHistories from "../src/internal/PartitionHistories.js"
+import * as PartitionGuard from "../src/internal/PartitionGuard.js"
 import { forksMax, openingsMax } from "../src/internal/StoredHistory.js"
 import type { PartitionState } from "../src/ShardGroups.js"
 
@@ -72,7 +72,7 @@ const diskWith = Effect.fnUntraced(function* (bucket?: ObjectStoreService) {
       const layer = Layer.provide(ObjectEngine.layer({ name: "s3" }), Layer.succeed(ObjectStore, bucket))
       all.push({ ...Context.get(yield* Layer.build(layer), ShardEngine), isShared: true })
     }
-    const built = yield* Layer.build(PartitionHistories.layer({ groupId: 7, carry: (_, state) => carried.push(state) })).pipe(
+    const built = yield* Layer.build(PartitionGuard.layer({ groupId: 7, carry: (_, state) => carried.push(state) })).pipe(
       Effect.provideService(Metadata, { ...metadata, image: () => image }),
       Effect.provideService(ShardEngines.ShardEngines, ShardEngines.make(all))
     )
@@ -101,7 +101,7 @@ it.scopedLive("a restart neither forks nor stores anything", () =>
     const [image, disk] = [yield* imageWith(), yield* newDisk]
     yield* (yield* disk.start(image, 3)).expose(3)
     expect((yield* disk.start(image)).forks()).toEqual([])
-    expect((yield* disk.engine.list).map(({ topic }) => topic)).toEqual(["orders"])
+    expect((yield* disk.engine.list).map(({ topic }) => topic)).toEqual(["__topics", "orders"])
   }).pipe(Effect.provide(metadata))
 )
 

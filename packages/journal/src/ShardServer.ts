@@ -19,6 +19,7 @@ import {
 } from "@effectmq/schemas/journal/RemoteShards"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
+import { appendStored } from "@effectmq/storage/shards/appendStored"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
@@ -157,8 +158,7 @@ export class ShardServer {
       if (--lent.open === 0) this.outcomes.push(...lent.later.splice(0))
     }
     const { shard } = lent
-    const isTaken: boolean =
-      (shard.appendStored === undefined ? shard.append(payload, stored) : shard.appendStored(payload, stored)) >= 0
+    const isTaken: boolean = appendStored(shard, payload, stored) >= 0
     if (isTaken) lent.open++
   }
 

@@ -77,6 +77,34 @@ export interface ShardOptions {
 
 export type AppendCallback = (error: StorageError | undefined, baseOffset: number) => void
 
+export interface CopyOptions {
+  /** The write reproduces another log, for a mirror or for a partition that moves. Only such writes may change a read-only topic. */
+  readonly isCopy?: boolean | undefined
+}
+
+/**
+ * Stands for one shard. A writer cannot name the engine's own shard, because namespaces and tiers wrap it. Instead it gives the same object
+ * with each append, and the engine learns which shard the object stands for.
+ */
+export type Destination = object
+
+export interface EmbeddedRange {
+  readonly start: number
+  readonly end: number
+  readonly destination?: Destination | undefined
+}
+
+/** A wrapper passes these on, unless it replaces the batch. An engine may ignore them. */
+export interface StoredOptions extends CopyOptions {
+  /**
+   * The batch contains whole batches that will soon be appended to other shards of the engine, as a journal's entry does. The engine compares
+   * the bytes, and may then store them once.
+   */
+  readonly embedded?: ReadonlyArray<EmbeddedRange> | undefined
+  /** The object that stands for this shard in the `embedded` ranges of other appends. */
+  readonly destination?: Destination | undefined
+}
+
 export interface ReadOptions {
   /** Stop after this many bytes of batches, as they are stored; at least one batch is returned when there is one. */
   readonly bytesMax: number
@@ -174,12 +202,12 @@ export interface Shard {
    * Like `append`, for a batch from another shard, in which compaction may have left fewer records than offsets, or none. A shard
    * without this member cannot take over a topic that was compacted elsewhere.
    */
-  appendStored?(batch: Uint8Array, done: AppendCallback): number
+  appendStored?(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number
   read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange>
   /** Calls the listener whenever the committed offset advances. Returns a function that removes the listener. */
   onCommitted(listener: (committedOffset: number) => void): () => void
   /** Removes the records before `offset`. `startOffset` moves immediately, and space is freed in whole segments. */
-  trim(offset: number): Effect.Effect<void, StorageError>
+  trim(offset: number, options?: CopyOptions): Effect.Effect<void, StorageError>
   /**
    * Declares that the records from `from` up to `to` are no longer needed, although earlier records are. The engine removes as many as
    * it can, and readers skip the gap. Without this member, the records stay until the start offset passes them.

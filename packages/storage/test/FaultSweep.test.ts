@@ -48,7 +48,8 @@ const attempt = (shard: Shard, ledger: Ledger, key: string, value: string, journ
     const records = [key, "other"].map((name) => ({ key: name, value }))
     const batch = batchOf(records)
     setBaseOffset(batch, shard.endOffset())
-    journal?.append(entryOf(batch), () => {})
+    const { embedded, entry } = entryOf(batch)
+    journal?.appendStored?.(entry, () => {}, { embedded })
     const baseOffset = shard.append(batch, (error) => {
       if (error === undefined) for (const [index, one] of records.entries()) ledger.acknowledged.set(baseOffset + index, one)
       if (error?.reason === "full") {

@@ -2,12 +2,11 @@
  * When the file engine gives back the memory of batches that are trimmed.
  */
 import type { DiskFile } from "@effectmq/storage/disk/Disk"
-import { embeddedIn, setDestination, setEmbedded } from "@effectmq/storage/batches/EmbeddedBatches"
 import { asLent, takeLent, trimFrames } from "@effectmq/storage/batches/FrameMemory"
 import { lend } from "@effectmq/storage/batches/LentBatch"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
-import { appendBatch, batchOf, entryOf, plainOptions, run, seeded, startBare } from "./Support.js"
+import { appendBatch, batchOf, entryOf, plainOptions, put, run, seeded, startBare } from "./Support.js"
 
 class WatchedDisk extends SimulatedDisk {
   onSegmentWrite = () => {}
@@ -53,21 +52,18 @@ it.each([
   const logAndTrim = async () => {
     const batch = batchOf([{ key: "k", value: "v".repeat(3000) }])
     batch.writeBigInt64BE(BigInt(shard.endOffset()))
-    setDestination(batch, destination)
     const built = entryOf(batch)
-    const entry = asLent(built)
-    const ranges = (embeddedIn(built) ?? []).map((range) => ({ ...range, destination }))
-    setEmbedded(entry, ranges)
-    await appendBatch(journal, entry)
+    const entry = asLent(built.entry)
+    await put(journal, entry, { embedded: built.embedded.map((range) => ({ ...range, destination })) })
     await run(journal.trim(journal.endOffset()))
     return { batch, isFree: () => takeLent(entry.length)?.buffer === entry.buffer }
   }
   // The first entry raises the catalog's format.
-  await appendBatch(shard, (await logAndTrim()).batch)
+  await put(shard, (await logAndTrim()).batch, { destination })
   await run(engine.clean)
   const { batch, isFree } = await logAndTrim()
   expect(isFree()).toBe(false)
-  await appendBatch(shard, batch)
+  await put(shard, batch, { destination })
   expect(isFree()).toBe(true)
   await close()
 })

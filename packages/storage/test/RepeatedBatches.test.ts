@@ -6,7 +6,7 @@ import type { DiskFile } from "@effectmq/storage/disk/Disk"
 import type { Shard } from "@effectmq/storage/Shard"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
-import { batchOf, entryOf, plainOptions, readAll, run, seeded, startBare } from "./Support.js"
+import { batchOf, entryOf, plainOptions, put, readAll, run, seeded, startBare } from "./Support.js"
 
 class CountingDisk extends SimulatedDisk {
   walBytes = 0
@@ -19,8 +19,10 @@ class CountingDisk extends SimulatedDisk {
 }
 
 const start = (disk: SimulatedDisk) => startBare(disk, { walFileBytes: 64 * 1024 })
-const put = (shard: Shard, batch: Uint8Array) =>
-  new Promise<void>((resolve, reject) => shard.append(batch, (error) => (error === undefined ? resolve() : reject(error))))
+const putEntry = (journal: Shard, batch: Uint8Array) => {
+  const { embedded, entry } = entryOf(batch)
+  return put(journal, entry, { embedded })
+}
 const batchAt = (offset: number, value: string) => {
   const batch = batchOf([{ key: "k", value }])
   setBaseOffset(batch, offset)
@@ -32,7 +34,7 @@ const started = async () => {
   const disk = new CountingDisk(seeded(1))
   const running = await start(disk)
   const journal = await running.open("journal", { ...plainOptions, syncsAlone: true })
-  await put(journal, entryOf(batchAt(0, "first")))
+  await putEntry(journal, batchAt(0, "first"))
   await run(running.engine.clean)
   disk.walBytes = 0
   return { ...running, disk, journal, shard: await running.open("applied") }
@@ -43,7 +45,7 @@ it("are written to the log once, and survive a power loss, across several files"
   expect(JSON.parse(disk.content("/data/catalog").toString("utf8", 9)).format).toBe(3)
   const values = Array.from({ length: 60 }, (_, index) => String(index).padEnd(2000, "."))
   for (const [offset, value] of values.entries()) {
-    await put(journal, entryOf(batchAt(offset, value)))
+    await putEntry(journal, batchAt(offset, value))
     await put(shard, batchAt(offset, value))
   }
   expect(disk.walBytes / (60 * 2000)).toBeLessThan(1.25)
@@ -54,7 +56,7 @@ it("are written to the log once, and survive a power loss, across several files"
 
 it("are written in full if they differ from the entry, even with the same checksum", async () => {
   const { close, disk, journal, shard } = await started()
-  await put(journal, entryOf(batchAt(2 ** 16, "same records")))
+  await putEntry(journal, batchAt(2 ** 16, "same records"))
   await put(shard, batchAt(0, "same records"))
   const after = await start(disk.restarted("lost"))
   expect((await readAll(await after.open("applied"))).map(({ offset }) => offset)).toEqual([0])

@@ -4,23 +4,19 @@
 import { batchEndOffset, setBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { DiskFile } from "@effectmq/storage/disk/Disk"
-import { embeddedIn, setDestination, setEmbedded } from "@effectmq/storage/batches/EmbeddedBatches"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { describe, expect, it } from "vitest"
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
-import { batchOf, entryOf, idOf, plainOptions, readAll, run, seeded, startBare } from "./Support.js"
+import { batchOf, entryOf, idOf, plainOptions, put, readAll, run, seeded, startBare } from "./Support.js"
 
 const seeds = process.env.EFFECTMQ_TEST_FULL === "1" ? 1500 : 60
 const applied: ShardOptions = { ...plainOptions, durability: "os" }
 const engineOptions = { largeBatchBytes: 500, walFileBytes: 32_768, segmentBytes: 12_000, openFilesMax: 8, batchBytesMax: 16_384 }
 const large = (name: string | number) => String(name).padEnd(1000, ".")
 const valuesOf = async (shard: Shard) => (await readAll(shard)).map(({ value }) => value)
-
-const put = (shard: Shard, batch: Uint8Array) =>
-  new Promise<void>((resolve, reject) => shard.append(batch, (error) => (error === undefined ? resolve() : reject(error))))
 
 class CountingDisk extends SimulatedDisk {
   writtenBytes = 0
@@ -67,14 +63,13 @@ const startReplica = async (disk: SimulatedDisk, ledger = new Ledger(), options 
     const operations: Array<Operation> = []
     for (const [topic, value] of appends) operations.push(operationOf(topic, value, [...unapplied.flat(), ...operations]))
     unapplied.push(operations)
-    const entry = entryOf(...operations.map(({ batch }) => batch))
-    const ranges = (embeddedIn(entry) ?? []).map((range, index) => ({
+    const { embedded, entry } = entryOf(...operations.map(({ batch }) => batch))
+    const ranges = embedded.map((range, index) => ({
       ...range,
       destination: destinations[operations[index].topic]
     }))
-    setEmbedded(entry, ranges)
     const offset = journal.endOffset()
-    await put(journal, entry)
+    await put(journal, entry, { embedded: ranges })
     ledger.entries.set(offset, Buffer.concat(operations.map(({ batch }) => batch)))
   }
   const apply = (count = unapplied.length) =>
@@ -84,8 +79,7 @@ const startReplica = async (disk: SimulatedDisk, ledger = new Ledger(), options 
         .flat()
         .map(({ batch, topic, value }) => {
           ledger.committed[topic][shards[topic].endOffset()] = value
-          setDestination(batch, destinations[topic])
-          return put(shards[topic], batch)
+          return put(shards[topic], batch, { destination: destinations[topic] })
         })
     )
   const checkpoint = async () => {

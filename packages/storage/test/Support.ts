@@ -2,9 +2,10 @@
  * What the suites of this package share: the helpers of `EngineHarness`, and engines on simulated disks.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { setEmbedded } from "@effectmq/storage/batches/EmbeddedBatches"
 import { Disk, type DiskService } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
+import type { Shard, StoredOptions } from "@effectmq/storage/Shard"
+import { appendStored } from "@effectmq/storage/shards/appendStored"
 import type { ShardEngine, ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -81,16 +82,18 @@ export const seeded = (seed: number): (() => number) => {
   }
 }
 
-/** A batch that contains these, as an entry of a journal does. */
-export const entryOf = (...batches: ReadonlyArray<Uint8Array>): Buffer => {
+/** A batch that contains these, as an entry of a journal does, and their ranges in it. */
+export const entryOf = (...batches: ReadonlyArray<Uint8Array>) => {
   const builder = new RecordBatchBuilder()
   const value = Buffer.concat(batches)
   builder.append(0, undefined, value)
   const entry = builder.finish()
   let end = entry.length - 1 - value.length
-  setEmbedded(
-    entry,
-    batches.map(({ length }) => ({ start: end, end: (end += length) }))
-  )
-  return entry
+  return { entry, embedded: batches.map(({ length }) => ({ start: end, end: (end += length) })) }
 }
+
+/** Appends as a journal does. */
+export const put = (shard: Shard, batch: Uint8Array, options?: StoredOptions) =>
+  new Promise<void>((resolve, reject) => {
+    appendStored(shard, batch, (error) => (error === undefined ? resolve() : reject(error)), options)
+  })

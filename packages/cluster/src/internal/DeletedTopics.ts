@@ -1,18 +1,18 @@
 /**
  * Keeps the data of deleted topics and tenants from their successors of the same name, and frees its space, in one shard group.
- * It replaces the group's `ShardEngines` by those of a `TopicGuard`.
+ * `PartitionGuard` opens the group's shards through the `TopicGuard` that this module keeps up to date.
  */
 import { haveGroupsChanged } from "@effectmq/metadata/core/Groups"
 import { historyOf } from "@effectmq/metadata/core/histories"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
+import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { forEachInSteps, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import * as Layer from "effect/Layer"
 import { removeReplacedTenants, tenantChanges } from "./DeletedTenants.js"
 import { NameOwners, nameOwnersId } from "./NameOwners.js"
 import { TopicGuard } from "./TopicGuard.js"
@@ -57,24 +57,17 @@ const follow = (groupId: number, owners: NameOwners) =>
     yield* removeTopics
     const sweep = Effect.zipRight(removeTopics, retriedLater(recordTenants(undefined)))
     yield* sweep.pipe(Effect.delay(sweepInterval), Effect.forever, Effect.forkScoped)
-    return guard.service
+    return guard
   })
 
-const make = (groupId: number, engineName: string) =>
+/** `engine` stores the owners of the names. Returns undefined if they cannot be stored. */
+export const make = (groupId: number, engine: ShardEngineService) =>
   Effect.gen(function* () {
-    const engines = yield* ShardEngines
-    // A composition may have no disk.
-    const engine = engines.all.find(({ name }) => name === engineName) ?? engines.all.find(({ name }) => name === "memory")
-    if (engine === undefined) return engines
     const owners = yield* Effect.either(NameOwners.open(engine, groupId))
     if (owners._tag === "Right") return yield* follow(groupId, owners.right)
     // If records exist and are not kept up to date, the next activation could take a new topic for a deleted one.
     const stored = yield* Effect.orDie(engine.list)
     if (stored.some((id) => shardIdToString(id) === shardIdToString(nameOwnersId))) return yield* Effect.die(owners.left)
     yield* Effect.logWarning(`topics are identified by their names alone until the next start: ${owners.left.message}`)
-    return engines
+    return undefined
   })
-
-/** To be built before anything opens a shard. */
-export const layer = (groupId: number, engineName = "file"): Layer.Layer<ShardEngines, never, Metadata | ShardEngines> =>
-  Layer.scoped(ShardEngines, make(groupId, engineName))

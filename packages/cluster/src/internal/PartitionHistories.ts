@@ -1,5 +1,5 @@
 /**
- * Gives the partitions of one shard group their `PartitionHistory`. It replaces the group's `ShardEngines`, because a fork has to be
+ * Gives the partitions of one shard group their `PartitionHistory`. `PartitionGuard` calls `check` for each opening, because a fork has to be
  * recorded between the opening of a partition and its first append.
  */
 import { reductionOf } from "@effectmq/metadata/core/histories"
@@ -7,18 +7,12 @@ import { topicWithId } from "@effectmq/metadata/core/Image"
 import { topicsWithIds } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
-import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type { TopicShardOptions } from "@effectmq/storage/topics/TopicShard"
-import { wrapEngine } from "@effectmq/storage/wrapEngine"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
-import { ForkPendingShard } from "./ForkPendingShard.js"
 import { ForkTable } from "./ForkTable.js"
 import type { ActiveGroup } from "./ShardGroupsPort.js"
 import { StoredHistory, unforked } from "./StoredHistory.js"
@@ -29,15 +23,12 @@ const retryMs = 1000
 
 const isFull = ({ reason }: StorageError): boolean => reason === "full"
 
-type Group = Pick<ActiveGroup, "carry"> & Partial<Pick<ActiveGroup, "groupId">>
+export type Group = Pick<ActiveGroup, "carry" | "groupId">
 
-const make = (group: Group) =>
+/** `home` is the engine that stores the forks. */
+export const make = (group: Group, home: ShardEngineService) =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
-    const engines = yield* ShardEngines
-    // A composition may have no disk.
-    const home = engines.all.find(({ name }) => name === "file") ?? engines.all.find(({ name }) => name === "memory")
-    if (home === undefined) return engines
     const table = new ForkTable(home, group.groupId)
     const historiesByKey = new Map<string, StoredHistory>()
     const image = () => metadata.image()
@@ -65,24 +56,22 @@ const make = (group: Group) =>
     yield* Effect.addFinalizer(() => Effect.sync(stop))
 
     const scope = yield* Effect.scope
-    /** Callers compare shards by identity, so each opening of a shard must return the same object. */
-    const servedByShard = new LargeWeakMap<Shard, Shard>(byShardId)
+    const waitingForSpace = new Set<StoredHistory>()
 
-    const serveOnFullDisk = (shard: Shard, key: string, history: StoredHistory) =>
+    const storeWhenThereIsSpace = (shard: Shard, history: StoredHistory, isPending: () => boolean) =>
       Effect.suspend(() => {
-        if (servedByShard.has(shard)) return Effect.void
-        const isPending = () => history.isForkPending && historiesByKey.get(key) === history
-        servedByShard.set(shard, new ForkPendingShard(shard, isPending))
+        if (waitingForSpace.has(history)) return Effect.void
+        waitingForSpace.add(history)
         const warn = Effect.logWarning("a partition takes no records until there is space to store its new history")
-        const store = Effect.retry(Effect.when(history.store(), isPending), Schedule.spaced(retryMs))
+        const store = Effect.ignore(Effect.when(history.store(), isPending)).pipe(
+          Effect.repeat({ while: isPending, schedule: Schedule.spaced(retryMs) }),
+          Effect.ensuring(Effect.sync(() => waitingForSpace.delete(history)))
+        )
         return Effect.zipRight(Effect.annotateLogs(warn, { ...shard.id }), Effect.forkIn(Effect.interruptible(store), scope))
-      })
-    const served = (shard: Shard): Shard => {
-      if (!servedByShard.has(shard)) servedByShard.set(shard, shard)
-      return servedByShard.get(shard) as Shard
-    }
+      }).pipe(Effect.uninterruptible)
 
-    const check = (engine: ShardEngineService, shard: Shard, topicId: number) =>
+    /** If the disk is full, the opening still succeeds. `refuseWhile` must then keep records out of the shard until the fork is durable. */
+    const check = (engine: ShardEngineService, shard: Shard, topicId: number, refuseWhile: (isPending: () => boolean) => void) =>
       Effect.flatMap(table.load(), () => {
         const { partition, tenant, topic: name } = shard.id
         const topic = topicWithId(image(), tenant, name, topicId)
@@ -90,18 +79,12 @@ const make = (group: Group) =>
         const key = keyOf(topicId, partition)
         const history = historiesByKey.get(key) ?? new StoredHistory(table, key, image, group.groupId)
         historiesByKey.set(key, history)
-        return Effect.catchIf(history.check(topic, shard, engine.isShared === true), isFull, () =>
-          serveOnFullDisk(shard, key, history)
-        )
-      })
-    const watch = (engine: ShardEngineService): ShardEngineService =>
-      wrapEngine(engine, {
-        open: (id, options: TopicShardOptions) => {
-          const { topicId } = options
-          const opening = engine.open(id, options)
-          if (topicId === undefined) return Effect.map(opening, (shard) => servedByShard.get(shard) ?? shard)
-          return Effect.flatMap(opening, (shard) => Effect.map(check(engine, shard, topicId), () => served(shard)))
-        }
+        return Effect.catchIf(history.check(topic, shard, engine.isShared === true), isFull, () => {
+          const isPending = () => history.isForkPending && historiesByKey.get(key) === history
+          if (!isPending()) return Effect.void
+          refuseWhile(isPending)
+          return storeWhenThereIsSpace(shard, history, isPending)
+        })
       })
 
     group.carry?.("forks", {
@@ -125,16 +108,5 @@ const make = (group: Group) =>
         })
     })
 
-    const watchedByEngine = new Map(engines.all.map((engine) => [engine, watch(engine)]))
-    const service: ShardEnginesService = {
-      ...engines,
-      all: [...watchedByEngine.values()],
-      engine: (name) => Effect.map(engines.engine(name), (engine) => watchedByEngine.get(engine) ?? watch(engine)),
-      historyOf: (topicId, partition) => historiesByKey.get(keyOf(topicId, partition))
-    }
-    return service
+    return { check, historyOf: (topicId: number, partition: number) => historiesByKey.get(keyOf(topicId, partition)) }
   })
-
-/** To be built before anything opens a partition. */
-export const layer = (group: Group): Layer.Layer<ShardEngines, never, Metadata | ShardEngines> =>
-  Layer.scoped(ShardEngines, make(group))

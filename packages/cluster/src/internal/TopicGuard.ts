@@ -15,14 +15,13 @@ import { byTopicId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import type { ShardOptions } from "@effectmq/storage/Shard"
+import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import type { TopicShardOptions } from "@effectmq/storage/topics/TopicShard"
 import { partitionsIn } from "@effectmq/storage/topics/TopicShards"
-import { wrapEngine } from "@effectmq/storage/wrapEngine"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { isRecoveredSince, isRestoredSince, isTenantKey, type NameOwner, type NameOwners } from "./NameOwners.js"
@@ -36,8 +35,6 @@ const unconfirmed = ({ message }: { readonly message: string }) =>
   definiteError({ reason: "not-owner", message: `the metadata may be older than the stored topics: ${message}` })
 
 export class TopicGuard {
-  /** The engines for the protocols. */
-  readonly service: ShardEnginesService
   private readonly oneAtATime = inTurns(1)
   /** Openings and removals that have begun. */
   private readonly callsByKey = new Map<string, number>()
@@ -53,15 +50,7 @@ export class TopicGuard {
     private readonly owners: NameOwners,
     /** A removal runs to its end even if its caller is interrupted. Otherwise it could still be under way when the name has a new owner. */
     private readonly fork: (work: Effect.Effect<void, StorageError>) => Fiber.Fiber<void, StorageError>
-  ) {
-    const guardedByEngine = new Map(engines.all.map((engine) => [engine, this.guard(engine)]))
-    this.service = {
-      all: [...guardedByEngine.values()],
-      engine: (name) => Effect.map(engines.engine(name), (engine) => guardedByEngine.get(engine) ?? this.guard(engine)),
-      partitionsOf: (...topic) => engines.partitionsOf?.(...topic),
-      removeDeleted: (tenant, name) => this.settle([nameKey(tenant, name)])
-    }
-  }
+  ) {}
 
   /** The names whose shards belong to a topic that the metadata do not have. */
   readonly staleKeys: Effect.Effect<ReadonlyArray<string>> = Effect.gen(this, function* () {
@@ -111,14 +100,17 @@ export class TopicGuard {
     })
   }
 
-  private guard(engine: ShardEngineService): ShardEngineService {
-    return wrapEngine(engine, {
-      open: (id, given: TopicShardOptions) => {
-        if (given.topicId === undefined) return this.forTopic(id, undefined, engine.open(id, given))
-        return this.forTopic(id, given.topicId, engine.open(id, this.withoutTopicId(given)))
-      },
-      remove: (id) => this.counted(nameKey(id.tenant, id.topic), engine.remove(id))
-    })
+  removeDeleted(tenant: string, name: string): Effect.Effect<void, StorageError> {
+    return this.settle([nameKey(tenant, name)])
+  }
+
+  /** Opens the shard once the shards of earlier topics of its name are removed. Fails if `given` names a topic that was deleted. */
+  open(engine: ShardEngineService, id: ShardId, given: TopicShardOptions): Effect.Effect<Shard, StorageError> {
+    return this.forTopic(id, given.topicId, engine.open(id, given.topicId === undefined ? given : this.withoutTopicId(given)))
+  }
+
+  removeShard(engine: ShardEngineService, id: ShardId): Effect.Effect<void, StorageError> {
+    return this.counted(nameKey(id.tenant, id.topic), engine.remove(id))
   }
 
   private withoutTopicId(given: TopicShardOptions): ShardOptions {

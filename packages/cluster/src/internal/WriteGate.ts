@@ -5,7 +5,7 @@ import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { passBorrowing } from "@effectmq/storage/batches/BorrowedRead"
 import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
-import type { AppendCallback, ReadOptions, Shard, SnapshotSlot } from "@effectmq/storage/Shard"
+import type { AppendCallback, ReadOptions, Shard, SnapshotSlot, StoredOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
@@ -28,8 +28,8 @@ class GatedShard extends ForwardingShard {
     return this.isRefusing ? refused(done) : super.append(batch, this.counted(batch, done))
   }
 
-  override appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.isRefusing ? refused(done) : super.appendStored(batch, this.counted(batch, done))
+  override appendStored(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number {
+    return this.isRefusing ? refused(done) : super.appendStored(batch, this.counted(batch, done), options)
   }
 
   override read(fromOffset: number, options: ReadOptions): ReturnType<Shard["read"]> {

@@ -13,7 +13,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { CopyEnd, type CopyRequest, copiesChannel } from "@effectmq/schemas/rpc/PartitionCopies"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
-import { asCopy } from "@effectmq/storage/shards/CopiedWrites"
+import { appendStored } from "@effectmq/storage/shards/appendStored"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
@@ -50,7 +50,7 @@ const connect = (from: number, copy: Shard | undefined) =>
             release()
             if (--unstored === 0) changed.wake()
           }
-          asCopy(() => (copy.appendStored ?? copy.append).call(copy, frame, done))
+          appendStored(copy, frame, done, { isCopy: true })
           return
         }
         changed.wake()
@@ -120,7 +120,7 @@ export const takePartition = (group: MovingGroup, topic: Topic, partition: numbe
       copiedIn = undefined
       return yield* Effect.fail({ message: `the copy ends at offset ${copy.committedOffset()}, the partition at ${endOffset}` })
     }
-    if (copy !== undefined) yield* asCopy(() => copy.trim(startOffset))
+    if (copy !== undefined) yield* copy.trim(startOffset, { isCopy: true })
     for (const [part, state] of group.carried)
       yield* state.load(latest(), partition, states.find((one) => one.name === part)?.bytes)
     yield* advance(group, topic, partition, "finish", sealedAt)

@@ -14,11 +14,10 @@ import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { Steps } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
-import { type Destination, setEmbedded } from "@effectmq/storage/batches/EmbeddedBatches"
 import { lendRecords, takeLent } from "@effectmq/storage/batches/FrameMemory"
 import { giveBack } from "@effectmq/storage/batches/LentBatch"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
-import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
+import type { Destination, Shard, ShardOptions, StoredOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { TailEntry } from "../core/EntryTail.js"
 import { type Run, toJson, Writes } from "./calls.js"
@@ -121,13 +120,13 @@ export class JournalStore {
         const batch = batchOf(`${piece}/${count}`, bytes, slab)
         // The piece is the value of the batch's only record, and is followed by the count of its headers.
         const start = batch.length - 1 - bytes.length
-        this.markEmbedded(batch, start, bytes, appends)
+        const embedded = this.embeddedRanges(start, bytes, appends)
         if (slab !== undefined) {
           lendRecords(batch)
           if (count === 1) lendRecords((entry.logged = batch.subarray(start, -1)))
           giveBack(slab)
         }
-        if (!writes.append(this.log, batch, { isChecked: true })) return writes.settled()
+        if (!writes.append(this.log, batch, { embedded, isChecked: true })) return writes.settled()
       }
       entry.nextOffset = this.log.endOffset()
     }
@@ -142,14 +141,14 @@ export class JournalStore {
     }
   }
 
-  /** Lets the engine store the batches of these appends once. The batch has a copy of `piece` at `shift`. */
-  private markEmbedded(batch: Buffer, shift: number, piece: Buffer, appends: ReadonlyArray<Operation>): void {
+  /** Lets the engine store the batches of these appends once. The log's batch has a copy of `piece` at `shift`. */
+  private embeddedRanges(shift: number, piece: Buffer, appends: ReadonlyArray<Operation>): StoredOptions["embedded"] {
     const ranges = appends.flatMap(({ key, payload }) => {
       const at = payload.byteOffset - piece.byteOffset
       if (at < 0 || at + payload.length > piece.length) return []
       return { start: shift + at, end: shift + at + payload.length, destination: this.destinationsByKey.get(key) }
     })
-    if (ranges.length > 0) setEmbedded(batch, ranges)
+    return ranges.length > 0 ? ranges : undefined
   }
 
   /** Lets the engine write a large batch of this shard straight to its segment when the entry is logged. */

@@ -13,7 +13,6 @@ import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/Record
 import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
 import { forEachInSteps, nextTurnOf, slicesOf, Steps, visitInSteps } from "@effectmq/schemas/Ticks"
 import { denseBatches } from "@effectmq/storage/batches/denseBatches"
-import { setDestination } from "@effectmq/storage/batches/EmbeddedBatches"
 import { lendRecords } from "@effectmq/storage/batches/FrameMemory"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -358,9 +357,9 @@ export class ShardSet {
               await this.change(writes, index, { ...operation, kind: "remove" }, held)
               continue
             }
-            if (this.store !== undefined) setDestination(payload, this.store.destinationOf(key))
+            const destination = this.store?.destinationOf(key)
             lendRecords(payload)
-            if (!writes.append(held.shard, payload, { isChecked: isOwn })) return
+            if (!writes.append(held.shard, payload, { destination, isChecked: isOwn })) return
           }
         }
       }

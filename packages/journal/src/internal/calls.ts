@@ -4,7 +4,8 @@
 import type { Failure } from "@effectmq/schemas/journal/RemoteShards"
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import { withChecked } from "@effectmq/storage/batches/CheckedBatch"
-import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback, Shard, StoredOptions } from "@effectmq/storage/Shard"
+import { appendStored } from "@effectmq/storage/shards/appendStored"
 import { OffsetOutOfRange, StorageError, type StorageErrorReason } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import type * as Effect from "effect/Effect"
@@ -62,11 +63,11 @@ export class Writes {
   }
 
   /** False if it was refused: nothing may be appended after it. `isChecked`: this process has sealed or validated the batch. */
-  append(shard: Shard, batch: Uint8Array, { isChecked = false } = {}): boolean {
+  append(shard: Shard, batch: Uint8Array, options?: StoredOptions & { readonly isChecked?: boolean | undefined }): boolean {
     this.open++
     const done: AppendCallback = this.done
-    const append = () => (shard.appendStored === undefined ? shard.append(batch, done) : shard.appendStored(batch, done))
-    return (isChecked ? withChecked(batch, append) : append()) >= 0
+    const append = () => appendStored(shard, batch, done, options)
+    return (options?.isChecked === true ? withChecked(batch, append) : append()) >= 0
   }
 
   add(write: Promise<void>): void {

@@ -8,7 +8,7 @@
 import { type BatchHeader, readBatchHeader, setPartitionLeaderEpoch } from "@effectmq/schemas/record/RecordBatch"
 import { isAbortMarker, markerBatch, type TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { asCopy } from "@effectmq/storage/shards/CopiedWrites"
+import { appendStored } from "@effectmq/storage/shards/appendStored"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
@@ -264,7 +264,7 @@ export class ProducerTable {
       this.noteChange()
       done(error, offset)
     }
-    const given: number = asCopy(() => (shard.appendStored ?? shard.append).call(shard, batch, stored))
+    const given: number = appendStored(shard, batch, stored, { isCopy: true })
     if (transactional && given >= 0) for (const offsets of [this.copiedOffsets, this.markerOffsets]) offsets.add(given)
     return given
   }

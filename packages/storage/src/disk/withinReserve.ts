@@ -15,12 +15,9 @@ export const reserveReached = new StorageError({
 /** Whether a disk that stores the shard has no room for publishers. */
 export const isAtReserve = (shard: Pick<Shard, "roomBytes">): boolean => shard.roomBytes?.() === 0
 
-type Append = (batch: Uint8Array, done: AppendCallback, ...more: ReadonlyArray<unknown>) => number
-
 class PublishersShard extends ForwardingShard {
-  /** `more`: the source ids of the batch, for a shard that recognises repeats. */
-  override append(batch: Uint8Array, done: AppendCallback, ...more: ReadonlyArray<unknown>): number {
-    if (!isAtReserve(this.shard)) return (this.shard.append as Append)(batch, done, ...more)
+  override append(batch: Uint8Array, done: AppendCallback, sourceIds?: ReadonlyArray<string | undefined>): number {
+    if (!isAtReserve(this.shard)) return super.append(batch, done, sourceIds)
     queueMicrotask(() => done(reserveReached, -1))
     return -1
   }

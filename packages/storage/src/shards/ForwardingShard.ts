@@ -4,7 +4,17 @@
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { passBorrowing } from "../batches/BorrowedRead.js"
-import type { AppendCallback, ForkSlot, ReadOptions, ReadResult, Shard, SnapshotSlot } from "../Shard.js"
+import type {
+  AppendCallback,
+  CopyOptions,
+  ForkSlot,
+  ReadOptions,
+  ReadResult,
+  Shard,
+  SnapshotSlot,
+  StoredOptions
+} from "../Shard.js"
+import { appendStored } from "./appendStored.js"
 import type { OffsetOutOfRange, StorageError } from "../StorageError.js"
 
 export class ForwardingShard implements Shard {
@@ -73,12 +83,14 @@ export class ForwardingShard implements Shard {
     return this.shard.appendBytesMax?.()
   }
 
-  append(batch: Uint8Array, done: AppendCallback): number {
-    return this.shard.append(batch, done)
+  /** `sourceIds` has an element for each record. A shard that recognises repeats takes them, and any other ignores them. */
+  append(batch: Uint8Array, done: AppendCallback, sourceIds?: ReadonlyArray<string | undefined>): number {
+    const shard: Pick<ForwardingShard, "append"> = this.shard
+    return shard.append(batch, done, sourceIds)
   }
 
-  appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.shard.appendStored === undefined ? this.shard.append(batch, done) : this.shard.appendStored(batch, done)
+  appendStored(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number {
+    return appendStored(this.shard, batch, done, options)
   }
 
   read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
@@ -89,8 +101,8 @@ export class ForwardingShard implements Shard {
     return this.shard.onCommitted(listener)
   }
 
-  trim(offset: number): Effect.Effect<void, StorageError> {
-    return Effect.suspend(() => this.shard.trim(offset))
+  trim(offset: number, options?: CopyOptions): Effect.Effect<void, StorageError> {
+    return Effect.suspend(() => this.shard.trim(offset, options))
   }
 
   drop(from: number, to: number): void {

@@ -13,7 +13,6 @@
 import { batchBaseOffset, batchEndOffset, batchProducerId, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { withChecked } from "@effectmq/storage/batches/CheckedBatch"
-import { asCopy } from "@effectmq/storage/shards/CopiedWrites"
 import { denseBatches } from "@effectmq/storage/batches/denseBatches"
 import { compacts } from "@effectmq/storage/Shard"
 import { tombstoneRetentionMsOf } from "@effectmq/storage/topics/TopicShard"
@@ -353,7 +352,7 @@ export class PartitionCopy {
     const { producers, shard } = this.partition
     if (offset <= shard.startOffset() || !this.context.isCopying) return
     producers.beforeTrim(offset)
-    await this.context.host.run(asCopy(() => shard.trim(offset)))
+    await this.context.host.run(shard.trim(offset, { isCopy: true }))
   }
 
   private noteProgress(highWatermark: number): void {

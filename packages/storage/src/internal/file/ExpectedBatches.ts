@@ -3,7 +3,7 @@
  * predicted. Only shards that have had a large batch are followed.
  */
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import type { Destination } from "../../batches/EmbeddedBatches.js"
+import type { Destination } from "../../Shard.js"
 import type { ExpectedBatch } from "./BatchPlace.js"
 import type { FileShard } from "./FileShard.js"
 

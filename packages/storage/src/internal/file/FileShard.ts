@@ -15,7 +15,7 @@ import { withChecked } from "../../batches/CheckedBatch.js"
 import type { Reserve } from "../../disk/DiskReserve.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import { giveBack } from "../../batches/LentBatch.js"
-import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
+import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions, StoredOptions } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { handOver } from "../../encryption/internal/Handover.js"
 import { BaseShard } from "../../shards/internal/BaseShard.js"
@@ -41,7 +41,8 @@ export class LogEntry {
     readonly durability: Durability,
     readonly baseOffset: number,
     readonly endOffset: number,
-    readonly done: AppendCallback | undefined
+    readonly done: AppendCallback | undefined,
+    readonly hints?: StoredOptions
   ) {}
 
   get shardNumber(): number {
@@ -145,8 +146,8 @@ export class FileShard extends BaseShard implements Shard {
   }
 
   /** A journal must apply all earlier batches before it can remove the shard. On a full disk, only their offsets are stored. */
-  override appendStored(batch: Uint8Array, done: AppendCallback): number {
-    if (!this.isAbandoned || this.refusal(batch.length) === undefined) return super.appendStored(batch, done)
+  override appendStored(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number {
+    if (!this.isAbandoned || this.refusal(batch.length) === undefined) return super.appendStored(batch, done, options)
     const empty = withoutRecords(batch)
     giveBack(batch)
     const trimmed: AppendCallback = (error, offset) => {
@@ -160,13 +161,13 @@ export class FileShard extends BaseShard implements Shard {
     return this.host.refusal(batchBytes)
   }
 
-  protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void {
+  protected store(batch: Uint8Array, baseOffset: number, done: AppendCallback, hints?: StoredOptions): void {
     if (this.tail.count === 0) this.host.dirty(this)
     this.tail.push(batch)
     // While an entry waits for a sync, later ones do too: answers come in offset order.
     const durability = this.unsynced > 0 ? "fsync" : this.options.durability
     if (durability === "fsync") this.unsynced++
-    this.host.log(new LogEntry(frameKind.batch, this, batch, durability, baseOffset, this.end, done))
+    this.host.log(new LogEntry(frameKind.batch, this, batch, durability, baseOffset, this.end, done, hints))
   }
 
   read(fromOffset: number, given: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {

@@ -5,7 +5,7 @@
  * Invariant: the log uses a kind of frame only once the catalog on disk has a format that older releases refuse.
  */
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
-import { destinationOf, type EmbeddedRange, embeddedIn } from "../../batches/EmbeddedBatches.js"
+import type { EmbeddedRange } from "../../Shard.js"
 import type { ExpectedBatch, PlaceQuery } from "./BatchPlace.js"
 import type { CatalogFormat } from "./Catalog.js"
 import { ExpectedBatches } from "./ExpectedBatches.js"
@@ -40,11 +40,11 @@ export class FrameChoice {
     const { payload, shard, syncsAlone } = entry
     if (position === walHeaderSizeBytes + frameHeaderSizeBytes) this.repeated.clear()
     if (entry.kind !== frameKind.batch || shard.removed) return entry
-    const embedded = embeddedIn(payload)
+    const embedded = entry.hints?.embedded
     if (embedded !== undefined && this.#allows(3)) return this.#frameOfEntry(entry, embedded, position)
     const { large, largeBatchBytes } = this.parts
     const isLarge = payload.length >= largeBatchBytes
-    const destination = isLarge ? destinationOf(payload) : undefined
+    const destination = isLarge ? entry.hints?.destination : undefined
     if (destination !== undefined) this.#expected.bind(destination, shard)
     const repeat = this.repeated.take(payload)
     if (repeat !== undefined) return { kind: frameKind.repeat, shardNumber: shard.number, payload: repeat, syncsAlone }

@@ -5,7 +5,7 @@
  * Invariant: a frame refers only to earlier bytes of its own file, so it is never durable without them and needs no other file.
  */
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
-import type { EmbeddedRange } from "../../batches/EmbeddedBatches.js"
+import type { EmbeddedRange } from "../../Shard.js"
 import { lendRecords } from "../../batches/FrameMemory.js"
 import { giveBack } from "../../batches/LentBatch.js"
 

@@ -7,7 +7,7 @@ import { batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { isChecked } from "../../batches/CheckedBatch.js"
 import { batchOverheadBytes, isEncryptedBatch } from "../../encryption/Envelope.js"
-import type { AppendCallback, ShardOptions } from "../../Shard.js"
+import type { AppendCallback, ShardOptions, StoredOptions } from "../../Shard.js"
 import { OffsetOutOfRange, type StorageError } from "../../StorageError.js"
 import { definiteError } from "../WriteOutcome.js"
 import { guard } from "./guard.js"
@@ -43,7 +43,7 @@ export abstract class BaseShard {
   protected abstract refusal(sizeBytes: number): StorageError | undefined
 
   /** Begins to store a batch that has the offsets from `baseOffset` to `end`. */
-  protected abstract store(batch: Uint8Array, baseOffset: number, done: AppendCallback): void
+  protected abstract store(batch: Uint8Array, baseOffset: number, done: AppendCallback, options?: StoredOptions): void
 
   startOffset(): number {
     return this.start
@@ -69,11 +69,11 @@ export abstract class BaseShard {
     return this.#append(batch, done, "fresh")
   }
 
-  appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.#append(batch, done, "stored")
+  appendStored(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number {
+    return this.#append(batch, done, "stored", options)
   }
 
-  #append(batch: Uint8Array, done: AppendCallback, kind: BatchKind): number {
+  #append(batch: Uint8Array, done: AppendCallback, kind: BatchKind, options?: StoredOptions): number {
     const error = this.#batchRefusal(batch, kind) ?? this.refusal(batch.length)
     if (error !== undefined) {
       queueMicrotask(() => done(error, -1))
@@ -82,7 +82,7 @@ export abstract class BaseShard {
     const baseOffset = this.end
     setBaseOffset(batch, baseOffset)
     this.end = batchEndOffset(batch)
-    this.store(batch, baseOffset, done)
+    this.store(batch, baseOffset, done, options)
     return baseOffset
   }
 

@@ -9,7 +9,8 @@
 import * as Effect from "effect/Effect"
 import { passBorrowing } from "../../batches/BorrowedRead.js"
 import { withKeyTest } from "../../KeyPatterns.js"
-import type { AppendCallback, ReadOptions, ReadResult, Shard, ShardOptions } from "../../Shard.js"
+import type { AppendCallback, ReadOptions, ReadResult, Shard, ShardOptions, StoredOptions } from "../../Shard.js"
+import { appendStored } from "../../shards/appendStored.js"
 import { OffsetOutOfRange, type StorageError } from "../../StorageError.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
 import { type Run, runBytes } from "../../internal/objects/Run.js"
@@ -147,9 +148,9 @@ export class TieredShard implements Shard {
     return this.local.append(batch, done)
   }
 
-  appendStored(batch: Uint8Array, done: AppendCallback): number {
+  appendStored(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number {
     this.pendingBytes += batch.length
-    return this.local.appendStored === undefined ? this.local.append(batch, done) : this.local.appendStored(batch, done)
+    return appendStored(this.local, batch, done, options)
   }
 
   onCommitted(listener: (committedOffset: number) => void): () => void {

@@ -9,7 +9,7 @@ import { ForwardingShard } from "../../shards/ForwardingShard.js"
 import { batchLastOffsetDelta, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import type { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import * as Effect from "effect/Effect"
-import type { AppendCallback, ForkSlot, ReadOptions, ReadResult, Shard } from "../../Shard.js"
+import type { AppendCallback, ForkSlot, ReadOptions, ReadResult, Shard, StoredOptions } from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
 import { type Cleanings, WrapperCleanings } from "../../shards/internal/WrapperCleanings.js"
@@ -81,8 +81,8 @@ export class MovableShard extends ForwardingShard {
     return this.held === undefined ? this.shard.append(batch, done) : this.hold(this.held, batch, "fresh", done)
   }
 
-  override appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.held === undefined ? super.appendStored(batch, done) : this.hold(this.held, batch, "stored", done)
+  override appendStored(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number {
+    return this.held === undefined ? super.appendStored(batch, done, options) : this.hold(this.held, batch, "stored", done)
   }
 
   override read(fromOffset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {

@@ -4,6 +4,7 @@
 import { denseBatches } from "../../batches/denseBatches.js"
 import * as Effect from "effect/Effect"
 import type { AppendCallback, Shard } from "../../Shard.js"
+import { appendStored } from "../../shards/appendStored.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
 
@@ -20,7 +21,7 @@ const appendAll = (shard: Shard, batches: ReadonlyArray<Buffer>): Effect.Effect<
     }
     for (const batch of batches) {
       waiting++
-      const offset = shard.appendStored === undefined ? shard.append(batch, done) : shard.appendStored(batch, done)
+      const offset = appendStored(shard, batch, done)
       if (offset < 0) break
     }
     done(undefined, 0)

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import { passBorrowing } from "../../../batches/BorrowedRead.js"
 import { ForwardingShard } from "../../../shards/ForwardingShard.js"
 import { withKeyTest } from "../../../KeyPatterns.js"
-import type { AppendCallback, ReadOptions, ReadResult, Shard, ShardOptions } from "../../../Shard.js"
+import type { AppendCallback, ReadOptions, ReadResult, Shard, ShardOptions, StoredOptions } from "../../../Shard.js"
 import type { ShardIncarnation, TieredPrefix } from "../../SharedTier.js"
 import { OffsetOutOfRange, type StorageError } from "../../../StorageError.js"
 import { definiteError } from "../../../shards/WriteOutcome.js"
@@ -138,9 +138,9 @@ export class SharedShard extends ForwardingShard {
     return super.append(batch, done)
   }
 
-  override appendStored(batch: Uint8Array, done: AppendCallback): number {
+  override appendStored(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number {
     this.pendingBytes += batch.length
-    return super.appendStored(batch, done)
+    return super.appendStored(batch, done, options)
   }
 
   override trim(offset: number): Effect.Effect<void, StorageError> {

@@ -11,7 +11,7 @@ import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { SharedObject, SharedStart, StoreMark, TierKeepers } from "@effectmq/schemas/state/SharedTierState"
 import { ForwardingShard } from "../../../shards/ForwardingShard.js"
-import type { AppendCallback, Shard, ShardOptions } from "../../../Shard.js"
+import type { AppendCallback, Shard, ShardOptions, StoredOptions } from "../../../Shard.js"
 import type { ShardIncarnation } from "../../SharedTier.js"
 import { type Run, rowOf, runOf } from "../../../internal/objects/Run.js"
 import { type Cleanings, WrapperCleanings } from "../../../shards/internal/WrapperCleanings.js"
@@ -152,8 +152,8 @@ export class CatalogShard extends ForwardingShard {
     return super.append(batch, this.applying(batch, done))
   }
 
-  override appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return super.appendStored(batch, this.applying(batch, done))
+  override appendStored(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number {
+    return super.appendStored(batch, this.applying(batch, done), options)
   }
 
   /** The batch is decoded at once, because the engine may reuse its memory. */

@@ -1,6 +1,5 @@
 /**
- * Marks the writes that reproduce another log: those of a cluster mirror, and those of a partition that moves. Only they may change a
- * read-only topic. The mark holds for one synchronous call.
+ * Lets programs of earlier releases mark one synchronous write as a copy. The broker passes `CopyOptions` instead.
  */
 let depth = 0
 
