@@ -90,6 +90,15 @@ const ownEffectGlobals = {
     }))
 }
 
+/** Effect reads a stack trace when it loads, to learn whether calls keep their frames. For that, V8 would index all lines of the command's script. */
+const withoutStackProbe = {
+  name: "without-stack-probe",
+  setup: (build) =>
+    build.onLoad({ filter: /effect[\\/]dist[\\/]esm[\\/]Utils\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace(/^const isNotOptimizedAway = .*$/m, "const isNotOptimizedAway = true;")
+    }))
+}
+
 const bundleLibrariesOf = (build, loader) => {
   const names = Array.from(readFileSync(join(root, loader), "utf8").matchAll(/load\(("[^"]+")\)/g), ([, name]) => name)
   const contents = `module.exports = { ${names.map((name) => `${name}: () => require(${name})`).join(", ")} }`
@@ -212,7 +221,7 @@ export const bundle = async () => {
   rmSync(inputsPath, { force: true })
   const { build } = createRequire(import.meta.url)("esbuild")
   const options = commonOptions()
-  options.plugins.push(withoutOptionParsers, onlyPrometheusRegistry, ownEffectGlobals)
+  options.plugins.push(withoutOptionParsers, onlyPrometheusRegistry, ownEffectGlobals, withoutStackProbe)
   const { metafile } = await build({
     ...options,
     plugins: [...options.plugins, lateModules],

@@ -218,12 +218,12 @@ describe("calls", () => {
     const servers = product.filter(
       ({ path }) => !/^packages\/admin\/src\/(http\/handle|monitoring\/(Health|Scrape))\.ts$/.test(path)
     )
-    const callers = product.filter(({ path }) => /^services\/cli\/(?!src\/AdminClient\.ts)/.test(path))
+    const callers = product.filter(({ path }) => /^services\/cli\/(?!src\/(AdminClient|internal\/sendRequest)\.ts)/.test(path))
     const outsideTables = product.filter(({ path }) => !path.startsWith("schemas/src/admin/routes/"))
     expect([
       ...callsOf(outsideTables, /": (anybody|viewer|operator|administrator)\(/g, "declare it in schemas/src/admin/routes"),
       ...callsOf(servers, /\bHttpRouter\.(get|put|post|patch|del|all|route)\(/g, "use handle of @effectmq/admin/http/handle"),
-      ...callsOf(callers, /\bpath: \[|\bfetch\(/g, "use call of AdminClient with the name of the route")
+      ...callsOf(callers, /\bpath: \[|\b(fetch|sendRequest)\(/g, "use call of AdminClient with the name of the route")
     ]).toEqual([])
   })
 

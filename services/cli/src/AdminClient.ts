@@ -2,6 +2,7 @@
  * The admin API as a command sees it: calls of its declared routes, whose refusals are `CliFailure`s.
  */
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import type { IncomingMessage } from "node:http"
 import process from "node:process"
 import { AdminErrorBody, staleHeader } from "@effectmq/schemas/admin/AdminError"
 import * as Options from "@effect/cli/Options"
@@ -14,6 +15,7 @@ import * as Schedule from "effect/Schedule"
 import * as Schema from "effect/Schema"
 import { CliFailure, failed, unreachable, usage } from "./CliFailure.js"
 import * as Flags from "./internal/Flags.js"
+import { sendRequest } from "./internal/sendRequest.js"
 
 const answerMsMaxDefault = 30_000
 
@@ -106,15 +108,15 @@ const request = <A>(
   target: AdminTarget,
   route: RouteName,
   { params = {}, query = {}, body, mustBeNew, ifMatch, prefer, answerMsMax }: Input,
-  read: (response: Response) => Promise<A>
+  read: (response: IncomingMessage) => Promise<A>
 ): Effect.Effect<A, CliFailure> =>
   Effect.gen(function* () {
     const waitMsMax = answerMsMax ?? answerMsMaxDefault
     const base = adminUrl(target)
-    const token = adminToken(target)
-    // `fetch` refuses both with an error that quotes the secret, and the MCP server passes errors on to its agent.
+    const token = adminToken(target)?.trimEnd()
+    // Errors quote the URL, and the MCP server passes them on to its agent.
     if (/^[a-z]+:\/\/[^/]*@/i.test(base)) return yield* Effect.fail(usage("the admin URL must not contain a user or a password"))
-    if (/[\r\n]/.test(token?.trimEnd() ?? "")) return yield* Effect.fail(usage("the token must not contain a line break"))
+    if (/[\r\n]/.test(token ?? "")) return yield* Effect.fail(usage("the token must not contain a line break"))
     const { onStale = printStale, tenant = "default" } = target
     const names = Object.values(params)
     if (names.includes("")) return yield* Effect.fail(usage("the name must not be empty"))
@@ -126,9 +128,10 @@ const request = <A>(
       catch: () => usage(`invalid URL: ${base}`)
     })
     let hasBegun = false
+    const deadline = waitMsMax === 0 ? undefined : AbortSignal.timeout(waitMsMax)
     const answer = yield* Effect.tryPromise({
       try: async (signal) => {
-        const response = await fetch(url, {
+        const response = await sendRequest(url, {
           method,
           headers: {
             ...(body === undefined ? {} : { "content-type": "application/json" }),
@@ -138,15 +141,16 @@ const request = <A>(
             ...(target.isTokenRequired === true ? tokenOnlyHeaders : {}),
             ...(token === undefined ? {} : { authorization: `Bearer ${token}` })
           },
-          ...(body === undefined ? {} : { body: stringifyWithBigInts(body) }),
-          signal: waitMsMax === 0 ? signal : AbortSignal.any([signal, AbortSignal.timeout(waitMsMax)])
+          body: body === undefined ? undefined : stringifyWithBigInts(body),
+          signal: deadline === undefined ? signal : AbortSignal.any([signal, deadline])
         })
         hasBegun = true
-        if (response.status >= 400) return refusal(response.status, await response.text())
-        return { stale: response.headers.get(staleHeader), read: await read(response) }
+        const { headers, statusCode = 0 } = response
+        if (statusCode >= 400) return refusal(statusCode, String(await bytesOf(response)))
+        return { stale: headers[staleHeader], read: await read(response) }
       },
       catch: (error) => {
-        if (error instanceof DOMException && error.name === "TimeoutError")
+        if (deadline?.aborted === true)
           return unreachable(
             `the broker at ${base} did not answer within ${waitMsMax / 1000} s; the request may still take effect, so check before you retry`
           )
@@ -157,11 +161,11 @@ const request = <A>(
       }
     })
     if (answer instanceof CliFailure) return yield* Effect.fail(answer)
-    if (answer.stale !== null) onStale(answer.stale)
+    if (answer.stale !== undefined) onStale(String(answer.stale))
     return answer.read
   })
 
-const bytesOf = async (response: Response): Promise<Buffer> => Buffer.from(await response.arrayBuffer())
+const bytesOf = async (response: IncomingMessage): Promise<Buffer> => Buffer.concat(await response.toArray())
 
 const decoded = <A, I>(bytes: Buffer, answer: Schema.Schema<A, I>): Effect.Effect<A, CliFailure> =>
   Effect.try({
@@ -205,7 +209,7 @@ export const update = <Name extends RouteName>(
   bodyOf: (before: AnswerOf<ReaderOf<Name>>) => BodyOf<Name>
 ): Effect.Effect<AnswerOf<Name>, CliFailure> =>
   Effect.gen(function* () {
-    const read = async (response: Response) => [await bytesOf(response), response.headers.get("etag") ?? undefined] as const
+    const read = async (response: IncomingMessage) => [await bytesOf(response), response.headers.etag] as const
     const reader = route.replace(/^\w+/, "GET") as ReaderOf<Name>
     const schema = yield* answerSchemaOf(reader)
     const [bytes, ifMatch] = yield* request(target, reader, input as Input, read)
@@ -226,6 +230,15 @@ export const receive = <Name extends RouteName>(
   route: Name,
   input: CallInput<Name>
 ): Effect.Effect<ReadableStream<Uint8Array>, CliFailure> =>
-  request(target, route, { ...(input as Input), answerMsMax: 0 }, ({ body }) =>
-    body === null ? Promise.reject(new Error("empty response")) : Promise.resolve(body)
-  )
+  request(target, route, { ...(input as Input), answerMsMax: 0 }, async (response) => {
+    // `Readable.toWeb` would buffer thousands of chunks on Node 20.
+    const chunks: AsyncIterator<Buffer> = response[Symbol.asyncIterator]()
+    return new ReadableStream<Uint8Array>({
+      pull: async (controller) => {
+        const next = await chunks.next()
+        if (next.done === true) controller.close()
+        else controller.enqueue(next.value)
+      },
+      cancel: () => void response.destroy()
+    })
+  })

@@ -7,7 +7,7 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
-import { call } from "../src/AdminClient.js"
+import { call, receive } from "../src/AdminClient.js"
 
 const serving = (listener: RequestListener) =>
   Effect.acquireRelease(
@@ -59,6 +59,33 @@ it.scoped("a call says that an answer broke off, and not that no broker answers"
     const failure = yield* Effect.flip(call({ admin: Option.some(url), token: Option.none() }, "GET /users"))
     expect(failure.message).toContain(`the answer of the broker at ${url} broke off`)
     expect(failure.kind).toBe("unreachable")
+  })
+)
+
+it.scoped("a call follows redirects with its body, and gives its token to no other origin", () =>
+  Effect.gen(function* () {
+    const seen: Array<string> = []
+    const redirectingTo =
+      (location: (path: string) => string | undefined): RequestListener =>
+      async (request, response) => {
+        seen.push(`${request.method} ${request.headers.authorization} ${Buffer.concat(await request.toArray())}`)
+        const next = location(request.url ?? "")
+        response.writeHead(next === undefined ? 409 : 307, next === undefined ? {} : { location: next }).end()
+      }
+    const other = yield* serving(redirectingTo(() => undefined))
+    const { url } = yield* serving(redirectingTo((path) => (path === "/moved" ? other.url : "/moved")))
+    const target = { admin: Option.some(url), token: Option.some(Redacted.make("secret\n")) }
+    const failure = yield* Effect.flip(call(target, "POST /cluster/leader", { body: { nodeId: 1 } }))
+    expect(failure.message).toContain("HTTP status 409")
+    expect(seen).toEqual(['POST Bearer secret {"nodeId":1}', 'POST Bearer secret {"nodeId":1}', 'POST undefined {"nodeId":1}'])
+  })
+)
+
+it.scoped("a received file that breaks off does not look complete", () =>
+  Effect.gen(function* () {
+    const { url } = yield* serving((request, response) => response.write("first", () => request.socket.end()))
+    const content = yield* receive({ admin: Option.some(url), token: Option.none() }, "GET /backup", {})
+    yield* Effect.promise(() => expect(new Response(content).text()).rejects.toThrow())
   })
 )
 
