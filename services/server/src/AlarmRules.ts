@@ -72,6 +72,9 @@ const noSyncs: HistogramSummary = { count: 0, sum: 0 }
 const percent = (part: number, whole: number): number => Math.round((100 * part) / whole)
 const milliseconds = (seconds: number): number => Math.round(seconds * 1000)
 
+/** A stopping node may check its alarms after it has closed its engines. */
+const unlessClosed = (error: StorageError | undefined) => (error?.reason === "closed" ? undefined : error)
+
 export const alarmRules = (live: Live<Settings>, sources: AlarmSources): ReadonlyArray<AlarmRule> => {
   const setting = (key: AlarmKey | LimitKey): number => live.current[key]
   const above = (name: string, high: () => number, read: () => number, describe: (value: number) => string): AlarmRule => ({
@@ -105,12 +108,12 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
     {
       name: "storage-takes-no-writes",
       check: () => {
-        const error = sources.storageError()
+        const error = unlessClosed(sources.storageError())
         return error === undefined ? undefined : `storage rejects writes (${error.reason}): ${error.message}`
       }
     },
     // Apart from the alarm above, which blocks all AMQP publishers.
-    { name: "object-store-away", check: () => sources.sharedStoreError?.()?.message },
+    { name: "object-store-away", check: () => unlessClosed(sources.sharedStoreError?.())?.message },
     above(
       "object-store-behind",
       () => mergeLoadHigh,

@@ -82,6 +82,12 @@ describe("alarms", () => {
     expect(node.look()).toEqual({})
   })
 
+  it("are none when a stopping node has closed its storage", () => {
+    const node = new Node()
+    node.error = new StorageError({ reason: "closed", message: "the storage engine was closed" })
+    expect(node.look()).toEqual({})
+  })
+
   it("tell that merging in the object store is behind, before writers are slowed", () => {
     const node = new Node()
     node.mergeBacklog = { bytes: 1536 * 1024 * 1024, load: 0.75 }
