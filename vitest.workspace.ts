@@ -99,16 +99,24 @@ const isInTier = (path: string): boolean => {
 }
 
 /**
- * Most brokers and commands that tests start live for seconds, and V8 would spend a quarter of their processor time on optimising code that
- * hardly runs again. With these flags it optimises later, inlines less and collects less often. They slow the main thread down, so the
- * suites that run alone do without them, and so does every run at full size.
+ * Most code of a test run is hot only for seconds, and V8 would spend a quarter of the processor time on optimising it and on helper threads.
+ * With these flags it optimises later, inlines less, and collects garbage on the main thread.
  */
-const shortLivedFlags = [
+const frugalFlags = [
   // Later releases of V8 do not have this flag.
   ...(process.versions.node.startsWith("20.") ? ["--interrupt-budget=400000"] : []),
   "--max-inlined-bytecode-size-cumulative=100",
-  "--min-semi-space-size=16",
-  "--initial-old-space-size=128"
+  "--single-threaded-gc"
+]
+
+/** For the brokers that tests start. The flags slow the main thread down, so the suites that run alone and the full size do without them. */
+const shortLivedFlags = [...frugalFlags, "--min-semi-space-size=16", "--initial-old-space-size=128"]
+
+/** A larger young generation lets most of Effect's short-lived objects die before a collection copies them. */
+const workerFlags = [
+  "--min-semi-space-size=32",
+  "--max-semi-space-size=32",
+  ...(isFull ? [] : [...frugalFlags, "--initial-old-space-size=512"])
 ]
 
 const project = ({ name, folders, testMs, alone = false, hasFile = () => true }: Group) => ({
@@ -150,10 +158,7 @@ export default defineConfig({
     pool: "forks",
     // More than there are cores on a small machine: most tests wait for sockets and timers. No fewer at any time: the pool fails
     // where it ends an idle process while it replaces all of them.
-    // A larger young generation lets most of Effect's short-lived objects die before a collection copies them.
-    poolOptions: {
-      forks: { minForks: 3, maxForks: 3, isolate: false, execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32"] }
-    },
+    poolOptions: { forks: { minForks: 3, maxForks: 3, isolate: false, execArgv: workerFlags } },
     projects: (isChosen ? [behaviour, ...load, chaos, peers].flatMap(apart) : groups).map(project)
   }
 })

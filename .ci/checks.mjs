@@ -4,7 +4,7 @@
  *
  * A run of Vitest leaves a core idle while it starts and while its last files end, so most suites run in two lanes side by side.
  * The scale and chaos suites have deadlines in real time. They run after both lanes, and they wait a lot. Lint, types and the simulations
- * have no deadlines, and use the idle time: lint and types from the end of the build, and the simulations from the end of the shorter lane.
+ * have no deadlines, and use the idle time: lint and types beside the build, and the simulations from the end of the shorter lane.
  *
  * The last line is `N passed, N failed`: every test counts, and each other check counts as one. Exits 1 when anything
  * failed or a test file could not run. Each step has a time limit; the limits end a run that hangs, and leave room for a busy machine.
@@ -129,15 +129,15 @@ const testOnNewerNodes = async (options) => {
 }
 
 const checkSources = async () => {
-  await runCheck("lint", "lint", { untilMinute: 30, isBackground: true })
-  await runCheck("types", "check", { untilMinute: 52, isBackground: true })
+  await runCheck("types", "check:sources", { untilMinute: 40, isBackground: true })
+  await runCheck("lint", "lint", { untilMinute: 52, isBackground: true })
 }
 let sourceChecks
 const startSourceChecks = () => (sourceChecks ??= checkSources())
 
 const isSetUp = await step("set up", ["node", ".ci/setup.mjs", "--test-tools"], { untilMinute: 13, onMessage: startSourceChecks })
 if (!isSetUp) failures.push("set up")
-// After a failed build, they have not started yet.
+// After a failed installation, they have not started yet.
 startSourceChecks()
 
 const firstLane = async () => {

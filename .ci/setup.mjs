@@ -48,12 +48,12 @@ const build = async () => {
   linkLibraries()
   await buildPage()
   await bundleCommandLine()
-  // `checks.mjs` starts its next checks while the Debian packages are still being installed.
-  if (process.connected) process.send("built")
 }
 
 const testTools = process.argv.includes("--test-tools") && start(process.execPath, [join(root, ".ci", "testTools.mjs")])
 installPackages()
+// `checks.mjs` checks the sources on the core that the build leaves idle.
+if (process.connected) process.send("installed")
 if (isWindows) writeWindowsCommand(root)
 // The tests at full size run on every SQLite library.
 const needsBetterSqlite = process.env.EFFECTMQ_TEST_FULL === "1" || !hasPrebuiltSqlite()

@@ -107,7 +107,6 @@ const withCrash = (nth: number, crashing: "the owner" | "the node that finishes 
 
 it.each(["the owner", "the node that finishes it"] as const)(
   "leaves no object of a deleted topic if %s crashes at any request",
-  { timeout: 60_000 },
   async (crashing) => {
     let nth = 1
     while (await withCrash(nth, crashing)) nth++
