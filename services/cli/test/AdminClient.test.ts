@@ -1,12 +1,13 @@
 /**
  * What a command sends to the admin API, and what it says if that does not answer.
  */
-import { createServer, type RequestListener } from "node:http"
+import { ClientRequest, createServer, type RequestListener } from "node:http"
 import type { AddressInfo } from "node:net"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
+import { vi } from "vitest"
 import { call, receive } from "../src/AdminClient.js"
 
 const serving = (listener: RequestListener) =>
@@ -74,10 +75,14 @@ it.scoped("a call follows redirects with its body, and gives its token to no oth
       }
     const other = yield* serving(redirectingTo(() => undefined))
     const { url } = yield* serving(redirectingTo((path) => (path === "/moved" ? other.url : "/moved")))
-    const target = { admin: Option.some(url), token: Option.some(Redacted.make("secret\n")) }
+    const target = { admin: Option.some(url), token: Option.some(Redacted.make("pässwort\n")) }
     const failure = yield* Effect.flip(call(target, "POST /cluster/leader", { body: { nodeId: 1 } }))
     expect(failure.message).toContain("HTTP status 409")
-    expect(seen).toEqual(['POST Bearer secret {"nodeId":1}', 'POST Bearer secret {"nodeId":1}', 'POST undefined {"nodeId":1}'])
+    expect(seen).toEqual([
+      'POST Bearer pässwort {"nodeId":1}',
+      'POST Bearer pässwort {"nodeId":1}',
+      'POST undefined {"nodeId":1}'
+    ])
   })
 )
 
@@ -85,6 +90,19 @@ it.scoped("a received file that breaks off does not look complete", () =>
   Effect.gen(function* () {
     const { url } = yield* serving((request, response) => response.write("first", () => request.socket.end()))
     const content = yield* receive({ admin: Option.some(url), token: Option.none() }, "GET /backup", {})
+    yield* Effect.promise(() => expect(new Response(content).text()).rejects.toThrow())
+  })
+)
+
+it.scoped("a download has a limit for silence, which ends it", () =>
+  Effect.gen(function* () {
+    const { url } = yield* serving((_, response) => response.write("first"))
+    const limited = vi.spyOn(ClientRequest.prototype, "setTimeout")
+    yield* Effect.addFinalizer(() => Effect.sync(() => limited.mockRestore()))
+    const content = yield* receive({ admin: Option.some(url), token: Option.none() }, "GET /backup", {})
+    const { socket } = limited.mock.contexts.at(-1) as ClientRequest
+    expect(socket?.timeout).toBe(300_000)
+    socket?.emit("timeout")
     yield* Effect.promise(() => expect(new Response(content).text()).rejects.toThrow())
   })
 )

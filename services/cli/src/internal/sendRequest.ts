@@ -12,14 +12,25 @@ export interface HttpRequest {
 
 const redirectStatuses = [301, 302, 303, 307, 308]
 const redirectsMax = 20
+const connectMsMax = 10_000
+/** This also ends a stalled download, which has no deadline as a whole. */
+const silenceMsMax = 300_000
 
 const sendOnce = async (url: URL, { body, headers, method, signal }: HttpRequest): Promise<http.IncomingMessage> => {
   const { request } = url.protocol === "https:" ? await import("node:https") : http
-  const length = body === undefined ? {} : { "content-length": Buffer.byteLength(body) }
+  // With a text as its body, Node would encode the headers as UTF-8 too.
+  const bytes = body === undefined ? undefined : Buffer.from(body)
+  const allHeaders = { accept: "*/*", "user-agent": "node", ...headers, ...(bytes && { "content-length": bytes.length }) }
   return new Promise((resolve, reject) => {
-    request(url, { method, headers: { ...headers, ...length }, signal }, resolve)
-      .on("error", reject)
-      .end(body)
+    const sent = request(url, { method, headers: allHeaders, signal, timeout: connectMsMax }, resolve).on("error", reject)
+    // This limit replaces the first one once the socket is connected.
+    sent.setTimeout(silenceMsMax, () => {
+      const reason = sent.socket?.connecting
+        ? `no connection within ${connectMsMax / 1000} s`
+        : `silent for ${silenceMsMax / 1000} s`
+      sent.destroy(new Error(reason))
+    })
+    sent.end(bytes)
   })
 }
 
