@@ -139,6 +139,8 @@ const isSetUp = await step("set up", ["node", ".ci/setup.mjs", "--test-tools"], 
 if (!isSetUp) failures.push("set up")
 // After a failed installation, they have not started yet.
 startSourceChecks()
+// The dashboard's types come from the build.
+const dashboardCheck = runCheck("types of the dashboard", "check:dashboard", { untilMinute: 52, isBackground: true })
 
 const firstLane = async () => {
   const env = { EFFECTMQ_TEST_PORTS: "23000-27500" }
@@ -153,7 +155,7 @@ const secondLane = () => {
 const lanes = [firstLane(), secondLane()]
 
 const withDeadlines = async () => {
-  await Promise.all([...lanes, sourceChecks])
+  await Promise.all([...lanes, sourceChecks, dashboardCheck])
   await runTests("scale", ["test:extended", scale], { untilMinute: 66 })
   await runTests("chaos", ["test:extended", chaos], { untilMinute: 85 })
 }
