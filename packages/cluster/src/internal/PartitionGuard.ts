@@ -53,9 +53,9 @@ const make = (group: PartitionHistories.Group) =>
 
     const guardedByEngine = new Map(engines.all.map((engine) => [engine, guard(engine)]))
     const service: ShardEnginesService = {
-      ...engines,
       all: [...guardedByEngine.values()],
       engine: (name) => Effect.map(engines.engine(name), (engine) => guardedByEngine.get(engine) ?? guard(engine)),
+      partitionsOf: (...topic) => engines.partitionsOf?.(...topic),
       ...(topics && { removeDeleted: (tenant, name) => topics.removeDeleted(tenant, name) }),
       ...(histories && { historyOf: histories.historyOf })
     }
