@@ -109,7 +109,7 @@ describe.runIf(needs("Windows", "wine", "wineserver"))("Windows", () => {
     const second = project.effectmq("start", ...settings)
     await second.says(/is in use by process/)
     expect(await second.exited).toBe(1)
-    // Wine 8 lacks the socket option for keep-alive, which `fetch` sets before it connects.
+    // Wine 8 lacks the socket option for keep-alive, which Node's HTTP client sets.
     const preload = 'require("node:net").Socket.prototype.setKeepAlive = function () { return this }'
     writeFileSync(join(project.folder, "wine.cjs"), preload)
     await succeeds(project.run("--require", "./wine.cjs", entry, "backup", "backups\\first", "--admin", adminUrl))
