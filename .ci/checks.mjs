@@ -25,6 +25,9 @@ const countsPathOf = (title) => join(reports, `${title}.json`)
  */
 const atLowPriority = ["sh", "-c", '{ echo 8 >/proc/self/autogroup; } 2>/dev/null; exec nice -n 8 "$@"', "sh"]
 
+/** The compiler and esbuild are Go programs that keep most of what they allocate, so frequent collections only cost time. */
+const rareCollections = { GOGC: "400", GOMEMLIMIT: "4GiB" }
+
 const groupIds = new Set()
 const endGroup = (groupId) => {
   try {
@@ -57,7 +60,7 @@ const step = (title, words, { untilMinute, isBackground = false, isBuffered = is
     const child = spawn(command, args, {
       cwd: root,
       stdio: ["ignore", output, output, ...(onMessage === undefined ? [] : ["ipc"])],
-      env: { ...process.env, ...env, CI: "true", CHECKS_COUNTS: countsPathOf(title) },
+      env: { ...process.env, ...rareCollections, ...env, CI: "true", CHECKS_COUNTS: countsPathOf(title) },
       detached: true
     })
     if (isBuffered) closeSync(output)
@@ -95,16 +98,17 @@ const runTests = async (title, [script, ...words], options) => {
   if (counts.failures.length === 0 && !(isOk && counts.passed > 0)) failures.push(`${title}: the step failed outside any test`)
 }
 
-const runCheck = async (title, script, options) => {
-  if (await step(title, ["npm", "run", "--silent", script], options)) passed += 1
+const runCheck = async (title, [script, ...words], options) => {
+  if (await step(title, ["npm", "run", "--silent", script, "--", ...words], options)) passed += 1
   else failures.push(title)
 }
 
 const [chaos, installation, scale, simulations] = ["test/chaos/", "test/install/", "test/scale/", "test/sim/"]
 const rings = readdirSync(join(root, "test"), { withFileTypes: true }).filter((entry) => entry.isDirectory())
-const otherFolders = ["schemas/", "packages/", "services/", ...rings.map(({ name }) => `test/${name}/`)].filter(
-  (folder) => ![chaos, installation, scale, simulations].includes(folder)
-)
+const otherRings = rings
+  .map(({ name }) => `test/${name}/`)
+  .filter((ring) => ![chaos, installation, scale, simulations].includes(ring))
+const workspaces = ["schemas/", "packages/", "services/"]
 
 const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxForks=2"]
 
@@ -128,9 +132,12 @@ const testOnNewerNodes = async (options) => {
   }
 }
 
+/** The compiler's default of four checkers takes almost twice the processor time. */
+const oneChecker = ["--checkers", "1"]
+
 const checkSources = async () => {
-  await runCheck("types", "check:sources", { untilMinute: 40, isBackground: true })
-  await runCheck("lint", "lint", { untilMinute: 52, isBackground: true })
+  await runCheck("types", ["check:sources", ...oneChecker], { untilMinute: 40, isBackground: true })
+  await runCheck("lint", ["lint"], { untilMinute: 52, isBackground: true })
 }
 let sourceChecks
 const startSourceChecks = () => (sourceChecks ??= checkSources())
@@ -140,17 +147,21 @@ if (!isSetUp) failures.push("set up")
 // After a failed installation, they have not started yet.
 startSourceChecks()
 // The dashboard's types come from the build.
-const dashboardCheck = runCheck("types of the dashboard", "check:dashboard", { untilMinute: 52, isBackground: true })
+const dashboardCheck = runCheck("types of the dashboard", ["check:dashboard", ...oneChecker], {
+  untilMinute: 52,
+  isBackground: true
+})
 
 const firstLane = async () => {
   const env = { EFFECTMQ_TEST_PORTS: "23000-27500" }
   await runTests("tests", ["test", ...twoWorkers], { untilMinute: 48, env })
-  await runTests("installation", ["test:extended", installation], { untilMinute: 56, env })
-  await testOnNewerNodes({ untilMinute: 62, env })
+  await runTests("extended tests of the workspaces", ["test:extended", ...workspaces, ...twoWorkers], { untilMinute: 62, env })
 }
-const secondLane = () => {
+const secondLane = async () => {
   const options = { untilMinute: 62, isBuffered: true, env: { EFFECTMQ_TEST_PORTS: "27500-32000" } }
-  return runTests("extended tests", ["test:extended", ...otherFolders, ...twoWorkers], options)
+  await runTests("extended tests of the rings", ["test:extended", ...otherRings, ...twoWorkers], options)
+  await runTests("installation", ["test:extended", installation], options)
+  await testOnNewerNodes(options)
 }
 const lanes = [firstLane(), secondLane()]
 

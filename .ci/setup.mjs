@@ -5,6 +5,7 @@
  * `npm start` and `npm test` run it first. The Debian packages, SQLite and the build do not depend on each other, so they overlap.
  */
 import { existsSync, readFileSync } from "node:fs"
+import { availableParallelism } from "node:os"
 import { join } from "node:path"
 import { bundle } from "./bundle.mjs"
 import { buildDashboard } from "./dashboard.mjs"
@@ -18,7 +19,11 @@ if (major < 20) {
   process.exit(1)
 }
 
-const compile = async () => (await start(process.execPath, [join(root, "node_modules", "typescript", "bin", "tsc"), "-b"])) === 0
+/** Each of the compiler's checkers instantiates Effect's types for itself. More than one saves time only where cores would be idle. */
+const checkers = availableParallelism() <= 4 ? ["--checkers", "1"] : []
+
+const compile = async () =>
+  (await start(process.execPath, [join(root, "node_modules", "typescript", "bin", "tsc"), "-b", ...checkers])) === 0
 
 /**
  * In a clone, `node_modules/effectmq` is the workspace of the command line. These links give it the libraries, as the installed package has them,

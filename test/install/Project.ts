@@ -12,6 +12,9 @@ import { Tool } from "../support/Tool.js"
 
 export const root = fileURLToPath(new URL("../../", import.meta.url))
 
+/** The arguments with which Node runs the compiler. One checker takes about half the processor time of the default four. */
+export const compiler = [join(root, "node_modules", "typescript", "bin", "tsc"), "--checkers", "1"]
+
 /** npm sets variables for what it runs, as these tests are: the npm of the project must not hear of them. */
 const environment = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(npm_|EFFECTMQ_|NODE_ENV$|VITEST)/i.test(name))),

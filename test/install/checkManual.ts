@@ -9,7 +9,7 @@ import { expect } from "vitest"
 import { freePort } from "../support/BrokerProcess.js"
 import { Tool } from "../support/Tool.js"
 import { type DocBlock, docBlocks, importedFiles } from "./DocBlocks.js"
-import { type Project, root } from "./Project.js"
+import { compiler, type Project, root } from "./Project.js"
 
 /** What the manual's code imports beside `effectmq`. */
 export const toolsOfManual = [
@@ -96,7 +96,7 @@ export const checkManual = async (project: Project): Promise<void> => {
   project.write("typeChecks.ts", typeChecks)
   const { compilerOptions } = JSON.parse(readFileSync(join(root, "docs", "examples", "tsconfig.json"), "utf8"))
   project.write("tsconfig.json", JSON.stringify({ compilerOptions: { ...compilerOptions, types: ["node", "vitest/globals"] } }))
-  await runToEnd(project, join(root, "node_modules", "typescript", "bin", "tsc"))
+  await runToEnd(project, ...compiler)
 
   const isBroker = ({ code }: DocBlock) => code.includes("NodeRuntime.runMain(")
   const isSuite = ({ code }: DocBlock) => /^(suite|it|test|describe)\(/m.test(code)

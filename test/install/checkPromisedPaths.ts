@@ -8,7 +8,7 @@ import { join } from "node:path"
 import { execPath } from "node:process"
 import { expect } from "vitest"
 import { Tool } from "../support/Tool.js"
-import { type Project, root } from "./Project.js"
+import { compiler, type Project, root } from "./Project.js"
 
 /** By the path after `effectmq/`, the names of the exports, separated by spaces. */
 type Released = Readonly<Record<"values" | "types", Readonly<Record<string, string>>>>
@@ -78,7 +78,6 @@ export const checkPromisedPaths = async (project: Project): Promise<void> => {
   project.write("promised.mts", typeChecks(byPath))
   const compilerOptions = { strict: true, noEmit: true, skipLibCheck: true, module: "nodenext", types: ["node"] }
   project.write("tsconfig.promised.json", JSON.stringify({ compilerOptions, files: ["promised.mts"] }))
-  const compiler = join(root, "node_modules", "typescript", "bin", "tsc")
-  const compiling = new Tool(execPath, [compiler, "-p", join(project.folder, "tsconfig.promised.json")])
+  const compiling = new Tool(execPath, [...compiler, "-p", join(project.folder, "tsconfig.promised.json")])
   expect(await compiling.exited, compiling.stdout).toBe(0)
 }

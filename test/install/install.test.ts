@@ -18,7 +18,7 @@ import { checkNotices } from "./checkNotices.js"
 import { checkPromisedPaths } from "./checkPromisedPaths.js"
 import { checkSqliteDrivers, hasBuiltSqlite } from "./checkSqliteDrivers.js"
 import { docBlocks } from "./DocBlocks.js"
-import { hasRegistry, npm, pnpm, Project, root } from "./Project.js"
+import { compiler, hasRegistry, npm, pnpm, Project, root } from "./Project.js"
 
 const installedBytesMax = 120 * 1024 * 1024
 
@@ -179,7 +179,7 @@ test("a lamp says that it is on", async () => {
     const typeRoots = [join(root, "node_modules", "@types")]
     const compilerOptions = { strict: true, noEmit: true, module: "nodenext", types: ["node"], typeRoots }
     project.write("tsconfig.json", JSON.stringify({ compilerOptions, files: ["lamp.ts"] }))
-    await Tool.run(execPath, [join(root, "node_modules", "typescript", "bin", "tsc"), "-p", project.folder])
+    await Tool.run(execPath, [...compiler, "-p", project.folder])
   })
 
   it.runIf(isFull)(
