@@ -64,9 +64,11 @@ it("limits a position to the copied records until the source reports its new his
 it("a position in a history that is not the copied one replaces no position", () => {
   const old = { offset: 20, logId: "1" }
   const restored = { offset: 600, logId: "17", earlier: [{ logId: "1", until: 10 }] }
-  const news = inCopiedHistories([...Array(3).fill({ ...restored, historyId: 7 }), restored], [0, 7, null, 0])
+  const news = inCopiedHistories("other", [...Array(3).fill({ ...restored, historyId: 7 }), restored], [0, 7, null, 0])
   expect(news).toEqual([{ offset: 0, logId: "00", isInitial: true }, restored, restored, restored])
   expect(merged("other", Array(4).fill(old), news)).toEqual([old, restored, restored, restored])
+  const ofFilters = inCopiedHistories(filterRulesId, Array(2).fill({ ...known(600), historyId: 7 }), [0, 0])
+  expect(merged(filterRulesId, [known(20), initial(20)], ofFilters)).toEqual([known(20), initial(20)])
 })
 
 it("limits the positions once if the source's history cannot be read", async () => {

@@ -91,7 +91,8 @@ it("waits for the operator after each restore that the records do not show, and 
   for (const site of [source, target]) expect(await site.configs("changed")).not.toHaveProperty([configName])
 })
 
-it("a job skips no record of a restored source that has not reported it since", { timeout: 90_000 }, async () => {
+/** `prepare` makes what the backup of the source holds. */
+const sitesWithBackup = async (prepare: (source: Broker) => Promise<void>) => {
   const [source, target] = await Promise.all([Broker.start(), Broker.start()])
   const folder = mkdtempSync(join(tmpdir(), "effectmq-mirror-"))
   onTestFinished(async () => {
@@ -99,14 +100,27 @@ it("a job skips no record of a restored source that has not reported it since", 
     rmSync(folder, { recursive: true, force: true })
   })
   const backup = join(folder, "backup")
-  const { dataDir } = source.process
+  await prepare(source)
+  expect(await source.process.command("backup", backup)).toMatchObject({ code: 0 })
+  const restore = async () => {
+    const { dataDir } = source.process
+    await source.process.kill9()
+    rmSync(dataDir, { recursive: true })
+    expect(await source.process.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
+    await source.process.start()
+  }
+  return { source, target, restore }
+}
+
+it("a job skips no record of a restored source that has not reported it since", { timeout: 90_000 }, async () => {
+  const { restore, source, target } = await sitesWithBackup(async (source) => {
+    for (const topic of ["copies", "orders"]) await source.createTopic(topic)
+    // This record uses up the rate for minutes, so the rule's position gets ahead of the copy.
+    await source.produce("orders", 0, ["x".repeat(200_000)])
+  })
   const mirror = { brokers: [source.address], topics: ["orders"], groups: [] }
   const rule = { sql: 'SELECT offset FROM "$topics/orders"', actions: [{ to: "topic", topic: "copies" }] }
-  for (const site of [source, target]) await site.createTopic("copies")
-  await source.createTopic("orders")
-  // This record uses up the rate for minutes, so the rule's position gets ahead of the copy.
-  await source.produce("orders", 0, ["x".repeat(200_000)])
-  expect(await source.process.command("backup", backup)).toMatchObject({ code: 0 })
+  await target.createTopic("copies")
   await target.admin("PUT", "mirrors/site", { ...mirror, bytesPerSecondMax: 1024 })
   await caughtUp(source, target, "orders")
   await source.produce("orders", 0, ["lost", "lost"])
@@ -114,10 +128,7 @@ it("a job skips no record of a restored source that has not reported it since", 
   const isReported = async () => JSON.stringify(await target.admin("GET", "mirrors/site")).includes("which reads orders")
   await until(isReported, "the position is copied")
 
-  await source.process.kill9()
-  rmSync(dataDir, { recursive: true })
-  expect(await source.process.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
-  await source.process.start()
+  await restore()
   await source.insist(() => source.offset("orders", 0, -1))
   await source.produce("orders", 0, ["new", "new", "new"])
   await target.admin("PUT", "mirrors/site", mirror)
@@ -158,19 +169,12 @@ it("a third site's job skips no record that the second site has written after it
 })
 
 it("a job skips no copied record that a restore has replaced at the source", { timeout: 90_000 }, async () => {
-  const [source, target] = await Promise.all([Broker.start(), Broker.start()])
-  const folder = mkdtempSync(join(tmpdir(), "effectmq-mirror-"))
-  onTestFinished(async () => {
-    await Promise.all([source.remove(), target.remove()])
-    rmSync(folder, { recursive: true, force: true })
-  })
-  const backup = join(folder, "backup")
-  const { dataDir } = source.process
   const rule = { sql: 'SELECT offset FROM "$topics/orders"', actions: [{ to: "topic", topic: "copies" }] }
-  for (const site of [source, target]) await site.createTopic("copies")
-  await source.createTopic("orders")
-  await source.admin("PUT", "rules/copy", { ...rule, isPaused: true })
-  expect(await source.process.command("backup", backup)).toMatchObject({ code: 0 })
+  const { restore, source, target } = await sitesWithBackup(async (source) => {
+    for (const topic of ["copies", "orders"]) await source.createTopic(topic)
+    await source.admin("PUT", "rules/copy", { ...rule, isPaused: true })
+  })
+  await target.createTopic("copies")
   // This batch uses up the rate for minutes, so the mirror gets the rule's next position before it notices the restore.
   await source.produce("orders", 0, ["x".repeat(200_000), "kept"])
   await target.admin("PUT", "mirrors/site", {
@@ -182,10 +186,7 @@ it("a job skips no copied record that a restore has replaced at the source", { t
   await caughtUp(source, target, "orders")
   await target.shows("site", /rule copy, which reads orders/)
 
-  await source.process.kill9()
-  rmSync(dataDir, { recursive: true })
-  expect(await source.process.command("restore", backup, "--data-dir", dataDir)).toMatchObject({ code: 0 })
-  await source.process.start()
+  await restore()
   await source.insist(() => source.offset("orders", 0, -1))
   await source.produce("orders", 0, ["new", "new", "new"])
   await source.admin("PUT", "rules/copy", rule)
@@ -195,4 +196,42 @@ it("a job skips no copied record that a restore has replaced at the source", { t
   await target.admin("POST", "mirrors/site/failover", {})
   await target.admin("PUT", "rules/copy", rule)
   await expect.poll(() => target.offset("copies", 0, -1), { timeout: 20_000 }).toBe(2)
+})
+
+it("a rule on MQTT filters skips no copied record that a restore has replaced at the source", { timeout: 90_000 }, async () => {
+  const filterRule = { sql: 'SELECT topic FROM "plant/+"', actions: [{ to: "topic", topic: "alerts" }] }
+  const { restore, source, target } = await sitesWithBackup(async (source) => {
+    await source.createTopic("readings", 1, { "effectmq.mqtt.filter": "plant/#" })
+    await source.admin("PUT", "rules/alert", filterRule)
+    await source.admin("DELETE", "topics/alerts")
+  })
+  const awaitQuestions = async (...names: ReadonlyArray<string>) => {
+    for (const name of names) {
+      await source.admin("PUT", `rules/${name}`, {
+        sql: 'SELECT topic FROM "unused"',
+        actions: [{ to: "mqtt", topic: "nowhere" }]
+      })
+      await target.shows("site", new RegExp(`rule ${name},`))
+    }
+  }
+  await target.admin("PUT", "mirrors/site", {
+    brokers: [source.address],
+    topics: ["readings"],
+    groups: [],
+    bytesPerSecondMax: 1024
+  })
+  await awaitQuestions("first", "second")
+  // The rule's position stays before these records, because its target is missing. The batch uses up the mirror's rate for minutes.
+  await source.produce("readings", 0, ["plant/1", "plant/2", ...Array(200).fill(`plant/not/${"x".repeat(1000)}`)])
+  await caughtUp(source, target, "readings")
+
+  await restore()
+  await source.insist(() => source.offset("readings", 0, -1))
+  await source.createTopic("alerts")
+  await source.produce("readings", 0, ["plant/new", "plant/new", "plant/new"])
+  await expect.poll(() => source.offset("alerts", 0, -1), { timeout: 20_000 }).toBe(3)
+  await awaitQuestions("third", "fourth", "fifth")
+  await target.admin("POST", "mirrors/site/failover", {})
+  await target.admin("PUT", "rules/alert", filterRule)
+  await expect.poll(() => target.offset("alerts", 0, -1), { timeout: 20_000 }).toBe(2)
 })

@@ -8,6 +8,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import type { PartitionHistory } from "@effectmq/storage/topics/PartitionHistory"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
 import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -224,6 +225,11 @@ export class Streams {
   relayedUntil({ name, topicId }: Topic, partition: number): number | undefined {
     const bound = this.boundByTopic.get(name)
     return bound?.topic.topicId === topicId ? bound.partitions[partition]?.settled : undefined
+  }
+
+  /** The history to which the offsets of `relayedUntil` belong. */
+  historyOf({ topicId }: Topic, partition: number): PartitionHistory | undefined {
+    return this.engines.historyOf?.(topicId, partition)
   }
 
   /** Writes how far subscribers have been given what others appended. */

@@ -51,7 +51,7 @@ const noForks: ReadonlyArray<Fork> = []
 
 const runsMax = 1000
 
-const historyIdOf = (history: PartitionHistory | undefined): number | undefined =>
+export const historyIdOf = (history: PartitionHistory | undefined): number | undefined =>
   history && (commonForks(history.forks()).at(-1)?.id ?? 0)
 
 export class LogLife {

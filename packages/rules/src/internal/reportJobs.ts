@@ -18,7 +18,7 @@ import * as Effect from "effect/Effect"
 import { mayOverlap, mayReadBound } from "./filterHandover.js"
 import { jobBranchAt, withRun } from "./jobBranches.js"
 import { deadLettersIdOf, hasRelativeSource, hasRelativeTarget } from "./jobIdentity.js"
-import { firstLifeOf } from "./LogLife.js"
+import { firstLifeOf, historyIdOf } from "./LogLife.js"
 import { sharedRunOf } from "./outputIds.js"
 import type { RunningRule } from "./RunningRule.js"
 import { siteMirrorsOf, sourceJobOf } from "./secondSite.js"
@@ -184,7 +184,9 @@ export const reportJobs = (
       if (readers.length === 0) return
       const positionOf = (partition: number): JobPosition => {
         const offset = Math.min(unknownOffset, ...spaces.flatMap(({ streams }) => streams.relayedUntil(topic, partition) ?? []))
-        return { offset, logId: "0", isInitial: offset === unknownOffset || undefined }
+        if (offset === unknownOffset) return { offset, logId: "0", isInitial: true }
+        const [history] = spaces.flatMap(({ streams }) => streams.historyOf(topic, partition) ?? [])
+        return { offset, logId: "0", historyId: historyIdOf(history) }
       }
       const nowMs = performance.now()
       reports.push({

@@ -159,7 +159,7 @@ export class JobCopy {
     const { context } = this
     const reports = answers.map((report) => ({
       ...report,
-      positions: inCopiedHistories(report.positions, context.copiedTopics().get(report.topic)?.state.sourceHistories)
+      positions: inCopiedHistories(report.id, report.positions, context.copiedTopics().get(report.topic)?.state.sourceHistories)
     }))
     // The job here must wait from now on, even if the position cannot be stored yet.
     await this.store(

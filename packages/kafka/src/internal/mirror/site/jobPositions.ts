@@ -60,10 +60,12 @@ export const limitedToCopy = (jobId: string, position: JobPosition, { endOffset,
  * A restored source can report a job before the mirror has noticed the restore. Such a position does not describe the copied records, so it
  * becomes an initial one, which replaces no stored position. Its log id is one that the source's job does not use.
  */
-export const inCopiedHistories = (positions: Positions, histories: ReadonlyArray<number | null> = []): Positions =>
+export const inCopiedHistories = (jobId: string, positions: Positions, histories: ReadonlyArray<number | null> = []): Positions =>
   positions.map(({ historyId, ...position }, partition) => {
     const copied = histories[partition] ?? historyId
-    return historyId === undefined || historyId === copied ? position : { offset: 0, logId: `0${copied}`, isInitial: true }
+    if (historyId === undefined || historyId === copied) return position
+    if (jobId === filterRulesId) return { offset: unknownOffset, logId: "0", isInitial: true }
+    return { offset: 0, logId: `0${copied}`, isInitial: true }
   })
 
 /** The rest of a definition is for its other fields. */
