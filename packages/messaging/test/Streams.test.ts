@@ -7,12 +7,14 @@ import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
+import type { TopicPartitionsService } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { StreamPositions } from "../src/bound/StreamPositions.js"
 import { Streams } from "../src/bound/Streams.js"
 import { type PendingTake, RouteTable, topicHash } from "../src/core/RouteTable.js"
 import { Message } from "../src/Message.js"
+import type { PendingPublish } from "../src/Publish.js"
 
 const topic = { tenant: "default", name: "t", topicId: 1, partitions: 1, engine: "file", mqttFilter: "t/#", config: {} }
 
@@ -42,6 +44,42 @@ it("a QoS 2 append to another node is neither given up nor overtaken, however of
   expect([local, ...appenders.map(({ shard }) => shard)].map((shard) => shard.endOffset())).toEqual([0, 5, 0, 0])
   appenders[0]?.shard.commit()
   expect(appenders[0]?.needsOutcome?.()).toBe(false)
+})
+
+it("appends to another node are unawaited only while no publisher waits and the partition is not congested", async () => {
+  const isCongested = vi.fn(() => false)
+  const shard = Object.assign(new ManualShard(), { isCongested })
+  const appender = vi.fn<TopicPartitionsService["appender"]>(() => shard)
+  const engine = {} as ShardEngineService
+  const engines = { all: [engine], engine: () => Effect.succeed(engine) }
+  const streams = new Streams("default", engines, new RouteTable(1), new ManualTime(), undefined, { has: () => false, appender })
+  await Effect.runPromise(streams.follow(imageOfTopics({ ...topic })))
+  const isUnawaited = appender.mock.calls[0]?.[3]
+  const append = (publish?: PendingPublish) => {
+    const message = new Message(
+      "t/a",
+      Buffer.from("x"),
+      0,
+      1,
+      publish === undefined ? 0 : 1,
+      false,
+      undefined,
+      0,
+      0,
+      "p",
+      undefined
+    )
+    streams.append({ topic: "t", filter: "t/#" }, message, publish)
+    streams.flush()
+  }
+  append()
+  expect(isUnawaited?.()).toBe(true)
+  append({ done: () => {} } as unknown as PendingPublish)
+  expect(isUnawaited?.()).toBe(false)
+  shard.commit()
+  expect(isUnawaited?.()).toBe(true)
+  isCongested.mockReturnValue(true)
+  expect(isUnawaited?.()).toBe(false)
 })
 
 it.each([

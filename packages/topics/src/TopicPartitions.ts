@@ -53,9 +53,10 @@ export interface TopicPartitionsService {
   has(topic: Topic, partition: number): boolean
   /**
    * A shard whose appends go to the owner of the partition. While `needsOutcome` returns true, an append that may have been stored
-   * is repeated without a time limit, instead of failing with an unknown outcome.
+   * is repeated without a time limit, instead of failing with an unknown outcome. While `isUnawaited` returns true, appends wait longer
+   * for an owner, because no sender would repeat them.
    */
-  appender(topic: Topic, partition: number, needsOutcome?: () => boolean): SourcedShard
+  appender(topic: Topic, partition: number, needsOutcome?: () => boolean, isUnawaited?: () => boolean): SourcedShard
   /** For a local partition: its open shard as one that leaves out repeats. Without this member, repeats are stored. */
   deduplicate?(topic: Topic, partition: number, shard: Shard): Effect.Effect<SourcedShard, StorageError>
   /** A shard for reading from the owner of the partition. Its offsets are those at the time of this call. */
@@ -82,6 +83,8 @@ export const fetchLimits = { callsMax: 65_536, callTimeoutMs: fetchWaitMsMax + 1
 
 /** How long an append waits for an owner that is offline. */
 const offlineMsMax = 10_000
+/** The same for appends whose senders expect no answer. MQTT clients wait this long for a shard group that moves. */
+const unawaitedMsMax = 60_000
 /** How long a read waits for an owner that is not ready. */
 const notReadyMsMax = 3_000
 const sizesMsMax = 2_000
@@ -235,7 +238,7 @@ const make = Effect.gen(function* () {
     })
 
   /** The sender's side of `ForwardedAppends`. */
-  const appenderOf = (id: PartitionId, needsOutcome: () => boolean): RemoteCalls["append"] => {
+  const appenderOf = (id: PartitionId, needsOutcome: () => boolean, isUnawaited: () => boolean): RemoteCalls["append"] => {
     // Above the ids that Kafka's producers get from a group.
     const producerId = 2 ** 52 + Math.floor(Math.random() * 2 ** 51)
     let sequence = 0
@@ -255,7 +258,8 @@ const make = Effect.gen(function* () {
       let repeatedFrom: number | undefined
       // A later attempt that is refused does not show that an earlier one has failed.
       let mayBeStored = false
-      const untilMs = performance.now() + offlineMsMax
+      const sinceMs = performance.now()
+      const hasTimeLeft = () => performance.now() - sinceMs < (isUnawaited() ? unawaitedMsMax : offlineMsMax)
       const mayRepeat = (error: StorageError) =>
         error instanceof OwnerUnavailable || (error instanceof Interrupted && clusterHas(metadata.image(), "shard-groups"))
       const insists = (error: StorageError) =>
@@ -279,15 +283,15 @@ const make = Effect.gen(function* () {
         end = { offset: Math.max(end.offset, ...baseOffsets), atMs: performance.now() }
         return baseOffsets
       }).pipe(
-        Effect.retry({ while: (error) => mayRepeat(error) && performance.now() < untilMs, schedule: Schedule.spaced(retryMs) }),
+        Effect.retry({ while: (error) => mayRepeat(error) && hasTimeLeft(), schedule: Schedule.spaced(retryMs) }),
         Effect.retry({ while: insists, schedule: Schedule.spaced(lateRetryMs) }),
         Effect.mapError((error) => (mayBeStored ? withUnknownOutcome(error) : error))
       )
     }
   }
 
-  const callsOf = (id: PartitionId, needsOutcome = () => false): RemoteCalls => ({
-    append: appenderOf(id, needsOutcome),
+  const callsOf = (id: PartitionId, needsOutcome = () => false, isUnawaited = () => false): RemoteCalls => ({
+    append: appenderOf(id, needsOutcome, isUnawaited),
     read: (fromOffset, options) => callWhenReady(id, (calls) => calls.Read({ ...id, fromOffset, ...options })),
     offsetForTimestamp: (timestampMs) =>
       callWhenReady(id, (calls) => calls.OffsetForTimestamp({ ...id, timestampMs })).pipe(Effect.map(({ offset }) => offset))
@@ -338,9 +342,9 @@ const make = Effect.gen(function* () {
         if (has(metadata.image(), groupId, topic, partition)) return deduplicate(topic, partition, shard)
       return Effect.succeed(shard)
     },
-    appender: (topic, partition, needsOutcome) => {
+    appender: (topic, partition, needsOutcome, isUnawaited) => {
       const id = idOf(topic, partition)
-      return new RemoteShard(id, callsOf(id, needsOutcome), run)
+      return new RemoteShard(id, callsOf(id, needsOutcome, isUnawaited), run)
     },
     look: (topic, partition) => {
       const id = idOf(topic, partition)

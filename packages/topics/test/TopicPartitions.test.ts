@@ -74,6 +74,41 @@ it.live.each([
   }).pipe(Effect.provide(services))
 )
 
+it.live.each([
+  [true, 30_000, 0],
+  [true, 70_000, "failed"],
+  [false, 30_000, "failed"]
+] as const)(
+  "an append whose owner is not ready, by whether it is unawaited and by the delay: %s",
+  ([isUnawaited, delayMs, outcome]) =>
+    Effect.gen(function* () {
+      yield* (yield* Controller).submit({
+        _tag: "CreateTopic",
+        ...(yield* stamp),
+        tenant: "default",
+        name: "t",
+        engine: "memory"
+      })
+      const topic = topicOf((yield* Metadata).image(), "default", "t") as Topic
+      const now = performance.now.bind(performance)
+      let passedMs = 0
+      const clock = vi.spyOn(performance, "now").mockImplementation(() => now() + passedMs)
+      onTestFinished(() => clock.mockRestore())
+      isActive.mockImplementationOnce(() => {
+        passedMs = delayMs
+        return false
+      })
+
+      const appender = (yield* TopicPartitions.TopicPartitions).appender(topic, 0, undefined, () => isUnawaited)
+      const builder = new RecordBatchBuilder()
+      builder.append(1, "key", Buffer.from("value"))
+      const answer = yield* Effect.async<number | string>((resume) => {
+        appender.append(builder.finish(), (error, offset) => resume(Effect.succeed(error === undefined ? offset : "failed")))
+      })
+      expect(answer).toBe(outcome)
+    }).pipe(Effect.provide(services))
+)
+
 it.live("an append that is repeated after a failover does not read memory that the first attempt has given back", () =>
   Effect.gen(function* () {
     yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t", engine: "memory" })

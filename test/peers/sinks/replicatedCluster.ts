@@ -1,7 +1,7 @@
 /**
  * Three brokers whose shard groups have all their replicas. They are removed with the test.
  */
-import { onTestFinished } from "vitest"
+import { onTestFailed, onTestFinished } from "vitest"
 import { ClusterProcesses } from "../../support/ClusterProcesses.js"
 import { adminOf } from "../../support/Pipelines.js"
 import { until } from "../../support/Until.js"
@@ -9,6 +9,7 @@ import { until } from "../../support/Until.js"
 export const replicatedCluster = async () => {
   const cluster = await ClusterProcesses.start({ nodes: 3, hasAllProtocols: true })
   onTestFinished(() => cluster.remove())
+  onTestFailed(() => console.log(cluster.nodeIds.map((nodeId) => cluster.node(nodeId).output.slice(-6000)).join("\n\n")))
   const isReplicated = async () => {
     const { body } = await adminOf(cluster.node(1)).ask("GET", "cluster/groups")
     return Array.isArray(body) && body.length >= 3 && body.every(({ inSync }) => inSync.length === 3)

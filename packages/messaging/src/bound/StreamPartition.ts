@@ -103,10 +103,14 @@ export class StreamPartition implements Acknowledger {
   private readers: StreamReaders | undefined
   /** Appends of QoS 0 messages that failed. */
   failedCount = 0
+  /** Why the last of them failed. */
+  failure: string | undefined
   /** Batches of others whose records cannot be read. */
   unreadableCount = 0
   /** QoS 2 messages that are on their way through `target`. A successor with the same target shares the count. */
   exactlyOnce = { count: 0 }
+  /** Appends through `target` whose publishers wait for an answer. A successor with the same target shares the count. */
+  awaited = { count: 0 }
   /** Distinguishes its records from those of every other partition, and of an earlier topic of the same name. */
   sourceName = ""
   /** Its number in its topic. */
@@ -147,6 +151,7 @@ export class StreamPartition implements Acknowledger {
   /** `publish.done` follows where one is given. */
   append(message: Message, publish: PendingPublish | undefined): void {
     if (isExactlyOnce(message)) this.exactlyOnce.count++
+    if (publish !== undefined) this.awaited.count++
     this.begunCount++
     this.writer.append({ message, publish })
   }
@@ -319,8 +324,13 @@ export class StreamPartition implements Acknowledger {
     if (error === undefined && follower?.position === baseOffset) follower.position = baseOffset + appends.length
     for (const { message, publish } of appends) {
       if (isExactlyOnce(message)) this.exactlyOnce.count--
-      if (publish !== undefined) publish.done(error)
-      else if (error !== undefined) this.failedCount++
+      if (publish !== undefined) {
+        this.awaited.count--
+        publish.done(error)
+      } else if (error !== undefined) {
+        this.failedCount++
+        this.failure = error.message
+      }
     }
   }
 }

@@ -244,19 +244,30 @@ export class Streams {
     const { openingFailedCount } = this
     let hasNewDrops = openingFailedCount > this.reportedOpeningCount
     this.reportedOpeningCount = openingFailedCount
+    let cause: string | undefined
     for (const partition of this.changed) {
       const { index, place, settled } = partition
       const bound = this.boundByTopic.get(place.topic)
       const isCurrent = bound !== undefined && bound.partitions[index] === partition
       if (!isCurrent || !partition.isWaiting) this.changed.delete(partition)
       if (!isCurrent) continue
-      if (partition.takeNewDrops()) hasNewDrops = true
+      if (partition.takeNewDrops()) {
+        hasNewDrops = true
+        cause ??= partition.failure
+      }
       if (settled !== undefined) following.positions.set(bound.topic.topicId, index, settled)
     }
     if (!hasNewDrops) return
     const { failedCount, tenant, unreadableCount } = this
     const line = Effect.logWarning("messages between MQTT and a bound topic were dropped")
-    following.run(Effect.annotateLogs(line, { tenant, qos0NotStored: failedCount, unreadableBatches: unreadableCount }))
+    following.run(
+      Effect.annotateLogs(line, {
+        tenant,
+        qos0NotStored: failedCount,
+        unreadableBatches: unreadableCount,
+        ...(cause && { cause })
+      })
+    )
   }
 
   /** Nothing more is given to subscribers. */
@@ -416,9 +427,11 @@ export class Streams {
       const opened: Array<OpenedPartition> = []
       for (let index = 0; index < topic.partitions && this.latest(topic) !== undefined; index++) {
         if (this.elsewhere?.has(topic, index) === false) {
-          const needsOutcome = () =>
-            this.latest(topic) !== undefined && (this.boundByTopic.get(topic.name)?.partitions[index]?.exactlyOnce.count ?? 0) > 0
-          opened.push({ shard: this.elsewhere.appender(topic, index, needsOutcome), isRemote: true })
+          const current = () => this.latest(topic) && this.boundByTopic.get(topic.name)?.partitions[index]
+          const needsOutcome = () => (current()?.exactlyOnce.count ?? 0) > 0
+          // A congested partition holds its publishers back, so it does not wait longer.
+          const isUnawaited = () => current()?.awaited.count === 0 && current()?.target.isCongested?.() !== true
+          opened.push({ shard: this.elsewhere.appender(topic, index, needsOutcome, isUnawaited), isRemote: true })
           continue
         }
         const plain = yield* openPartitionIn(engine, topic, index)
@@ -455,7 +468,10 @@ export class Streams {
       partition.sourceName = `${topicId}/${topic.createdAtMs}/${index}`
       partition.index = index
       if (this.following !== undefined) partition.changed = this.changed
-      if (forwarding !== undefined) partition.exactlyOnce = forwarding.exactlyOnce
+      if (forwarding !== undefined) {
+        partition.exactlyOnce = forwarding.exactlyOnce
+        partition.awaited = forwarding.awaited
+      }
       partitions[index] = partition
       // The node that has it gives subscribers what others append.
       if (isRemote) continue
