@@ -56,10 +56,17 @@ it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and
   await reaches(base + 12)
   expect((await target.read("orders", 0)).committedOffsets.slice(5).map((offset) => offset - base)).toEqual([3, 4, 5, 7, 8, 9])
 
-  // A gap of one offset cannot end two transactions.
+  // A gap of one offset ends the producer that writes again, and the other's next marker ends the other.
   log.batches.push(within(base + 12, 1), within(base + 15, 2))
   await reaches(base + 18)
-  log.batches.splice(-2, 2, commitAt(base + 19, 2))
+  log.batches.splice(-2, 2, commitAt(base + 19, 1), within(base + 20, 2), commitAt(base + 23, 2))
+  await reaches(base + 24)
+  expect((await target.read("orders", 0)).committedOffsets.slice(11).map((offset) => offset - base)).toEqual([20, 21, 22])
+
+  // It cannot end two transactions whose producers both write again.
+  log.batches.push(within(base + 24, 1), within(base + 27, 2))
+  await reaches(base + 30)
+  log.batches.splice(-2, 2, within(base + 31, 1), within(base + 34, 2))
   await target.shows("old", /compacted away the markers of transactions/)
 })
 

@@ -15,7 +15,7 @@ import {
   readBatchHeader,
   setBaseOffset
 } from "@effectmq/schemas/record/RecordBatch"
-import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
+import { isAbortMarker, markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import { denseBatches } from "@effectmq/storage/batches/denseBatches"
 
@@ -35,8 +35,21 @@ export const abortMarkerAt = (offset: number, producerId: number): Buffer => {
 export const isOwnMarker = (batch: Uint8Array): boolean =>
   batchIsControl(batch) && readBatchHeader(batch).producerEpoch === ownEpoch
 
+/** Orders the producers by how soon they need a place in a gap. One whose next batch is a marker needs none, because that marker can end it. */
+const byNeed = (producerIds: ReadonlyArray<number>, following: ReadonlyArray<Buffer>): Array<number> => {
+  const ranksByProducer = new Map<number, number>()
+  for (const [index, batch] of following.entries()) {
+    const isControl = batchIsControl(batch)
+    if ((isControl || batchRecordCount(batch) > 0) && !ranksByProducer.has(batchProducerId(batch)))
+      ranksByProducer.set(batchProducerId(batch), isControl ? following.length + 1 : index)
+  }
+  const rankOf = (producerId: number) => ranksByProducer.get(producerId) ?? following.length
+  return producerIds.toSorted((left, right) => rankOf(left) - rankOf(right))
+}
+
 /**
- * Puts abort markers into the gaps of dense batches. Returns undefined if a transaction needs one and the gaps have no room for it.
+ * Puts abort markers into the gaps of dense batches, or in the place of the producer's next marker. Returns undefined if a transaction needs
+ * one and there is no room for it.
  *
  * @param firstOffsetsByProducer the transactions that are open before these batches
  * @param hasRecords asks the source, later than the batches were fetched, whether it has a record of such a transaction
@@ -48,18 +61,25 @@ export const withLostMarkers = async (
 ): Promise<ReadonlyArray<Buffer> | undefined> => {
   if (firstOffsetsByProducer.size === 0) return batches
   const undecided = new Map(firstOffsetsByProducer)
-  const ended: Array<number> = []
+  let ended: Array<number> = []
   const result: Array<Buffer> = []
-  for (const batch of batches) {
+  for (const [at, batch] of batches.entries()) {
     const [offset, endOffset, producerId] = [batchBaseOffset(batch), batchEndOffset(batch), batchProducerId(batch)]
     const isEmpty = batchRecordCount(batch) === 0
     if (isEmpty && producerId < 0) {
       for (const [id, firstOffset] of undecided) if (!(await hasRecords(id, firstOffset))) ended.push(id)
+      if (undecided.size > 0) ended = byNeed(ended, batches.slice(at))
       undecided.clear()
       const markers = ended.splice(0, endOffset - offset).map((id, index) => abortMarkerAt(offset + index, id))
       result.push(...denseBatches(markers, offset, endOffset))
-    } else if (batchIsTransactional(batch) && ended.includes(producerId)) return undefined
-    else {
+    } else if (batchIsTransactional(batch) && ended.includes(producerId)) {
+      if (batchIsControl(batch)) {
+        ended.splice(ended.indexOf(producerId), 1)
+        // A commit may be that of a later transaction.
+        result.push(!isEmpty && isAbortMarker(batch) ? batch : abortMarkerAt(offset, producerId))
+      } else if (isEmpty) result.push(batch)
+      else return undefined
+    } else {
       const wasOpen = batchIsTransactional(batch) && undecided.delete(producerId)
       // Kafka keeps the header of a producer's last marker, which no longer says how the transaction ended.
       result.push(wasOpen && isEmpty && batchIsControl(batch) ? abortMarkerAt(offset, producerId) : batch)
