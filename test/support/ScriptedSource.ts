@@ -36,6 +36,8 @@ export const startSource = async (configs: Readonly<Record<string, string>> = {}
     batches: [batchAt(first)],
     startOffset: first + 1,
     emptyAnswersLeft: 2,
+    /** An answer that begins before this offset ends there, as at the end of a segment. */
+    segmentEndOffset: 0,
     brokerCount: 1,
     /** Only the first partition can be fetched. */
     partitionCount: 1,
@@ -92,8 +94,9 @@ export const startSource = async (configs: Readonly<Record<string, string>> = {}
     Fetch: ({ topics }) => {
       const [{ fetchOffset }] = topics[0].partitions
       const isInRange = fetchOffset >= log.startOffset && fetchOffset <= endOffset()
-      const records =
-        isInRange && log.emptyAnswersLeft-- <= 0 ? log.batches.filter((batch) => batchEndOffset(batch) > fetchOffset) : []
+      const until = fetchOffset < log.segmentEndOffset ? log.segmentEndOffset : endOffset()
+      const isWanted = (batch: Buffer) => batchEndOffset(batch) > fetchOffset && batchEndOffset(batch) <= until
+      const records = isInRange && log.emptyAnswersLeft-- <= 0 ? log.batches.filter(isWanted) : []
       const ends = {
         highWatermark: endOffset(),
         lastStableOffset: endOffset(),

@@ -259,7 +259,12 @@ const make = Effect.gen(function* () {
       // A later attempt that is refused does not show that an earlier one has failed.
       let mayBeStored = false
       const sinceMs = performance.now()
-      const hasTimeLeft = () => performance.now() - sinceMs < (isUnawaited() ? unawaitedMsMax : offlineMsMax)
+      let awaitedSinceMs = sinceMs
+      // An append that is awaited may join later, and gets its whole time.
+      const hasTimeLeft = () => {
+        if (isUnawaited()) awaitedSinceMs = performance.now()
+        return performance.now() < Math.min(awaitedSinceMs + offlineMsMax, sinceMs + unawaitedMsMax)
+      }
       const mayRepeat = (error: StorageError) =>
         error instanceof OwnerUnavailable || (error instanceof Interrupted && clusterHas(metadata.image(), "shard-groups"))
       const insists = (error: StorageError) =>

@@ -75,12 +75,14 @@ it.live.each([
 )
 
 it.live.each([
-  [true, 30_000, 0],
-  [true, 70_000, "failed"],
-  [false, 30_000, "failed"]
-] as const)(
-  "an append whose owner is not ready, by whether it is unawaited and by the delay: %s",
-  ([isUnawaited, delayMs, outcome]) =>
+  { awaitedFromMs: 90_000, attemptsAtMs: [30_000], outcome: 0 },
+  { awaitedFromMs: 90_000, attemptsAtMs: [70_000], outcome: "failed" },
+  { awaitedFromMs: 0, attemptsAtMs: [30_000], outcome: "failed" },
+  { awaitedFromMs: 21_000, attemptsAtMs: [20_000, 22_000], outcome: 0 },
+  { awaitedFromMs: 21_000, attemptsAtMs: [20_000, 32_000], outcome: "failed" }
+])(
+  "an append waits ten seconds for its owner once it is awaited, and a minute at most: %j",
+  ({ attemptsAtMs, awaitedFromMs, outcome }) =>
     Effect.gen(function* () {
       yield* (yield* Controller).submit({
         _tag: "CreateTopic",
@@ -94,12 +96,13 @@ it.live.each([
       let passedMs = 0
       const clock = vi.spyOn(performance, "now").mockImplementation(() => now() + passedMs)
       onTestFinished(() => clock.mockRestore())
-      isActive.mockImplementationOnce(() => {
-        passedMs = delayMs
-        return false
-      })
+      for (const atMs of attemptsAtMs)
+        isActive.mockImplementationOnce(() => {
+          passedMs = atMs
+          return false
+        })
 
-      const appender = (yield* TopicPartitions.TopicPartitions).appender(topic, 0, undefined, () => isUnawaited)
+      const appender = (yield* TopicPartitions.TopicPartitions).appender(topic, 0, undefined, () => passedMs < awaitedFromMs)
       const builder = new RecordBatchBuilder()
       builder.append(1, "key", Buffer.from("value"))
       const answer = yield* Effect.async<number | string>((resume) => {

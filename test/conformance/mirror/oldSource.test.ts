@@ -63,10 +63,18 @@ it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and
   await reaches(base + 24)
   expect((await target.read("orders", 0)).committedOffsets.slice(11).map((offset) => offset - base)).toEqual([20, 21, 22])
 
-  // It cannot end two transactions whose producers both write again.
+  // The markers may lie beyond the response.
   log.batches.push(within(base + 24, 1), within(base + 27, 2))
   await reaches(base + 30)
-  log.batches.splice(-2, 2, within(base + 31, 1), within(base + 34, 2))
+  log.segmentEndOffset = base + 34
+  log.batches.splice(-2, 2, batchAt(base + 31), commitAt(base + 34, 1), commitAt(base + 35, 2))
+  await reaches(base + 36)
+  expect((await target.read("orders", 0)).committedOffsets.slice(14).map((offset) => offset - base)).toEqual([31, 32, 33])
+
+  // The gap cannot end two transactions whose producers both write again.
+  log.batches.push(within(base + 36, 1), within(base + 39, 2))
+  await reaches(base + 42)
+  log.batches.splice(-2, 2, within(base + 43, 1), within(base + 46, 2))
   await target.shows("old", /compacted away the markers of transactions/)
 })
 

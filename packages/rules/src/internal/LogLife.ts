@@ -51,8 +51,15 @@ const noForks: ReadonlyArray<Fork> = []
 
 const runsMax = 1000
 
-export const historyIdOf = (history: PartitionHistory | undefined): number | undefined =>
-  history && (commonForks(history.forks()).at(-1)?.id ?? 0)
+const idsAtOpening = new WeakMap<PartitionHistory, number>()
+
+/** The history that mirrors copy. It is undefined once this owner has forked, because a mirror asks each owner only once. */
+export const historyIdOf = (history: PartitionHistory | undefined): number | undefined => {
+  if (history === undefined) return undefined
+  const id = commonForks(history.forks()).at(-1)?.id ?? 0
+  if (!idsAtOpening.has(history)) idsAtOpening.set(history, id)
+  return idsAtOpening.get(history) === id ? id : undefined
+}
 
 export class LogLife {
   /** The highest offset that this owner has let a sink name without a checksum. */
@@ -60,7 +67,6 @@ export class LogLife {
   private anchor: Anchor | undefined = undefined
   /** The highest position that this owner has let each run store in its target. */
   private readonly givenOutByRun = new Map<string, number>()
-  private readonly historyIdAtOpening: number | undefined
 
   private constructor(
     readonly id: number,
@@ -70,7 +76,8 @@ export class LogLife {
     private readonly witness: StreamPositions | undefined,
     private readonly history: PartitionHistory | undefined
   ) {
-    this.historyIdAtOpening = historyIdOf(history)
+    // The first call notes the id, before a reader can fork.
+    historyIdOf(history)
   }
 
   /** Once for each shard, before any of it is read. `witness`: of a log in memory. */
@@ -102,9 +109,8 @@ export class LogLife {
     return this.history?.forks() ?? noForks
   }
 
-  /** The history that mirrors copy. It is undefined once this owner has forked, because a mirror asks each owner only once. */
   get historyId(): number | undefined {
-    return historyIdOf(this.history) === this.historyIdAtOpening ? this.historyIdAtOpening : undefined
+    return historyIdOf(this.history)
   }
 
   /** No former owner has seen later offsets. It is infinite for a shared store, which a rollback of a data directory does not affect. */

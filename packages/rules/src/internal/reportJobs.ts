@@ -185,8 +185,8 @@ export const reportJobs = (
       const positionOf = (partition: number): JobPosition => {
         const offset = Math.min(unknownOffset, ...spaces.flatMap(({ streams }) => streams.relayedUntil(topic, partition) ?? []))
         if (offset === unknownOffset) return { offset, logId: "0", isInitial: true }
-        const [history] = spaces.flatMap(({ streams }) => streams.historyOf(topic, partition) ?? [])
-        return { offset, logId: "0", historyId: historyIdOf(history) }
+        const owner = spaces.find(({ streams }) => streams.relayedUntil(topic, partition) === offset)
+        return { offset, logId: "0", historyId: historyIdOf(owner?.streams.historyOf(topic, partition)) }
       }
       const nowMs = performance.now()
       reports.push({

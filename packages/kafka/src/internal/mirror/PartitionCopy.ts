@@ -61,6 +61,8 @@ interface Link {
 const comparedOffsetsIfCompacted = 1000
 const compareBytesMax = 1024 * 1024
 const snapshotPollMs = 5
+/** Further reads that look for room to end the transactions whose records the source has compacted away. */
+const readsAheadMax = 16
 /** Each 2^31 offsets of a gap take an empty batch, and all of them are in memory at once. */
 const gapOffsetsMax = 2 ** 46
 
@@ -260,7 +262,8 @@ export class PartitionCopy {
   private async append(
     fresh: ReadonlyArray<Buffer>,
     fetched: FetchedPartition & { readonly reached: number; readonly leaderEpoch: number },
-    source: SourceLog
+    source: SourceLog,
+    readsAheadLeft = readsAheadMax
   ): Promise<void> {
     const { reached } = fetched
     const { producers, shard } = this.partition
@@ -277,8 +280,14 @@ export class PartitionCopy {
     const dense = await withLostMarkers(filled, producers.transactions.firstOffsetsByProducer, (producerId, firstOffset) =>
       this.hasRecords(source, producerId, Math.max(firstOffset, fetched.logStartOffset))
     )
-    if (dense === undefined)
-      throw new Diverged(`the source has compacted away the markers of transactions that are open at offset ${localEnd}`)
+    if (dense === undefined) {
+      const ahead = readsAheadLeft > 0 && reached < fetched.highWatermark ? (await source.read(reached)).batches : []
+      const later = ahead.filter((batch) => batchBaseOffset(batch) >= reached).map((batch) => Buffer.from(batch))
+      const laterEnd = later.length === 0 ? reached : batchEndOffset(later[later.length - 1])
+      if (laterEnd === reached || laterEnd - localEnd > gapOffsetsMax)
+        throw new Diverged(`the source has compacted away the markers of transactions that are open at offset ${localEnd}`)
+      return this.append([...fresh, ...later], { ...fetched, reached: laterEnd }, source, readsAheadLeft - 1)
+    }
     const storeOutputIds = await source.outputIdsOf(fresh)
     await this.epochs.beforeAppend(this.partition, fresh, fetched)
     if (!this.context.isCopying) return
