@@ -29,6 +29,8 @@ interface Append {
   readonly records: ReadonlyArray<LogRecord>
   readonly done: Appended
   readonly sourceId: SourceId | undefined
+  /** Whether a sender waits for the outcome. */
+  readonly isAwaited: boolean
 }
 
 /** The appends to a partition that use one version of its topic. */
@@ -39,6 +41,8 @@ interface Lane {
   isSourced: boolean
   /** A count, because a refusal may come before the answers to earlier appends. */
   unansweredCount: number
+  /** The unanswered appends whose senders wait for the outcome. */
+  awaitedCount: number
   /** An append has failed, so the partition is opened anew once all appends are answered. */
   hasFailed: boolean
   /** Opens the partition for the lane that waits behind this one. */
@@ -66,13 +70,33 @@ export class PartitionWriters {
   private readonly busyByPartition = new Map<number, Lane>()
 
   constructor(
-    private readonly openShard: (topic: Topic, partition: number) => Effect.Effect<Shard, StorageError>,
+    /** `isUnawaited` tells whether the shard's appends can wait without delaying the answer to any sender. */
+    private readonly openShard: (
+      topic: Topic,
+      partition: number,
+      isUnawaited: () => boolean
+    ) => Effect.Effect<Shard, StorageError>,
     private readonly run: (effect: Effect.Effect<void>) => void
   ) {}
 
   /** There must be at least one record, and exactly one with `sourceId`. Such a record is stored once, and its offset is not reported. */
   append(topic: Topic, partition: number, records: ReadonlyArray<LogRecord>, done: Appended, sourceId?: SourceId): void {
-    const append: Append = { records, done, sourceId }
+    this.add(topic, partition, { records, done, sourceId, isAwaited: true })
+  }
+
+  /** For a sender that expects no answer, and so would not repeat the records. They wait longer for a slow owner of the partition. */
+  appendUnawaited(topic: Topic, partition: number, records: ReadonlyArray<LogRecord>, done: Appended): void {
+    this.add(topic, partition, { records, done, sourceId: undefined, isAwaited: false })
+  }
+
+  appendOne(topic: Topic, partition: number, record: LogRecord, sourceId?: SourceId): Effect.Effect<void, StorageError> {
+    return Effect.async((resume) =>
+      this.append(topic, partition, [record], (error) => resume(error === undefined ? Effect.void : Effect.fail(error)), sourceId)
+    )
+  }
+
+  private add(topic: Topic, partition: number, append: Append): void {
+    const awaitedCount = append.isAwaited ? 1 : 0
     const key = keyOf(topic, partition)
     const busy = this.busyByPartition.get(key)
     const lanes = this.lanesByTopic.get(topic) ?? []
@@ -81,24 +105,26 @@ export class PartitionWriters {
       // A caller may still have an earlier version of the topic, whose lane would overtake the unanswered appends.
       const lane = busy ?? known
       if (lane.unansweredCount++ === 0) this.busyByPartition.set(key, lane)
+      lane.awaitedCount += awaitedCount
       if (lane.target instanceof ShardWriter) write(lane, lane.target, append)
       else lane.target.push(append)
       return
     }
     const waiting = [append]
-    const lane: Lane = { target: waiting, isSourced: false, unansweredCount: 1, hasFailed: false, openNext: undefined }
+    const lane: Lane = {
+      target: waiting,
+      isSourced: false,
+      unansweredCount: 1,
+      awaitedCount,
+      hasFailed: false,
+      openNext: undefined
+    }
     lanes[partition] = lane
     this.lanesByTopic.set(topic, lanes)
     this.busyByPartition.set(key, lane)
     // The former writer may be repeating its appends, as it does while the partition moves.
     if (busy === undefined) this.open(topic, partition, lane, waiting)
     else busy.openNext = () => this.open(topic, partition, lane, waiting)
-  }
-
-  appendOne(topic: Topic, partition: number, record: LogRecord, sourceId?: SourceId): Effect.Effect<void, StorageError> {
-    return Effect.async((resume) =>
-      this.append(topic, partition, [record], (error) => resume(error === undefined ? Effect.void : Effect.fail(error)), sourceId)
-    )
   }
 
   private open(topic: Topic, partition: number, lane: Lane, waiting: ReadonlyArray<Append>): void {
@@ -115,14 +141,17 @@ export class PartitionWriters {
         lane.openNext = undefined
       }
       let offset = baseOffset
-      for (const { done, records } of appends) {
+      for (const { done, isAwaited, records } of appends) {
+        if (isAwaited) lane.awaitedCount--
         done(error, offset)
         offset += records.length
       }
       openNext?.()
     }
+    // The newest lane waits behind this one if the topic has changed.
+    const isUnawaited = () => lane.awaitedCount === 0 && this.busyByPartition.get(key)?.awaitedCount === 0
     this.run(
-      Effect.match(this.openShard(topic, partition), {
+      Effect.match(this.openShard(topic, partition, isUnawaited), {
         onFailure: (error) => finish(waiting, -1, error),
         onSuccess: (shard) => {
           const writer = new ShardWriter(
@@ -146,7 +175,7 @@ export const makePartitionWriters = Effect.gen(function* () {
   const engines = yield* ShardEngines
   const partitions = yield* topicPartitions
   const isLocal = partitions === allLocal || (yield* ClusterContext).isStandalone
-  const open = (topic: Topic, partition: number) =>
+  const open = (topic: Topic, partition: number, isUnawaited: () => boolean) =>
     isLocal
       ? Effect.flatMap(latestOf(topic), (latest) =>
           Effect.flatMap(
@@ -154,6 +183,13 @@ export const makePartitionWriters = Effect.gen(function* () {
             (shard) => partitions.deduplicate?.(latest, partition, shard) ?? Effect.succeed(shard)
           )
         )
-      : Effect.sync(() => partitions.appender(topic, partition))
+      : Effect.sync(() =>
+          partitions.appender(
+            topic,
+            partition,
+            undefined,
+            () => isUnawaited() && partitions.isOffline?.(topic, partition) !== true
+          )
+        )
   return new PartitionWriters(open, yield* FiberSet.makeRuntime<never>())
 })

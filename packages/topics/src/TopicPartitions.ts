@@ -6,7 +6,7 @@ import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { type ActiveGroup, perGroup } from "@effectmq/cluster/ShardGroups"
 import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
-import { ownerNodeOf } from "@effectmq/metadata/core/Groups"
+import { groupOf, isOffline, ownerNodeOf } from "@effectmq/metadata/core/Groups"
 import { topicWithId } from "@effectmq/metadata/core/Image"
 import { has, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -57,6 +57,8 @@ export interface TopicPartitionsService {
    * for an owner, because no sender would repeat them.
    */
   appender(topic: Topic, partition: number, needsOutcome?: () => boolean, isUnawaited?: () => boolean): SourcedShard
+  /** Whether the partition cannot get an owner now, because its shard group lacks a majority of its replicas. */
+  isOffline?(topic: Topic, partition: number): boolean
   /** For a local partition: its open shard as one that leaves out repeats. Without this member, repeats are stored. */
   deduplicate?(topic: Topic, partition: number, shard: Shard): Effect.Effect<SourcedShard, StorageError>
   /** A shard for reading from the owner of the partition. Its offsets are those at the time of this call. */
@@ -327,6 +329,11 @@ const make = Effect.gen(function* () {
 
   const service: TopicPartitionsService = {
     has: () => false,
+    isOffline: ({ name, tenant, topicId }, partition) => {
+      const image = metadata.image()
+      const group = groupOf(image, topicWithId(image, tenant, name, topicId)?.owners?.[partition])
+      return group === undefined || isOffline(image, group)
+    },
     endsOf: (wanted) => endsByGroup(wanted, (topic, partition) => ownerOf(metadata.image(), topic, partition), endsInGroup),
     sizesOf: (wanted) => endsByGroup(wanted, (topic, partition) => ownerOf(metadata.image(), topic, partition), sizesInGroup),
     lookAtMany: (topic, partitions) =>

@@ -60,3 +60,24 @@ it.each([
   await commit()
   expect([await third, openCount]).toEqual([2, 2])
 })
+
+it.each([
+  ["the same topic", topic],
+  ["a changed topic", changed]
+])("appends that expect no answer may wait longer, unless an awaited append to %s waits with them", async (_, later) => {
+  const shard = new OverflowingShard()
+  let isUnawaited = () => false
+  const writers = new PartitionWriters((_topic, _partition, given) => {
+    isUnawaited = given
+    return Effect.succeed(shard as unknown as Shard)
+  }, Effect.runSync)
+
+  writers.appendUnawaited(topic, 0, [record], () => {})
+  expect(isUnawaited()).toBe(true)
+  let isAnswered = false
+  writers.append(later, 0, [record], () => (isAnswered = true))
+  expect(isUnawaited()).toBe(false)
+  for (; !isAnswered; shard.commit()) await endOfTick()
+  writers.appendUnawaited(later, 0, [record], () => {})
+  expect(isUnawaited()).toBe(true)
+})

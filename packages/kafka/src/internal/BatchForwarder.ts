@@ -5,8 +5,6 @@
  * Invariant: while a partition has batches under way, its later ones must be forwarded too, even by its leader, or they would overtake.
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
-import { groupOf, isOffline } from "@effectmq/metadata/core/Groups"
-import { Metadata } from "@effectmq/metadata/Metadata"
 import { finishBeforeStop } from "@effectmq/network/finishBeforeStop"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchRecordCount, setPartitionLeaderEpoch, validateBatch } from "@effectmq/schemas/record/RecordBatch"
@@ -84,12 +82,10 @@ export class BatchForwarder {
 export const makeBatchForwarder = Effect.gen(function* () {
   const partitions = yield* topicPartitions
   if (partitions === allLocal || (yield* ClusterContext).isStandalone) return undefined
-  const metadata = yield* Metadata
-  const reaches = (topic: Topic, index: number): boolean => {
-    const group = groupOf(metadata.image(), topic.owners?.[index])
-    return group !== undefined && !isOffline(metadata.image(), group)
-  }
-  const forwarder = new BatchForwarder((topic, index) => partitions.appender(topic, index), reaches)
+  const reaches = (topic: Topic, index: number): boolean => partitions.isOffline?.(topic, index) !== true
+  // Waiting batches hold their connection back, so they wait longer only for a partition that can get a leader.
+  const appenderOf = (topic: Topic, index: number) => partitions.appender(topic, index, undefined, () => reaches(topic, index))
+  const forwarder = new BatchForwarder(appenderOf, reaches)
   yield* finishBeforeStop(() => forwarder.pendingCount, "Kafka batches with acks=0 may be lost, because the node stops")
   return forwarder
 })

@@ -5,7 +5,7 @@ import { randomInt } from "node:crypto"
 import { placeOf } from "../consumers/ConsumerPorts.js"
 import type { Consumers } from "../consumers/Consumers.js"
 import { type LogRecord, packRecord } from "@effectmq/topics/LogRecord"
-import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
+import type { Appended, PartitionWriters } from "@effectmq/topics/PartitionWriters"
 import { RecordDraft } from "@effectmq/messaging/pipeline/RecordDraft"
 import type { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
@@ -29,6 +29,8 @@ export interface Sending {
   readonly messages: ReadonlyArray<Message>
   /** Of the bodies that came compressed: the memory budget has only counted the request. */
   readonly unpackedBytes: number
+  /** The client expects no answer. */
+  readonly isOneWay?: boolean
   /** Who is asked about a transaction. */
   producer(): string
 }
@@ -118,10 +120,11 @@ export class Sender {
     const store = () => {
       const [first] = records
       if (first === undefined) return done({ offset: 0 })
-      if (!isHeld)
-        return this.parts.writers.append(topic, partition, records, (error, offset) =>
-          done(error ? sendRefusalOf(error) : { offset })
-        )
+      if (!isHeld) {
+        const appended: Appended = (error, offset) => done(error ? sendRefusalOf(error) : { offset })
+        if (sending.isOneWay === true) return this.parts.writers.appendUnawaited(topic, partition, records, appended)
+        return this.parts.writers.append(topic, partition, records, appended)
+      }
       const held = isTransaction
         ? this.hold(client, topic, partition, first, nowMs + transactionMsMax, { producer: sending.producer(), isNew: true })
         : this.hold(client, topic, partition, first, dueMs, { owner: ownerOf(client), isNew: true })

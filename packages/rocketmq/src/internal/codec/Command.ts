@@ -20,6 +20,8 @@ export interface Command {
 
 export const commandFlag = { response: 1, oneWay: 2 } as const
 
+export const isOneWay = ({ flag }: Command): boolean => (flag & commandFlag.oneWay) !== 0
+
 export class MalformedCommand extends Error {}
 
 const headerBytesMax = 256 * 1024

@@ -18,6 +18,7 @@ import { type Client, checkClientId, ConnectionClients, signatureOf } from "../C
 import {
   type Command,
   commandFlag,
+  isOneWay,
   decodeCommand,
   fieldText,
   MalformedCommand,
@@ -67,8 +68,6 @@ const usualBacklogBytesMax = 32 * 1024 * 1024
 const requestBytesMin = 1024
 
 const isSend = (code: number): boolean => code === sendCode.short || code === sendCode.batch || code === sendCode.long
-
-const isOneWay = ({ flag }: Command): boolean => (flag & commandFlag.oneWay) !== 0
 
 const signatureIn = ({ body, fields }: Command) => {
   const keyId = fieldText(fields["AccessKey"])

@@ -9,7 +9,7 @@ import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
 import * as Effect from "effect/Effect"
 import type { OpenTransaction } from "../Clients.js"
-import type { Outgoing } from "../codec/Command.js"
+import { isOneWay, type Outgoing } from "../codec/Command.js"
 import { DeliveryWriter } from "../codec/DeliveryWriter.js"
 import { parseProperties } from "../codec/Properties.js"
 import { unpackBody } from "../codec/unpackBody.js"
@@ -108,8 +108,9 @@ export const send = (request: Request, done: (result: Outgoing | Refusal) => voi
   const isPacked = (request.integer(names.systemFlag, 0) & systemFlag.compressed) !== 0
   const unpackedBytes = isPacked ? messages.reduce((sum, { body }) => sum + body.length, 0) : 0
   const sendTo = (target: Topic, at: number) =>
-    broker.sender.send({ client, topic: target, partition: at, messages, unpackedBytes, producer }, (sent) =>
-      done(sent instanceof Refusal ? sent : sentResponse(request, partition, messages, sent))
+    broker.sender.send(
+      { client, topic: target, partition: at, messages, unpackedBytes, producer, isOneWay: isOneWay(command) },
+      (sent) => done(sent instanceof Refusal ? sent : sentResponse(request, partition, messages, sent))
     )
   const group = groupOfRetryTopic(topic.name)
   const [first] = messages
