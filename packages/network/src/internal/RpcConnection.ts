@@ -134,6 +134,8 @@ export const makeRpcConnection = (
         closed = true
         problem = noMore
         gate?.link.close("no more calls")
+        // A fiber that is interrupted before its first step runs no exit handler, so `settle` may not have run.
+        if (connecting !== undefined) Deferred.unsafeDone(connecting, Exit.fail(unreachable()))
       })
     )
 
