@@ -15,11 +15,11 @@ import { keysFolder } from "@effectmq/storage/encryption/Keyring"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import { markAsCopy } from "@effectmq/storage/tier/TierWriters"
-import type { PlatformError } from "@effect/platform/Error"
 import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
+import { syncFolder, syncFoldersOf } from "./DurableNames.js"
 import { processFolder } from "./ProcessPart.js"
 import { type RestoredMetadata, readMetadata, restoreInto } from "./RestoreMetadata.js"
 import { StartError, startErrorOf } from "./StartError.js"
@@ -31,7 +31,7 @@ const marker = "restoring"
 const kept = /^(shards|rocksdb|process-\d+|raft\.sqlite.*|metadata\.sqlite)$/
 
 const failed = (message: string, cause?: unknown) => new StartError({ message, cause })
-const told = (what: string) => (cause: PlatformError) => failed(`${what}: ${cause.message}`, cause)
+const told = (what: string) => (cause: { readonly message: string }) => failed(`${what}: ${cause.message}`, cause)
 
 /** Fails where a restore into the data directory has not come to its end. */
 export const refuseHalfRestored = (dataDir: string): Effect.Effect<void, StartError, FileSystem.FileSystem> =>
@@ -87,10 +87,10 @@ const copyChecked = (from: string, to: string, { bytes, crc32c: wanted }: Backup
 const restoreEngines = (from: string, to: string) =>
   Effect.gen(function* () {
     const { files, problems = [] } = yield* contentsOf(from)
-    for (const file of files) {
-      if (file.path.includes("/") && !file.path.includes(".."))
-        yield* copyChecked(join(from, file.path), join(to, file.path), file)
-    }
+    const copied = files.filter(({ path }) => path.includes("/") && !path.includes(".."))
+    for (const file of copied) yield* copyChecked(join(from, file.path), join(to, file.path), file)
+    const paths = copied.map(({ path }) => path)
+    if (paths.length > 0) yield* Effect.mapError(syncFoldersOf(to, paths), told(to))
     const directory = join(to, backupNames.shards)
     const shardIds = yield* Effect.tap(ShardEngine, forgetLogNames).pipe(
       Effect.flatMap((engine) => engine.list),
@@ -150,6 +150,8 @@ export const restoreBackup = (
       yield* Effect.fail(failed(`${dataDir} already contains data (${present.join(", ")}): use an empty --data-dir`))
     }
     yield* Effect.mapError(files.writeFileString(begun, `${resolve(directory)}\n`), told(begun))
+    const syncDataDir = Effect.mapError(syncFolder(dataDir), told(dataDir))
+    yield* syncDataDir
     for (const name of present) yield* Effect.mapError(files.remove(join(dataDir, name), { recursive: true }), told(name))
     // It would say that the restored data have the current key.
     yield* Effect.ignore(files.remove(join(dataDir, keysFolder, "rewritten")))
@@ -161,6 +163,8 @@ export const restoreBackup = (
       problems.push(...(yield* restoreEngines(join(directory, processFolder(index)), join(dataDir, processFolder(index)))))
     }
     const restored = yield* restoreInto(resolved, join(directory, backupNames.metadata), { withMessages: true })
+    yield* syncDataDir
     yield* Effect.mapError(files.remove(begun), told(begun))
+    yield* syncDataDir
     return { ...restored, madeAtMs: contents.madeAtMs, processes, problems, warnings: contents.warnings }
   }).pipe(Effect.scoped)

@@ -29,10 +29,12 @@ const formatByExtension: Readonly<Record<string, ExportFormat>> = {
 const save = (content: ReadableStream<Uint8Array>, file: string) =>
   Effect.gen(function* () {
     const files = yield* FileSystem.FileSystem
+    const { renameDurably } = yield* Effect.promise(() => import("@effectmq/server/DurableNames"))
     const partial = `${file}.partial`
     const brokeOff = () => failed("the export was aborted: see the broker's log")
     return yield* Stream.run(Stream.fromReadableStream({ evaluate: () => content, onError: brokeOff }), files.sink(partial)).pipe(
-      Effect.zipRight(files.rename(partial, file)),
+      Effect.zipRight(Effect.scoped(Effect.flatMap(files.open(partial, { flag: "r+" }), ({ sync }) => sync))),
+      Effect.zipRight(renameDurably(partial, file)),
       Effect.zipRight(Effect.map(files.stat(file), ({ size }) => Number(size))),
       Effect.mapError((error) => (error instanceof CliFailure ? error : failed(`${file} cannot be written: ${error.message}`))),
       Effect.onError(() => Effect.ignore(files.remove(partial)))

@@ -8,7 +8,7 @@ import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { incompleteBackup, printWarnings, problemsIn } from "../backupProblems.js"
-import { failed } from "../CliFailure.js"
+import { CliFailure, failed } from "../CliFailure.js"
 import { done } from "../Output.js"
 import { unpack } from "../unpackArchive.js"
 import { cutOff, type NodeArchive } from "./backupArchives.js"
@@ -70,14 +70,18 @@ export const backUpToDirectory = (directory: string, archives: ReadonlyArray<Nod
     const target = resolve(directory)
     if (yield* Effect.orElseSucceed(files.exists(target), () => false))
       return yield* failed(`${target} already exists: choose a new directory`)
+    const { renameDurably, syncFoldersOf } = yield* Effect.promise(() => import("@effectmq/server/DurableNames"))
     // The directory gets its final name only when the backup is complete.
     const unfinished = `${target}.unfinished`
     const remove = Effect.ignore(files.remove(unfinished, { recursive: true, force: true }))
     yield* remove
     const { problems, size, warnings } = yield* writeArchives(unfinished, archives).pipe(
+      Effect.zipLeft(
+        Effect.flatMap(files.readDirectory(unfinished, { recursive: true }), (paths) => syncFoldersOf(unfinished, paths))
+      ),
       Effect.onError(() => remove),
-      Effect.zipLeft(files.rename(unfinished, target)),
-      Effect.mapError((error) => (error._tag === "CliFailure" ? error : failed(`${target} cannot be written: ${error.message}`)))
+      Effect.zipLeft(renameDurably(unfinished, target)),
+      Effect.mapError((error) => (error instanceof CliFailure ? error : failed(`${target} cannot be written: ${error.message}`)))
     )
     printWarnings(warnings)
     if (problems.length > 0) return yield* failed(incompleteBackup(target, problems))
