@@ -91,12 +91,14 @@ export const startSource = async (configs: Readonly<Record<string, string>> = {}
       const end = leaderEpoch === log.leaderEpoch ? endOffset() : log.epochEndOffset
       return { topics: [{ topic: "orders", partitions: [{ leaderEpoch, endOffset: end, ...log.epochAnswer }] }] }
     },
-    Fetch: ({ topics }) => {
+    Fetch: ({ maxBytes, topics }) => {
       const [{ fetchOffset }] = topics[0].partitions
       const isInRange = fetchOffset >= log.startOffset && fetchOffset <= endOffset()
       const until = fetchOffset < log.segmentEndOffset ? log.segmentEndOffset : endOffset()
       const isWanted = (batch: Buffer) => batchEndOffset(batch) > fetchOffset && batchEndOffset(batch) <= until
-      const records = isInRange && log.emptyAnswersLeft-- <= 0 ? log.batches.filter(isWanted) : []
+      let sizeBytes = 0
+      const fits = (batch: Buffer, index: number) => (sizeBytes += batch.length) <= maxBytes || index === 0
+      const records = isInRange && log.emptyAnswersLeft-- <= 0 ? log.batches.filter(isWanted).filter(fits) : []
       const ends = {
         highWatermark: endOffset(),
         lastStableOffset: endOffset(),

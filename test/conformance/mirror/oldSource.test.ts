@@ -71,10 +71,18 @@ it("copies offsets in the billions from Kafka 2.1, waits at a damaged batch, and
   await reaches(base + 36)
   expect((await target.read("orders", 0)).committedOffsets.slice(14).map((offset) => offset - base)).toEqual([31, 32, 33])
 
-  // The gap cannot end two transactions whose producers both write again.
+  // They may lie a megabyte further.
   log.batches.push(within(base + 36, 1), within(base + 39, 2))
   await reaches(base + 42)
-  log.batches.splice(-2, 2, within(base + 43, 1), within(base + 46, 2))
+  log.segmentEndOffset = base + 44
+  const between = Array.from({ length: 100 }, (_, at) => batchAt(base + 43 + at, { records: [["large", 10_000, Date.now()]] }))
+  log.batches.splice(-2, 2, ...between, commitAt(base + 143, 1), commitAt(base + 144, 2))
+  await reaches(base + 145)
+
+  // The gap cannot end two transactions whose producers both write again.
+  log.batches.push(within(base + 145, 1), within(base + 148, 2))
+  await reaches(base + 151)
+  log.batches.splice(-2, 2, within(base + 152, 1), within(base + 155, 2))
   await target.shows("old", /compacted away the markers of transactions/)
 })
 

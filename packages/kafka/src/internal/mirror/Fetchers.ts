@@ -46,6 +46,8 @@ const responseBytesMax = 8 * mebibyte
 const partitionBytesMax = 4 * mebibyte
 /** For the fetches that only look for the records of an open transaction. */
 const probeBytesMax = 16 * 1024
+/** All reads ahead of a partition together stay within `partitionBytesMax`, unless single batches are larger. */
+const aheadBytesMax = 256 * 1024
 const verifyBytesMax = mebibyte
 const waitMs = 500
 /** A verification shares its broker's connection, and its requests queue behind a fetch that waits. */
@@ -325,10 +327,10 @@ export class Fetchers {
     copy.isVerifying = false
   }
 
-  private sourceLogOf(wanted: Wanted, connection: SourceConnection, maxBytes: number): SourceLog {
+  private sourceLogOf(wanted: Wanted, connection: SourceConnection, readBytesMax: number): SourceLog {
     const { context } = this
     const { partition } = wanted.copy
-    const read = async (fetchOffset: number) => {
+    const read = async (fetchOffset: number, maxBytes: number) => {
       for (let count = 1; ; count++) {
         if (!context.isCopying || partition.isClosed) throw new Error("the partition is not copied here any more")
         const askedAtMs = performance.now()
@@ -346,7 +348,8 @@ export class Fetchers {
     }
     const name = { topic: partition.topic.name, partition: partition.index }
     return {
-      read,
+      read: (offset) => read(offset, readBytesMax),
+      readAhead: (offset) => read(offset, aheadBytesMax),
       outputIdsOf: (batches) => readOutputIds(context, connection, partition, batches),
       epochEndOf: (leaderEpoch) => epochEndOf(connection, name, { leaderEpoch, currentLeaderEpoch: wanted.leaderEpoch })
     }

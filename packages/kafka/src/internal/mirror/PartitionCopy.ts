@@ -39,6 +39,8 @@ export interface FetchedPartition {
 /** The source's partition, over the connection of the last fetch. */
 export interface SourceLog {
   readonly read: LogReader
+  /** As `read`, with larger responses. */
+  readonly readAhead: LogReader
   /** Returns undefined if the source does not say where the epoch ends. */
   epochEndOf(epoch: number): Promise<EpochEnd | undefined>
   /** See `readOutputIds`. */
@@ -281,8 +283,11 @@ export class PartitionCopy {
       this.hasRecords(source, producerId, Math.max(firstOffset, fetched.logStartOffset))
     )
     if (dense === undefined) {
-      const ahead = readsAheadLeft > 0 && reached < fetched.highWatermark ? (await source.read(reached)).batches : []
-      const later = ahead.filter((batch) => batchBaseOffset(batch) >= reached).map((batch) => Buffer.from(batch))
+      const ahead = readsAheadLeft > 0 && reached < fetched.highWatermark ? (await source.readAhead(reached)).batches : []
+      // `SourceSwitches` has checked only the records that the source had at the time of the fetch.
+      const later = ahead
+        .filter((batch) => batchBaseOffset(batch) >= reached && batchEndOffset(batch) <= fetched.highWatermark)
+        .map((batch) => Buffer.from(batch))
       const laterEnd = later.length === 0 ? reached : batchEndOffset(later[later.length - 1])
       if (laterEnd === reached || laterEnd - localEnd > gapOffsetsMax)
         throw new Diverged(`the source has compacted away the markers of transactions that are open at offset ${localEnd}`)
