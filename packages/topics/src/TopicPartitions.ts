@@ -262,7 +262,7 @@ const make = Effect.gen(function* () {
       let mayBeStored = false
       const sinceMs = performance.now()
       let awaitedSinceMs = sinceMs
-      // An append that is awaited may join later, and gets its whole time.
+      // An append that is awaited may join later, and gets its own time, up to the end of the longer wait.
       const hasTimeLeft = () => {
         if (isUnawaited()) awaitedSinceMs = performance.now()
         return performance.now() < Math.min(awaitedSinceMs + offlineMsMax, sinceMs + unawaitedMsMax)

@@ -7,7 +7,7 @@ import type { MirrorView } from "./Mirrors.js"
 const remedies: ReadonlyArray<readonly [RegExp, string]> = [
   [
     /cannot be decided/,
-    "If you know that the source was neither restored nor truncated, resume the topic. Otherwise fail over, or delete the topic here to copy it anew."
+    "If you know that the source was neither restored nor truncated, resume the topic. Otherwise delete the topic here to copy it anew, or fail over, which ends the mirror for all its topics."
   ],
   [/is now the cluster/, "The address leads to another cluster. Correct it, or fail over to keep the copied records."],
   [/\$\{(env|file):/, "Provide this secret on every node, in the file or the variable that the reference names."],
@@ -74,7 +74,8 @@ export interface AdvisedProblem {
 
 export const advised = (problem: string): AdvisedProblem => ({ problem, remedy: remedyFor(problem) })
 
-const ofStoppedTopic = "The topic no longer follows its source. Fail over to keep its records, or delete it here to copy it anew."
+const ofStoppedTopic =
+  "The topic no longer follows its source. Delete it here to copy it anew. To keep its records, fail over, which ends the mirror for all its topics."
 
 /** The problems and warnings of a mirror and of its topics. */
 export const problemsOfMirror = ({ problems, topics, warnings }: MirrorView): ReadonlyArray<AdvisedProblem> => [
