@@ -333,7 +333,10 @@ describe.skipIf(isStandIn || isGuest)("AMQP 1.0", () => {
       Wire.frame("disposition", { role: true, first: 0, last: 5, state: outcomes.failed() }),
       Wire.frame("detach", { handle: 1 })
     ]
-    for (let seed = 1; seed <= (isFull ? 5000 : 150); seed++) {
+    const seeds = isFull ? 5000 : 150
+    const orderlyClose = hex("00531845")
+    let completedCount = 0
+    for (let seed = 1; seed <= seeds; seed++) {
       const random = new SeededRandom(seed)
       const wire = Wire.begin(broker.amqpPort)
       const changed = conversation.map((one) => Buffer.from(one))
@@ -343,10 +346,14 @@ describe.skipIf(isStandIn || isGuest)("AMQP 1.0", () => {
           ? random.int(0, 255)
           : random.pick([0, 0x40, 0x41, 0x45, 0xa1, 0xc0, 0xff])
       }
-      wire.socket.removeAllListeners("data").resume()
-      wire.socket.write(Buffer.concat([...changed, Wire.frame("close", {})]))
+      const answers: Array<Buffer> = []
+      wire.socket.removeAllListeners("data").on("data", (chunk) => answers.push(chunk))
+      // After an orderly close, the broker waits for the client to end the stream.
+      wire.socket.end(Buffer.concat([...changed, Wire.frame("close", {})]))
       await new Promise((resolve) => wire.socket.on("close", resolve))
+      if (Buffer.concat(answers).subarray(-orderlyClose.length).equals(orderlyClose)) completedCount++
     }
+    expect(completedCount).toBeGreaterThan(seeds / 10)
     expect(log.filter((line) => /"level":"(error|fatal)"/i.test(line))).toEqual([])
     await within(async ({ name, wire }) => void (await fill(wire, name, "alive")))
   })
