@@ -160,7 +160,7 @@ export class Merger {
   }
 
   private isFailing(shard: ObjectShard): boolean {
-    if (shard.doubtfulRuns.length > 0 || shard.renewalFault !== undefined) return true
+    if (shard.doubtfulChanges.length > 0 || shard.renewalFault !== undefined) return true
     const failedAtMs = this.failedAtMsByShard.get(shard)
     return failedAtMs !== undefined && Math.abs(this.log.nowMs() - failedAtMs) < retryAfterMs
   }

@@ -23,7 +23,7 @@ import { EndedLogs, putSeal } from "./LogRecovery.js"
 import { firstManifest, inheritedManifest, type Manifest, readManifest, withKeyGeneration, writeManifest } from "./Manifest.js"
 import type { ObjectLogOptions, Sharing } from "./ObjectLogOptions.js"
 import { isOfLog, logObject, manifestKey, objectKey } from "./ObjectNames.js"
-import { ObjectShard, type ShardHost } from "./ObjectShard.js"
+import { ObjectShard, type RunChange, type ShardHost } from "./ObjectShard.js"
 import { type RenewalHost, Renewals } from "./Renewals.js"
 import { reopenWaitMs } from "./reopenWait.js"
 import type { Run } from "./Run.js"
@@ -41,11 +41,9 @@ export interface ObjectLogHooks {
 }
 
 /** The result of a merge, a compaction or a key rotation. Its objects are stored. */
-export interface Replacement {
+export interface Replacement extends RunChange {
   /** The log in whose name the objects were written. */
   readonly logName: string
-  readonly sources: ReadonlyArray<Run>
-  readonly outputs: ReadonlyArray<Run>
   readonly cleanEnd?: number | undefined
 }
 
@@ -335,42 +333,43 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     }
   }
 
-  /** Stores the shard's next manifest. Returns false if `next` gives none, or if another owner has the shard by now. */
-  store(shard: ObjectShard, next: () => Manifest | undefined, whenStored?: () => void): Promise<boolean> {
+  /** Stores the shard's next manifest, which includes `changes`. Returns false if `next` gives none, or if another owner has the shard by now. */
+  store(shard: ObjectShard, next: () => Manifest | undefined, changes: ReadonlyArray<RunChange> = []): Promise<boolean> {
     return shard.turns.take(async () => {
-      if (!(await storeManifest(this.calls, shard, next))) return false
+      const included = [...shard.doubtfulChanges, ...changes]
+      try {
+        if (!(await storeManifest(this.calls, shard, next))) return false
+      } catch (error) {
+        shard.doubtfulChanges = included
+        throw error
+      }
       // No earlier manifest can arrive after this one.
-      this.release(shard, shard.doubtfulRuns)
-      shard.doubtfulRuns = []
-      whenStored?.()
+      shard.doubtfulChanges = []
+      for (const { sources, outputs } of included) shard.replace(sources, outputs)
       return true
     })
   }
 
   /** Stores a manifest if the outcome of the last one is unknown. Nothing is uploaded for the shard until that has succeeded. */
   async resolveDoubt(shard: ObjectShard): Promise<void> {
-    if (shard.doubtfulRuns.length > 0) await this.store(shard, () => shard.nextManifest())
+    if (shard.doubtfulChanges.length > 0) await this.store(shard, () => shard.nextManifest())
   }
 
   /** Gives a shard new runs in place of old ones. Returns false, and releases the new runs, if the shard may not be changed any more. */
   async replace(shard: ObjectShard, { logName, sources, outputs, cleanEnd }: Replacement): Promise<boolean> {
     const isAllowed = () => this.writer.log === logName && this.mayChange(shard)
-    const apply = () => shard.replace(sources, outputs)
     const isShared = outputs.length > 0 && isOfLog(outputs[0].object)
     if (isShared && sources[0].firstOffset >= shard.manifestEnd && isAllowed()) {
       // The next checkpoint records the change. The sources are kept until then.
       this.ledger.hasSharedRuns = true
-      apply()
+      shard.replace(sources, outputs)
       return true
     }
     const { endOffset } = sources[sources.length - 1]
-    const changes = () => ({ runs: shard.replaced(sources, outputs), endOffset, cleanEnd: cleanEnd ?? shard.cleanEnd })
-    try {
-      if (await this.store(shard, () => (isAllowed() ? shard.nextManifest(changes()) : undefined), apply)) return true
-    } catch (error) {
-      shard.doubtfulRuns = [...shard.doubtfulRuns, ...outputs]
-      throw error
-    }
+    const changes = [{ sources, outputs }]
+    const next = () =>
+      isAllowed() ? shard.nextManifest({ endOffset, cleanEnd: cleanEnd ?? shard.cleanEnd }, changes) : undefined
+    if (await this.store(shard, next, changes)) return true
     this.release(shard, outputs)
     return false
   }
@@ -391,7 +390,8 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
     if (!isOwned) this.wantSweep()
     if (shard === undefined || this.removing.get(name) !== shard) return
     this.removing.delete(name)
-    const shared = [...shard.runs, ...shard.doubtfulRuns].filter(({ object }) => isOfLog(object))
+    const doubtfulRuns = shard.doubtfulChanges.flatMap(({ outputs }) => outputs)
+    const shared = [...shard.runs, ...doubtfulRuns].filter(({ object }) => isOfLog(object))
     this.release(shard, shared)
   }
 

@@ -7,6 +7,8 @@
  * - A new owner takes the runs before the manifest's end from the manifest, and the others from the checkpoint and the log. So no run may
  *   cross the end of a manifest that may be the stored one: runs before `manifestEnd` are replaced only together with the manifest, and a
  *   shared run always ends where one of its sources ended.
+ * - A run that one manifest has dropped is in no later manifest, even if the outcome of the first is unknown. Another node's sweep may have
+ *   read the first, and deleted the run's object.
  */
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -50,6 +52,21 @@ export interface ShardHost {
 
 const isLoose = ({ object }: Run): boolean => isOfLog(object)
 
+/** New runs that take the place of consecutive runs. */
+export interface RunChange {
+  readonly sources: ReadonlyArray<Run>
+  readonly outputs: ReadonlyArray<Run>
+}
+
+/** Trimming may have removed the first of the sources, or all of them. */
+const withChange = (runs: Array<Run>, { sources, outputs }: RunChange): Array<Run> => {
+  const gone = new Set(sources)
+  const at = runs.findIndex((run) => gone.has(run))
+  if (at < 0) return runs
+  const needed = outputs.filter(({ endOffset }) => endOffset > runs[at].firstOffset)
+  return [...runs.slice(0, at), ...needed, ...runs.slice(at).filter((run) => !gone.has(run))]
+}
+
 export class ObjectShard extends BaseShard implements Shard {
   runs: Array<Run>
   /** Another node may have taken it over: it is left alone until it is opened again. */
@@ -70,8 +87,8 @@ export class ObjectShard extends BaseShard implements Shard {
   hasLooseRuns: boolean
   /** The highest end offset of all manifests that this owner has tried to store. */
   manifestEnd: number
-  /** New runs that a manifest with an unknown outcome lists. Their objects are kept until another manifest is stored. */
-  doubtfulRuns: ReadonlyArray<Run> = []
+  /** The changes of manifests with an unknown outcome. Every later manifest repeats them, and `runs` gets them once one is stored. */
+  doubtfulChanges: ReadonlyArray<RunChange> = []
   /** Manifests of a shard are written one after another. */
   readonly turns = new Turns()
   /** When the last compaction began. */
@@ -243,18 +260,9 @@ export class ObjectShard extends BaseShard implements Shard {
     return runs.every((run, index) => this.runs[first + index] === run)
   }
 
-  /** The runs, with `by` in place of the consecutive runs `old`. Trimming may have removed the first of those, or all of them. */
-  replaced(old: ReadonlyArray<Run>, by: ReadonlyArray<Run>): Array<Run> {
-    const gone = new Set(old)
-    const at = this.runs.findIndex((run) => gone.has(run))
-    if (at < 0) return this.runs
-    const needed = by.filter(({ endOffset }) => endOffset > this.runs[at].firstOffset)
-    return [...this.runs.slice(0, at), ...needed, ...this.runs.slice(at).filter((run) => !gone.has(run))]
-  }
-
   replace(old: ReadonlyArray<Run>, by: ReadonlyArray<Run>): void {
     const candidates = [...this.runs, ...by]
-    this.runs = this.replaced(old, by)
+    this.runs = withChange(this.runs, { sources: old, outputs: by })
     this.hasLooseRuns = this.runs.some(isLoose)
     this.bytes = totalBytes(this.runs)
     const kept = new Set(this.runs)
@@ -270,9 +278,10 @@ export class ObjectShard extends BaseShard implements Shard {
   }
 
   /** The next manifest. It lists no more runs than it has to, because a merge of listed runs needs another manifest. */
-  nextManifest(changes: Partial<Manifest> = {}): Manifest {
+  nextManifest(changes: Partial<Omit<Manifest, "runs">> = {}, runChanges: ReadonlyArray<RunChange> = []): Manifest {
     const { manifest } = this
-    const { runs = this.runs, endOffset = 0 } = changes
+    const { endOffset = 0 } = changes
+    const runs = [...this.doubtfulChanges, ...runChanges].reduce(withChange, this.runs)
     this.manifestEnd = Math.max(this.manifestEnd, endOffset)
     const next = {
       ...manifest,

@@ -49,7 +49,9 @@ export class Upkeep {
     this.merger = new Merger(log)
   }
 
-  private readonly reserve: Reserve = (shard, run) => this.turns.take(() => this.merger.reserve(shard, run))
+  /** A doubtful change would replace runs behind the task's back, so it is completed first. */
+  private readonly reserve: Reserve = (shard, run) =>
+    this.turns.take(() => this.merger.reserve(shard, () => this.log.resolveDoubt(shard).then(run)))
 
   private committedEnds(): ReadonlyMap<ObjectShard, number> {
     return new Map([...this.log.shardsByName.values()].map((shard) => [shard, shard.committedOffset()]))
@@ -65,7 +67,7 @@ export class Upkeep {
   /** Stores a manifest for each shard whose last one has an unknown outcome. Throws the first error after it has tried them all. */
   readonly resolveDoubts = async (): Promise<void> => {
     const { log } = this
-    const shards = [...log.shardsByName.values()].filter((shard) => shard.doubtfulRuns.length > 0 && log.mayChange(shard))
+    const shards = [...log.shardsByName.values()].filter((shard) => shard.doubtfulChanges.length > 0 && log.mayChange(shard))
     const errors: Array<unknown> = []
     await inParallel(shards, manifestsAtOnce, (shard) => log.resolveDoubt(shard).catch((error) => errors.push(error)))
     if (errors.length > 0) throw errors[0]
@@ -209,7 +211,6 @@ export class Upkeep {
 
   private async compactIfDue(shard: ObjectShard, which: "due" | "all"): Promise<void> {
     if ((await dueCompactionEnd(shard, sized(shard.runs), which, this.now())) === undefined) return
-    await this.log.resolveDoubt(shard)
     const startOffset = shard.startOffset()
     await this.reserve(shard, () => this.compact(shard, which)).catch((error) => {
       // Retention or a removal may have deleted a source meanwhile.

@@ -91,7 +91,7 @@ const writeShared = async (log: ObjectLog, jobs: ReadonlyArray<Job>, input: Step
 export const mergeStep = async (log: ObjectLog, planned: ReadonlyArray<Job>, level: number): Promise<StepResult> => {
   const { logName } = log
   const errorByShard = new Map<ObjectShard, unknown>()
-  const mayUpload = (shard: ObjectShard) => shard.doubtfulRuns.length === 0 && !errorByShard.has(shard)
+  const mayUpload = (shard: ObjectShard) => shard.doubtfulChanges.length === 0 && !errorByShard.has(shard)
   const finish: Finish = async ({ shard, sources }, replacing) => {
     try {
       if (await replacing) log.blocks.forget(shard.id, sources)
