@@ -5,14 +5,27 @@
  * which gives up after `stepsMax` steps. The most common patterns are tested without either, because loading RE2 takes one long turn.
  */
 import { backtrack } from "./internal/backtrack.js"
-import { compileLinear, type Groups } from "./internal/compileLinear.js"
+import { compileLinear, type Groups, written } from "./internal/compileLinear.js"
 import { parsePattern } from "./internal/patternLibraries.js"
+import { expandsTooFar, expansionProblem, patternLengthMax } from "./PatternSize.js"
 
 /** A few milliseconds. */
 export const stepsMax = 100_000
 
 /** A literal text, perhaps with `^` before it and `$` or `.*` after it. JavaScript's own engine has nothing to backtrack over in it. */
 const literalPattern = /^\^?(?:[\w\-/:@ ]|\\[./-]){0,255}(?:\$|\.\*)?$/
+
+/** Why an expression is too large to accept as new input; undefined where it is not. Stored expressions are not checked. */
+export const patternSizeProblem = (source: string, lengthMax = patternLengthMax): string | undefined => {
+  if (source.length > lengthMax) return `it has more than ${lengthMax} characters`
+  if (!/\{\d/.test(source)) return undefined
+  try {
+    return expandsTooFar(written(parsePattern(source))) ? expansionProblem : undefined
+  } catch {
+    // The expression is invalid or needs backtracking, so RE2 never expands it.
+    return undefined
+  }
+}
 
 let hasCompiledAny = false
 

@@ -18,6 +18,8 @@ import { ValidityClock } from "@effectmq/security/core/ValidityClock"
 import { rolesOf } from "@effectmq/security/Roles"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as HttpRouter from "@effect/platform/HttpRouter"
+import { limits } from "@effectmq/metadata/core/limits"
+import { patternSizeProblem } from "@effectmq/security/Pattern"
 import * as Effect from "effect/Effect"
 import { handle } from "../http/handle.js"
 import { noSuchRole } from "./RolesResource.js"
@@ -47,8 +49,16 @@ const wordsOf = ({ action, effect, validity, who, ...target }: PutAclBody): stri
   return `${effect} ${action} ${aclTarget(target)}${whom === "" ? "" : ` for ${whom}`}${validity === undefined ? "" : `, ${validityText(validity)}`}`
 }
 
+const checkPatternSizes = Effect.fnUntraced(function* (rule: Pick<AclRule, "names" | "keys">) {
+  for (const field of ["names", "keys"] as const) {
+    const problem = patternSizeProblem(rule[field] ?? "", limits.textLengthMax)
+    if (problem !== undefined) return yield* badRequest(`${field} is refused: ${problem}`)
+  }
+})
+
 const putRule = (tenantId: string, id: string | undefined, wished: typeof PutAclBody.Type) =>
   Effect.gen(function* () {
+    yield* checkPatternSizes(wished)
     const { role } = wished.who
     const metadata = yield* Metadata
     const acl = () => aclOf(metadata.image(), tenantId)
@@ -120,6 +130,7 @@ const tryRule = handle(coreRoutes, "POST /acl/try/rule", function* (request) {
   const image = (yield* Metadata).image()
   const acl = aclOf(image, tenantId)
   const rule: AclRule = { tenant: tenantId, id: id ?? "tried", position: position ?? positionIn(acl, id, "last"), ...wished }
+  yield* checkPatternSizes(rule)
   const refused = ruleError(image, rule)
   if (refused !== undefined) return yield* Effect.fail(ofMetadata(refused))
   const isSuperuser = (name: string) => userOf(image, tenantId, name)?.superuser === true

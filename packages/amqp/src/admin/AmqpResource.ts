@@ -9,7 +9,7 @@ import { tableToJson } from "../amqp091/codec/JsonTable.js"
 import { policyKind } from "../Definitions.js"
 import type { Binding } from "../exchanges/Binding.js"
 import type { Exchange } from "../exchanges/Exchange.js"
-import { isSamePolicy } from "../hosts/Policies.js"
+import { checkPolicy, isSamePolicy } from "../hosts/Policies.js"
 import type { HostedQueue, Topology } from "../exchanges/Topology.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import type { AmqpExchangeSummary, AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
@@ -259,6 +259,8 @@ const putPolicy = (isOperator: boolean) => (request: RouteRequest<"PUT /amqp/pol
       const problem = yield* policyProblem(key, field)
       if (problem !== undefined) return yield* preconditionFailed(`policy '${name}': ${problem}`)
     }
+    // The checks after this one compile the pattern.
+    yield* attempt(() => checkPolicy(policy))
     yield* checkPolicyRetention(vhost, policy, policy)
     yield* checkPolicyTargets(vhost, policy, policy)
     yield* asked((done) => vhost.putPolicy(policy, done))

@@ -38,6 +38,7 @@ import type * as Details from "@effectmq/schemas/admin/AmqpDetails"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
+import { patternSizeProblem } from "@effectmq/security/Pattern"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import { changeAccounts, ruleSteps } from "./internal/changeAccounts.js"
@@ -269,6 +270,8 @@ const putPermission = Effect.fnUntraced(function* (request: RouteRequest<"PATCH 
   const given = yield* request.body()
   const { name } = yield* named
   for (const pattern of [...Object.values(given.permission ?? {}), given.topic?.write ?? "", given.topic?.read ?? ""]) {
+    const problem = patternSizeProblem(pattern)
+    if (problem !== undefined) return yield* badRequest(`the pattern is refused: ${problem}`)
     if (expressionOf(pattern) === undefined) return yield* badRequest(`the pattern '${pattern}' cannot be read`)
   }
   yield* readThenWrite(storePermission(tenantId, given))

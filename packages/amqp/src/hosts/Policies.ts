@@ -2,12 +2,13 @@
  * Which policy an object follows: of those whose pattern finds its name and that are for its kind, the one of the highest priority, and of equal
  * ones the first by name. Beside it there may be one of who runs the broker: of each number the lower counts then, and what else that one says.
  */
+import { limits } from "@effectmq/metadata/core/limits"
 import type { Field } from "../amqp091/codec/FieldTable.js"
 import { AmqpError } from "../amqp091/codec/ReplyCode.js"
 import { queuePolicyProblem, stricter } from "../queue/QueueArguments.js"
 import type { Policy, QueueDefinition } from "./Definitions.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"
-import { Pattern } from "@effectmq/security/Pattern"
+import { Pattern, patternSizeProblem } from "@effectmq/security/Pattern"
 
 const kindsOf = (object: QueueDefinition | ExchangeDeclaration): ReadonlyArray<Policy["appliesTo"]> => {
   if ("type" in object) return ["all", "exchanges"]
@@ -24,8 +25,10 @@ export const patternOf = (policy: Policy): Pattern | undefined => {
 
 const finds = (policy: Policy, name: string): boolean => patternOf(policy)?.test(name) === true
 
-/** @throws AmqpError where the policy could never match */
+/** @throws AmqpError where the policy could never match, or its pattern is too large */
 export const checkPolicy = ({ name, pattern }: Policy): void => {
+  const problem = patternSizeProblem(pattern, limits.textLengthMax)
+  if (problem !== undefined) throw new AmqpError("preconditionFailed", `pattern of policy '${name}': ${problem}`)
   if (Pattern.of(pattern) === undefined)
     throw new AmqpError("preconditionFailed", `pattern '${pattern}' of policy '${name}' is not a regular expression`)
 }

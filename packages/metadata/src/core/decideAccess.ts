@@ -132,12 +132,14 @@ const checkKeys = ({ action, keys, names, retain }: Pick<AclRule, "action" | "ke
 }
 
 const checkExpression = (field: string, expression: string) => {
+  const wrong = checkText(field, expression, 0)
+  if (wrong !== undefined) return wrong
   try {
     new RegExp(expression)
   } catch {
     return invalid(field, expression, "a regular expression")
   }
-  return checkText(field, expression, 0)
+  return undefined
 }
 
 /** Why there can be no such rule; undefined where there can. */

@@ -3,6 +3,7 @@
  * characters is spelled out. JavaScript matches code units and RE2 code points: surrogates are moved to a private plane, in pattern and text.
  */
 import type { AST } from "@eslint-community/regexpp"
+import { expandsTooFar } from "../PatternSize.js"
 import { codeUnitsOf } from "./codeUnits.js"
 import { compileRe2 } from "./patternLibraries.js"
 
@@ -32,7 +33,7 @@ const setOf = (node: AST.Node): string => {
 }
 
 /** @throws where RE2 has nothing like it */
-const written = (node: AST.Node): string => {
+export const written = (node: AST.Node): string => {
   switch (node.type) {
     case "Pattern":
     case "Group":
@@ -55,7 +56,9 @@ const written = (node: AST.Node): string => {
 export const compileLinear = (tree: AST.Pattern) => {
   let program: ReturnType<typeof compileRe2>
   try {
-    program = compileRe2(written(tree))
+    const source = written(tree)
+    if (expandsTooFar(source)) return undefined
+    program = compileRe2(source)
   } catch {
     return undefined
   }

@@ -2,6 +2,8 @@
  * Policies, exchanges, queues and bindings, in the order in which they need each other.
  */
 import { makePause, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
+import { limits } from "@effectmq/metadata/core/limits"
+import { patternSizeProblem } from "@effectmq/security/Pattern"
 import type { Binding } from "../../exchanges/Binding.js"
 import { tableFromJson } from "../../amqp091/codec/JsonTable.js"
 import { isIgnoredPolicyKey } from "../../hosts/Policies.js"
@@ -48,6 +50,8 @@ const putPolicy = (host: VirtualHost, policy: Policy, definition: ReturnType<typ
   const { name, pattern, priority } = policy
   const appliesTo = policy["apply-to"] || "all"
   if (!Schema.is(AmqpPolicyTarget)(appliesTo)) return Effect.fail(badRequest(`apply-to ${appliesTo} is not known`))
+  const problem = patternSizeProblem(pattern, limits.textLengthMax)
+  if (problem !== undefined) return Effect.fail(badRequest(`the pattern is refused: ${problem}`))
   if (expressionOf(pattern) === undefined) return Effect.fail(badRequest(`the pattern '${pattern}' cannot be read`))
   return asked((done) => host.putPolicy({ name, pattern, priority, appliesTo, definition, isOperator }, done))
 }

@@ -13,6 +13,7 @@ import type { RabbitDefinitions, RabbitUser } from "@effectmq/schemas/admin/Rabb
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { ownHashing, rabbitHash, verifyRabbitHash } from "@effectmq/security/core/RabbitHash"
 import { PasswordHash } from "@effectmq/security/PasswordHash"
+import { patternSizeProblem } from "@effectmq/security/Pattern"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { ManagementTag } from "@effectmq/schemas/metadata/AmqpLabels"
@@ -81,7 +82,23 @@ const importPermissions = (given: RabbitDefinitions, report: Report, tenantOf: T
       const tenant = tenantOf(vhost)
       const topics = given.topic_permissions.filter((one) => one.user === user && one.vhost === vhost)
       for (const one of topics) unused.delete(one)
-      const { allowsAll, notes, rules } = permissionRules(permission, topics, [])
+      // A refused pattern allows nothing, and the rules that deny are still stored.
+      const checked = (pattern: string): string => {
+        const problem = patternSizeProblem(pattern)
+        if (problem === undefined) return pattern
+        report.fail("permissions", nameIn(user, vhost), `a pattern is refused: ${problem}`)
+        return ""
+      }
+      const { allowsAll, notes, rules } = permissionRules(
+        {
+          ...permission,
+          configure: checked(permission.configure),
+          write: checked(permission.write),
+          read: checked(permission.read)
+        },
+        topics.map((topic) => ({ ...topic, write: checked(topic.write), read: checked(topic.read) })),
+        []
+      )
       if (!allowsAll && administrators.has(user))
         notes.push("wider here: an administrator is a superuser, and ACL rules do not apply to superusers")
       for (const note of notes) report.warn("permissions", nameIn(user, vhost), note)

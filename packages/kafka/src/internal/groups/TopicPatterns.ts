@@ -3,6 +3,7 @@
  * the topics that are new since it was last used, within the connection's work budget.
  */
 import { Cache } from "@effectmq/schemas/limits/Cache"
+import { expandsTooFar, expansionProblem } from "@effectmq/security/PatternSize"
 import * as Effect from "effect/Effect"
 import type { RE2JS } from "re2js"
 import type { Call } from "../../Api.js"
@@ -29,10 +30,14 @@ export const compilePattern = (pattern: string): Effect.Effect<RE2JS, string> =>
   pattern.length > limits.patternCharactersMax
     ? Effect.fail(`it has more than ${limits.patternCharactersMax} characters`)
     : Effect.promise(() => import("re2js")).pipe(
+        Effect.filterOrFail(
+          () => !expandsTooFar(pattern),
+          () => expansionProblem
+        ),
         Effect.tryMap({ try: ({ RE2JS }) => RE2JS.compile(pattern), catch: (error) => (error as Error).message }),
         Effect.filterOrFail(
           (expression) => expression.programSize() <= limits.patternInstructionsMax,
-          () => "its repetitions make it too large"
+          () => expansionProblem
         )
       )
 

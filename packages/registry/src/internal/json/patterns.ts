@@ -2,6 +2,7 @@
  * JSON Schema's patterns are those of ECMA-262. RE2 runs most of them, after `forRe2` has translated what it defines differently.
  * `PatternMatcher` runs those that RE2 refuses: lookaround, and counts above 1,000. Neither backtracks, and both pay for their steps.
  */
+import { expandsTooFar } from "@effectmq/security/PatternSize"
 import { foldedRangesIn, limits } from "../../limits.js"
 import { InvalidSchema } from "../../ParsedSchema.js"
 import * as libraries from "../schemaLibraries.js"
@@ -184,16 +185,30 @@ export class Pattern {
       throw new InvalidSchema(`a pattern has at most ${limits.patternLengthMax} characters`)
     // A class of Unicode is one instruction, but takes long to build.
     let instructions = source.length + 100 * (source.match(/\\p/gi)?.length ?? 0) + 10_000 * foldedRangesIn(source)
-    if (instructions <= instructionsLeft) instructions += (this.program ??= this.compile()).instructions
+    if (instructions <= instructionsLeft)
+      instructions += this.isTooLarge() ? Infinity : (this.program ??= this.compile()).instructions
     if (instructions <= instructionsLeft) return instructions
     throw new InvalidSchema(`the patterns of a schema compile to at most ${limits.patternInstructionsMax} instructions`)
+  }
+
+  private translated(): string {
+    return libraries.re2().RE2JS.translateRegExp(forRe2(this.source))
+  }
+
+  private isTooLarge(): boolean {
+    try {
+      return expandsTooFar(this.translated())
+    } catch {
+      // `compile` handles a pattern that cannot be translated.
+      return false
+    }
   }
 
   private compile(): Program {
     const { RE2JS } = libraries.re2()
     let compiled: InstanceType<typeof RE2JS>
     try {
-      compiled = RE2JS.compile(RE2JS.translateRegExp(forRe2(this.source)))
+      compiled = RE2JS.compile(this.translated())
     } catch {
       return this.compileMatcher()
     }

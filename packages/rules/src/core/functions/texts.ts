@@ -4,6 +4,7 @@
 import { foldedRangesIn } from "@effectmq/registry/limits"
 import { Decimal } from "@effectmq/registry/logical/Decimal"
 import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
+import { expandsTooFar, expansionProblem } from "@effectmq/security/PatternSize"
 import { RE2JS } from "re2js"
 import { type Builtins, builtin, type Frame, unary } from "../Frame.js"
 import { asArray, asBigInt, asInteger, asNumber, asText, fail, operandOf, toText } from "../Values.js"
@@ -21,6 +22,7 @@ const matcherOf = (pattern: unknown, text: string, frame: Frame) => {
   if (compiled === undefined) {
     if (source.length > patternLengthMax) fail(`a pattern has at most ${patternLengthMax} characters`)
     frame.charge(10_000 + 100_000 * foldedRangesIn(source))
+    if (expandsTooFar(source)) fail(`a pattern is refused: ${expansionProblem}`)
     compiled = RE2JS.compile(source)
     frame.charge(10 * compiled.programSize())
     patternsBySource.set(source, compiled, Math.max(patternBytesMin, 128 * compiled.programSize()))

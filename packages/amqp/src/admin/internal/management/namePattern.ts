@@ -4,7 +4,8 @@
  */
 import { finds, firstOf } from "@effectmq/admin/http/NamePages"
 import { type AdminError, badRequest } from "@effectmq/admin/http/AdminRequest"
-import { Pattern } from "@effectmq/security/Pattern"
+import { Pattern, patternSizeProblem } from "@effectmq/security/Pattern"
+import { patternLengthMax } from "@effectmq/security/PatternSize"
 import * as Effect from "effect/Effect"
 import { pauseOf, Steps } from "@effectmq/schemas/Ticks"
 
@@ -49,6 +50,7 @@ const translated = (one: string, isInClass: boolean): string | undefined => {
 }
 
 export const namePattern = (source: string): Pattern | undefined => {
+  if (source.length > patternLengthMax) return undefined
   let result = ""
   let isInClass = false
   for (const [one] of source.matchAll(token)) {
@@ -57,7 +59,7 @@ export const namePattern = (source: string): Pattern | undefined => {
     result += part
     isInClass = isInClass ? one.startsWith("\\") || one.startsWith("[:") || !one.endsWith("]") : /^\[(?!:)/.test(one)
   }
-  return Pattern.of(result)
+  return patternSizeProblem(result) === undefined ? Pattern.of(result) : undefined
 }
 
 /** The items whose names the expression finds. Clients have their turn in between, and an expression that gives up is refused. */
@@ -68,7 +70,8 @@ export const matching = <A>(
 ): Effect.Effect<Array<A>, AdminError> =>
   Effect.gen(function* () {
     const pattern = namePattern(source)
-    if (pattern === undefined) return yield* badRequest("the name is not a regular expression, or uses what is not supported")
+    if (pattern === undefined)
+      return yield* badRequest("the name is not a regular expression, is too large, or uses what is not supported")
     const found: Array<A> = []
     const steps = new Steps("amqp.name-pattern")
     for (const item of items) {
