@@ -22,15 +22,17 @@ it.each(cases)("keeps inherited records if the manifest of $change meets $fault,
   return world.run(async () => {
     const former = await objects.start()
     await former.run(async () => {
-      const shard = await former.open("t")
-      for (const key of ["a", "b"]) await append(shard, [{ key, value: `<${key}>`.padEnd(plan.valueBytes) }])
+      const written = await former.open("t")
+      for (const key of ["a", "b"]) await append(written, [{ key, value: `<${key}>`.padEnd(plan.valueBytes) }])
     })
     if (plan.compacts) await world.sleep(5000)
     former.process.kill()
 
-    const [owner, sweeper] = [await objects.start(), await objects.start()]
+    const [owner, sweeper] = [await objects.start({ cacheBytes: 1 }), await objects.start()]
     await owner.run(() => owner.open("other"))
-    await owner.run(() => owner.open("t", plan.compacts ? { ...plainOptions, cleanup: "compact", segmentMs: 1 } : plainOptions))
+    const shard = await owner.run(() =>
+      owner.open("t", plan.compacts ? { ...plainOptions, cleanup: "compact", segmentMs: 1 } : plainOptions)
+    )
     let manifestCount = 0
     objects.treat = ({ key, verb }) => {
       if (verb !== "put" || !key.startsWith("manifests/default/t/")) return undefined
@@ -45,6 +47,7 @@ it.each(cases)("keeps inherited records if the manifest of $change meets $fault,
       await owner.run(() => append(third, [{ key: "k", value: "finds the seal" }]))
     }
     objects.treat = () => undefined
+    if (plan.fate !== "crashes") expect(await owner.run(() => readAll(shard))).toHaveLength(2)
     await world.sleep(sweptMs)
     owner.process.kill()
 

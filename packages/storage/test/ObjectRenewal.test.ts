@@ -85,6 +85,27 @@ simulated("keeps the order of the waiting appends through a second seal", async 
   expect(await countsAfterCrash()).toEqual([3, 3])
 })
 
+for (const event of ["a snapshot", "a second seal"]) {
+  simulated(`knows its own manifest, whose answer was lost, after ${event}`, async () => {
+    await seal()
+    let putCount = 0
+    objects.treat = ({ key, verb }) => {
+      if (verb !== "put" || !/manifests.*bad/.test(key)) return undefined
+      return ++putCount === 1 ? "lost" : "error"
+    }
+    const waiting = write(bad)
+    await sleep(30_000)
+    if (event === "a second seal") {
+      await seal("moved-too")
+      await write(good)
+    }
+    objects.treat = () => undefined
+    if (event === "a snapshot") await node.run(async () => bad.snapshotSlot?.()?.write(Buffer.from("producers")))
+    expect(await waiting).toBe(1)
+    expect((await countsAfterCrash())[0]).toBe(2)
+  })
+}
+
 simulated("applies retention to the other shards, and keeps the old log for the shard that still names it", async () => {
   await seal()
   treatPuts(/manifests.*bad/, "error")

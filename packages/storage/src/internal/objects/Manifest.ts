@@ -104,4 +104,4 @@ export const writeManifest = (
 }
 
 /** Whether both are of one owner and one opening of the shard. */
-export const isSameOwner = (one: Manifest, other: Manifest): boolean => one.log === other.log && one.claim === other.claim
+export const isSameOwner = (one: Owner, other: Owner): boolean => one.log === other.log && one.claim === other.claim

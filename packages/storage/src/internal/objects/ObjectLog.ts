@@ -352,7 +352,13 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
 
   /** Stores a manifest if the outcome of the last one is unknown. Nothing is uploaded for the shard until that has succeeded. */
   async resolveDoubt(shard: ObjectShard): Promise<void> {
-    if (shard.doubtfulChanges.length > 0) await this.store(shard, () => shard.nextManifest())
+    const isInDoubt = () => shard.doubtfulChanges.length > 0
+    if (!isInDoubt()) return
+    // Many reads may wait for it, and they share one request.
+    shard.resolving ??= this.store(shard, () => (isInDoubt() ? shard.nextManifest() : undefined)).finally(() => {
+      shard.resolving = undefined
+    })
+    await shard.resolving
   }
 
   /** Gives a shard new runs in place of old ones. Returns false, and releases the new runs, if the shard may not be changed any more. */

@@ -29,7 +29,7 @@ import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
 import { BaseShard, removedError } from "../../shards/internal/BaseShard.js"
 import type { Entry } from "./GroupWriter.js"
-import { isSameOwner, type Manifest } from "./Manifest.js"
+import { isSameOwner, type Manifest, type Owner } from "./Manifest.js"
 import { isOfLog } from "./ObjectNames.js"
 import { type Run, runBytes, runIndexOf, totalBytes } from "./Run.js"
 import { hasReason, toReadError, toStorageError } from "./StoreCalls.js"
@@ -46,6 +46,8 @@ export interface ShardHost {
   offsetForTimestamp(shard: ObjectShard, timestampMs: number): Promise<number | undefined>
   /** Stores the manifest that `next` gives, after those that are being stored. */
   store(shard: ObjectShard, next: () => Manifest | undefined): Promise<boolean>
+  /** Stores a manifest if the shard has doubtful changes. */
+  resolveDoubt(shard: ObjectShard): Promise<void>
   /** Runs that the shard does not need any more. */
   release(shard: ObjectShard, runs: ReadonlyArray<Run>): void
 }
@@ -89,6 +91,10 @@ export class ObjectShard extends BaseShard implements Shard {
   manifestEnd: number
   /** The changes of manifests with an unknown outcome. Every later manifest repeats them, and `runs` gets them once one is stored. */
   doubtfulChanges: ReadonlyArray<RunChange> = []
+  /** The manifest that is being stored only to complete the doubtful changes. */
+  resolving: Promise<boolean> | undefined
+  /** The logs and claims that this node has tried to store since its last stored manifest. Any of them may be in the store. */
+  triedOwners: ReadonlyArray<Owner> = []
   /** Manifests of a shard are written one after another. */
   readonly turns = new Turns()
   /** When the last compaction began. */
@@ -207,8 +213,10 @@ export class ObjectShard extends BaseShard implements Shard {
       try {
         return await read()
       } catch (error) {
-        const isMoved = hasReason(error, "absent") && (this.runs !== runs || this.start !== start)
-        if (!isMoved) throw error
+        if (!hasReason(error, "absent")) throw error
+        // A sweep may have deleted the sources of a doubtful change.
+        await this.host.resolveDoubt(this)
+        if (this.runs === runs && this.start === start) throw error
       }
     }
   }

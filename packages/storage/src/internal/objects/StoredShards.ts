@@ -3,7 +3,7 @@
  */
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { keyProblem, type ObjectInfo } from "../../ObjectStore.js"
-import { isSameOwner, type Manifest, readManifest, type StoredManifest, writeManifest } from "./Manifest.js"
+import { isSameOwner, type Manifest, type Owner, readManifest, type StoredManifest, writeManifest } from "./Manifest.js"
 import { manifestFolder, manifestKey, segmentsKey, shardOfManifest } from "./ObjectNames.js"
 import type { ObjectShard } from "./ObjectShard.js"
 import { hasReason, type StoreCalls } from "./StoreCalls.js"
@@ -26,6 +26,9 @@ export const listShards = async (calls: StoreCalls): Promise<ReadonlyArray<Shard
   return ids
 }
 
+const isOwn = ({ manifest, triedOwners }: ObjectShard, owner: Owner): boolean =>
+  [manifest, ...triedOwners].some((own) => isSameOwner(own, owner))
+
 /** Returns false if `next` gives no manifest. Also returns false, and fences the shard, if another owner has replaced the manifest. */
 export const storeManifest = async (
   calls: StoreCalls,
@@ -35,6 +38,7 @@ export const storeManifest = async (
   for (;;) {
     const manifest = shard.removed || shard.fault !== undefined ? undefined : next()
     if (manifest === undefined) return false
+    if (!isOwn(shard, manifest)) shard.triedOwners = [...shard.triedOwners, { log: manifest.log, claim: manifest.claim }]
     let found: StoredManifest | undefined
     try {
       const version = await writeManifest(calls, shard.id, manifest, { version: shard.version })
@@ -44,13 +48,14 @@ export const storeManifest = async (
       found = await readManifest(calls, shard.id)
     }
     // Another manifest of this owner is one whose answer was lost.
-    if (found === undefined || !(isSameOwner(found.manifest, manifest) || isSameOwner(found.manifest, shard.manifest))) {
+    if (found === undefined || !isOwn(shard, found.manifest)) {
       shard.fence()
       return false
     }
     shard.version = found.version
     if (found.manifest.revision !== manifest.revision || !isSameOwner(found.manifest, manifest)) continue
     shard.manifest = manifest
+    shard.triedOwners = []
     return true
   }
 }
