@@ -18,7 +18,9 @@ const children = new Set()
 /** Starts a program on one core, or on any where none is named; what it says on its standard error goes to `onLine`, line by line. */
 export const start = (core, command, args, { env = {}, onLine = () => {} } = {}) => {
   const [program, list] = canPin && core !== undefined ? ["taskset", ["-c", String(core), command, ...args]] : [command, args]
-  const child = spawn(program, list, { stdio: ["pipe", "pipe", "pipe"], env: { ...process.env, ...env } })
+  // A broker refuses the variables of the test suites as unknown settings.
+  const inherited = Object.entries(process.env).filter(([name]) => !/^EFFECTMQ_(TEST|SCALE|CHAOS|FUZZ|SIM)_/.test(name))
+  const child = spawn(program, list, { stdio: ["pipe", "pipe", "pipe"], env: { ...Object.fromEntries(inherited), ...env } })
   child.output = ""
   child.errors = ""
   child.stdout.setEncoding("utf8").on("data", (text) => {
