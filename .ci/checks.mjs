@@ -1,6 +1,7 @@
 /**
  * Runs what must hold before a change is taken: set up, `npm test` (which includes the tidy rules), `npm run test:extended`, types and lint.
- * Tests of the simulator and a short check of the server also run on the newer releases of Node.
+ * Tests of the simulator and a short check of the server also run on the newer releases of Node. The extended simulations run only on the
+ * newest, where a seed takes the same course in less processor time.
  *
  * A run of Vitest leaves a core idle while it starts and while its last files end, so most suites run in two lanes side by side.
  * The scale and chaos suites have deadlines in real time. They run after both lanes, and they wait a lot. Lint, types and the simulations
@@ -119,11 +120,12 @@ const dependsOnNode = [
   "packages/network/test/TcpCarrier.test.ts",
   "test/conformance/restartCheck.test.ts"
 ]
-/** Whole services cost as much as all the other files, so they run only on the newest release. */
-const filesByNode = { 24: dependsOnNode, 26: [...dependsOnNode, "test/sim/Services.test.ts"] }
+/** On the newest release, whole services run with the other simulations. */
+const filesByNode = { 24: [...dependsOnNode, "test/sim/Services.test.ts"], 26: dependsOnNode }
+const newestNode = process.platform === "linux" && process.arch === "x64" ? Object.keys(filesByNode).at(-1) : undefined
 
 const testOnNewerNodes = async (options) => {
-  if (process.platform !== "linux" || process.arch !== "x64") {
+  if (newestNode === undefined) {
     process.stdout.write("did not run: the tests on newer releases of Node need Linux on x64\n")
     return
   }
@@ -159,9 +161,10 @@ const firstLane = async () => {
 }
 const secondLane = async () => {
   const options = { untilMinute: 62, isBuffered: true, env: { EFFECTMQ_TEST_PORTS: "27500-32000" } }
+  // This comes first, because it installs the release that the simulations use.
+  await testOnNewerNodes(options)
   await runTests("extended tests of the rings", ["test:extended", ...otherRings, ...twoWorkers], options)
   await runTests("installation", ["test:extended", installation], options)
-  await testOnNewerNodes(options)
 }
 const lanes = [firstLane(), secondLane()]
 
@@ -172,7 +175,11 @@ const withDeadlines = async () => {
 }
 const inIdleTime = async () => {
   await Promise.race(lanes)
-  await runTests("simulations", ["test:extended", simulations, ...twoWorkers], { untilMinute: 85, isBackground: true })
+  await runTests("simulations", ["test:extended", simulations, ...twoWorkers], {
+    untilMinute: 85,
+    isBackground: true,
+    node: newestNode
+  })
 }
 await Promise.all([withDeadlines(), inIdleTime()])
 
