@@ -20,6 +20,9 @@ const indexLines = () => {
   session.disconnect()
 }
 
+/** A file request holds its buffer, which can be larger than all that a round may add. */
+const hasFileRequest = () => process.getActiveResourcesInfo().some((name) => name.startsWith("FSReq"))
+
 /** A collection delays all timers. The heartbeats that then fire together hold an output buffer each, until the end of their turn. */
 const untilIdle = async () => {
   for (let idleLooks = 0; idleLooks < 5; ) {
@@ -27,7 +30,7 @@ const untilIdle = async () => {
     await sleep(20)
     await nextTurn()
     await nextTurn()
-    idleLooks = performance.eventLoopUtilization(before).utilization < 0.2 ? idleLooks + 1 : 0
+    idleLooks = performance.eventLoopUtilization(before).utilization < 0.2 && !hasFileRequest() ? idleLooks + 1 : 0
   }
 }
 
