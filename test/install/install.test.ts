@@ -118,6 +118,8 @@ describe.runIf(hasRegistry())("in an empty project", () => {
       let path = `${place}:${process.env["PATH"]}`
       const sh = (script: string, cwd: string) =>
         Tool.run("env", [`PATH=${path}`, "sh", "-ec", `chmod +x ${place}/chown; cd ${cwd}; ${script}`], undefined, 300_000)
+      // npm would install into the nearest folder that has a manifest, and a container has none.
+      await sh("rm package.json", place)
       let folder = place
       const command: Array<string> = []
       let health: Array<string> = []
@@ -131,6 +133,8 @@ describe.runIf(hasRegistry())("in an empty project", () => {
         else if (name === "HEALTHCHECK") health = JSON.parse(text.replace(/^.*?CMD /, "")) as Array<string>
         else if (name === "ENTRYPOINT" || name === "CMD") command.push(...(JSON.parse(inside(text)) as Array<string>))
       }
+      // Under `npm run`, the clone's own command is on the path too.
+      expect(await sh("command -v effectmq", place)).toContain(folder)
       const [admin, mqtt] = [await freePort(), await freePort()]
       const others = ["MQTT_WS", "KAFKA_TCP", "AMQP_TCP"].map((listener) => `EFFECTMQ_${listener}_ENABLED=false`)
       const settings = [`EFFECTMQ_ADMIN_HTTP_PORT=${admin}`, `EFFECTMQ_MQTT_TCP_PORT=${mqtt}`, ...others]
