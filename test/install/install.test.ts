@@ -135,6 +135,8 @@ describe.runIf(hasRegistry())("in an empty project", () => {
       }
       // Under `npm run`, the clone's own command is on the path too.
       expect(await sh("command -v effectmq", place)).toContain(folder)
+      // The project's clients use the same installation.
+      await sh(`ln -s ${folder}/node_modules .`, place)
       const [admin, mqtt] = [await freePort(), await freePort()]
       const others = ["MQTT_WS", "KAFKA_TCP", "AMQP_TCP"].map((listener) => `EFFECTMQ_${listener}_ENABLED=false`)
       const settings = [`EFFECTMQ_ADMIN_HTTP_PORT=${admin}`, `EFFECTMQ_MQTT_TCP_PORT=${mqtt}`, ...others]
