@@ -4,7 +4,7 @@
  * Nodes tell each other's abilities apart by their versions, so the development builds of a release report the patch version after the previous
  * release. The checks for features of 0.7.0 on other nodes therefore compare with 0.6.1, and those for features of 0.8.0 with 0.7.1.
  */
-export const version = "0.9.0"
+export const version = "0.10.0"
 
 const releasesByDevelopmentVersion = new Map([
   ["0.6.1", "0.7.0"],

@@ -1,4 +1,4 @@
-# From the root of a clone: docker build -f services/operator/Dockerfile -t effectmq:0.9.0 .
+# From the root of a clone: docker build -f services/operator/Dockerfile -t effectmq:0.10.0 .
 ARG BASE=node:24-slim
 
 FROM $BASE AS build

@@ -2,7 +2,7 @@
 name: effectmq
 
 x-node: &node
-  image: effectmq:0.9.0
+  image: effectmq:0.10.0
   pull_policy: never
   restart: unless-stopped
   stop_grace_period: 60s

@@ -74,7 +74,7 @@ export const layer = (
 }
 
 const nodeInMemory: MetadataStoreOptions = {
-  node: { nodeId: 1, name: "node-1", version: "0.9.0", addresses: [], roles: ["meta", "broker"] }
+  node: { nodeId: 1, name: "node-1", version: "0.10.0", addresses: [], roles: ["meta", "broker"] }
 }
 
 /** Keeps the metadata in memory for the lifetime of the Layer. It can fail only if you pass your own options. */

@@ -124,7 +124,7 @@ describe("one node", () => {
     await stage.until(resource, (found) => /2 nodes wait for their restart/.test(conditionOf(found, "Ready").message))
     await stage.until("poddisruptionbudgets/one", ({ spec }) => spec.maxUnavailable === 0)
     const others = stage.kubelet.matching({ "effectmq.io/cluster": "one" })
-    await setImage("effectmq:0.9.0")
+    await setImage("effectmq:0.10.0")
     await stage.reaches(resource)
     expect(others.map(({ isReady, isStopping }) => isReady && !isStopping)).toEqual([true, true])
   })

@@ -93,7 +93,7 @@ export interface MqttOptions {
 
 export const defaultMqttOptions: MqttOptions = {
   nodeName: "effectmq",
-  softwareVersion: "0.9.0",
+  softwareVersion: "0.10.0",
   tenant: "default",
   packetSizeMax: 1024 * 1024,
   userPropertiesMax: defaultPacketLimits.userPropertiesMax,
