@@ -19,7 +19,8 @@ export const laterLevels: ReadonlyArray<{ readonly level: number; readonly relea
   { level: 7, release: "0.8.2" },
   { level: 8, release: "0.8.4" },
   { level: 9, release: "0.8.8" },
-  { level: 10, release: "0.9.0" }
+  { level: 10, release: "0.9.0" },
+  { level: 11, release: "0.10.0" }
 ]
 
 export const newestLevel = oldestLevel + laterLevels.length
@@ -186,6 +187,10 @@ const changesByName = {
     level: 10,
     description:
       "Kafka's broker configs broker.rack, log.retention.ms and log.roll.ms are null unless they are set. The defaults are then shown as log.retention.hours and log.roll.hours."
+  },
+  "end-of-downgrades": {
+    level: 11,
+    description: "Nodes can no longer go back to release 0.9.0, except with a backup from before the level was raised."
   }
 } satisfies Readonly<Record<string, Change>>
 
