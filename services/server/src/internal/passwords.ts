@@ -10,12 +10,15 @@ import {
   type Credentials
 } from "@effectmq/security/Authenticator"
 import * as Cause from "effect/Cause"
+import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
 export interface PasswordOptions {
   /** Clients name their tenant themselves, so with this `check` must look at `credentials.tenant`. Default: only the default tenant. */
   readonly checksTenant?: boolean
+  /** Whether `check` decides about clients that have only a certificate. Default: only if it reads the certificate from `credentials`. */
+  readonly checksCertificates?: boolean
 }
 
 /** A client that has only a certificate cannot choose its name. */
@@ -30,38 +33,86 @@ const unavailable = (cause: Cause.Cause<unknown>) =>
     new AuthenticationFailed({ reason: "unavailable", message: "the password check failed", detail: String(Cause.squash(cause)) })
   )
 
+/** A copy of the credentials that records whether the check has read a field which tells a missing password from an empty one. */
+const observed = (credentials: Credentials) => {
+  let wasRead = false
+  const read = <A>(value: A): A => {
+    wasRead = true
+    return value
+  }
+  const copy: Credentials = {
+    ...credentials,
+    get password() {
+      return read(credentials.password)
+    },
+    get certificateCommonName() {
+      return read(credentials.certificateCommonName)
+    }
+  }
+  return { copy, wasRead: () => wasRead }
+}
+
+const ignoresCertificates = () =>
+  Effect.fail(badCredentials("the client sent no password, and the function of Presets.passwords does not check certificates"))
+
 /**
- * Authenticates by user name and password. For a client with only a verified certificate, `check` gets its common name and an empty password,
- * and should compare the name with `credentials.certificateCommonName`. While `check` fails, clients are refused as "unavailable".
+ * Authenticates by user name and password. While `check` fails, clients are refused as "unavailable".
+ *
+ * A client with only a verified certificate is refused, unless `check` reads `credentials.certificateCommonName` or `checksCertificates` is set.
+ * For such a client, `check` gets the common name and an empty password.
  */
-export const passwords = <R = never>(
+export function passwords<R = never>(
   check: (
     user: string,
     password: string,
     credentials: Credentials
   ) => boolean | Promise<boolean> | Effect.Effect<boolean, unknown, R>,
-  { checksTenant = false }: PasswordOptions = {}
-): Layer.Layer<Authenticator, never, NoInfer<R>> =>
-  Layer.effect(
-    Authenticator,
-    Effect.map(
-      Effect.context<R>(),
-      (context): AuthenticatorService => ({
-        authenticate: (credentials) => {
-          const { certificateCommonName, password, tenant } = credentials
-          const user = claimedUser(credentials)
-          if (user === undefined || (password === undefined && !certificateCommonName)) return Effect.fail(badCredentials())
-          if (tenant !== defaultTenant && !checksTenant) return Effect.fail(badCredentials())
-          return Effect.promise(async () => check(user, Buffer.from(password ?? []).toString(), credentials)).pipe(
-            Effect.flatMap((result) => (Effect.isEffect(result) ? Effect.provide(result, context) : Effect.succeed(result))),
-            Effect.catchAllCause(unavailable),
-            Effect.flatMap((isRight) =>
-              isRight === true ? Effect.succeed({ tenant, user, superuser: false }) : Effect.fail(badCredentials())
-            )
-          )
-        },
-        exchange: noExchange,
-        open: () => false
-      })
-    )
-  )
+  options?: PasswordOptions
+): Layer.Layer<Authenticator, never, NoInfer<R>>
+// `Parameters<typeof passwords>` takes the last signature, which must therefore not be generic.
+export function passwords(
+  check: (user: string, password: string, credentials: Credentials) => boolean | Promise<boolean>,
+  options?: PasswordOptions
+): Layer.Layer<Authenticator>
+export function passwords<R>(
+  check: (
+    user: string,
+    password: string,
+    credentials: Credentials
+  ) => boolean | Promise<boolean> | Effect.Effect<boolean, unknown, R>,
+  { checksCertificates, checksTenant = false }: PasswordOptions = {}
+): Layer.Layer<Authenticator, never, R> {
+  // A function with only rest parameters has the length 0.
+  const takesCredentials = check.length === 0 || check.length > 2
+  const make = (context: Context.Context<R>): AuthenticatorService => {
+    const ask = (user: string, password: string, credentials: Credentials) =>
+      Effect.promise(async () => check(user, password, credentials)).pipe(
+        Effect.flatMap((result) => (Effect.isEffect(result) ? Effect.provide(result, context) : Effect.succeed(result))),
+        Effect.catchAllCause(unavailable),
+        Effect.flatMap((isRight) => (isRight === true ? Effect.void : Effect.fail(badCredentials())))
+      )
+    // A function that compares only passwords would take the empty one for that of an account whose password is unset.
+    const askAboutCertificate = (user: string, credentials: Credentials) => {
+      if (checksCertificates === true) return ask(user, "", credentials)
+      if (checksCertificates === false || !takesCredentials) return ignoresCertificates()
+      const { copy, wasRead } = observed(credentials)
+      return Effect.flatMap(ask(user, "", copy), () => (wasRead() ? Effect.void : ignoresCertificates()))
+    }
+    return {
+      authenticate: (credentials) => {
+        const { certificateCommonName, password, tenant } = credentials
+        const user = claimedUser(credentials)
+        if (user === undefined || (password === undefined && !certificateCommonName)) return Effect.fail(badCredentials())
+        if (tenant !== defaultTenant && !checksTenant) return Effect.fail(badCredentials())
+        const accepted =
+          password === undefined
+            ? askAboutCertificate(user, credentials)
+            : ask(user, Buffer.from(password).toString(), credentials)
+        return Effect.as(accepted, { tenant, user, superuser: false })
+      },
+      exchange: noExchange,
+      open: () => false
+    }
+  }
+  return Layer.effect(Authenticator, Effect.map(Effect.context<R>(), make))
+}
