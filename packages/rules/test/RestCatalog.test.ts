@@ -180,7 +180,7 @@ it.each<readonly [Partial<IcebergOptions>, string]>([
   [{ token: "a", credential: "a:b" }, "not both"],
   [{ signingName: "glue", token: "a" }, "neither a token"],
   [{ usesVendedCredentials: true }, "need a target in S3"],
-  [{ credential: "secret" }, "id:secret"],
+  [{ credential: "id:" }, "id:secret"],
   [{ oauthScope: "all" }, "needs a credential"]
 ])("refuses %j", (iceberg, problem) => {
   expect(connectorProblem(optionsWith(iceberg))).toContain(problem)

@@ -72,14 +72,34 @@ it("evolves the fields within structs and lists", () => {
   ])
 })
 
-it.each<readonly [IcebergType, IcebergType, string]>([
-  ["int", "double", "a from int to double"],
-  ["decimal(9, 2)", "decimal(10, 3)", "a from decimal(9, 2) to decimal(10, 3)"],
-  ["int", { item: "int" }, "a from int to list"],
-  [{ item: "int" }, { fields: [field("b")] }, "a from list to struct"],
-  [{ fields: [field("b", "string")] }, { fields: [field("b", "binary")] }, "a.b from string to binary"]
-])("refuses to change %j to %j", (from, to, words) => {
-  expect(errorOf(() => evolve([field("a", from)], [field("a", to)]))).toBe(`Iceberg cannot change the column ${words}`)
+it.each<readonly [IcebergType, IcebergType]>([
+  ["int", "double"],
+  ["string", "binary"],
+  ["string", { fields: [field("b")] }],
+  ["decimal(9, 2)", "decimal(10, 3)"],
+  ["int", { item: "int" }],
+  [{ item: "int" }, { item: "string" }],
+  [{ item: "int" }, { fields: [field("b")] }]
+])("gives a field that changes from %j to %j a new column, and each version finds its own again", (from, to) => {
+  for (const rest of [{}, { number: 1 }]) {
+    const [first, second] = [[field("a", from, rest)], [field("a", to, rest)]]
+    const { columns, ids } = evolve(first, second, first, second)
+    expect(ids[1].filter((id) => ids[0].includes(id))).toEqual([])
+    expect(ids.slice(2)).toEqual(ids.slice(0, 2))
+    expect(columns.map((column) => column.split(" ")[1])).toEqual(["a", "a_1"])
+  }
+})
+
+it("replaces only the changed field of a struct, and gives the earlier column a name that no other has", () => {
+  const of = (type: IcebergType) => [field("a", { fields: [field("b", type), field("c")] })]
+  expect(evolve(of("string"), of("binary")).ids[1]).toEqual([1, 4, 3])
+  expect(evolve([field("a"), field("a_1")], [field("a", "string")]).columns).toEqual(["3 a string", "1 a_1_ int", "2 a_1 int"])
+})
+
+it("refuses a table in which one of the connector's own columns has another type", () => {
+  expect(errorOf(() => evolve([field("_timestamp", "long")], [field("_timestamp", "timestamptz")]))).toBe(
+    "Iceberg cannot change the column _timestamp from long to timestamptz"
+  )
 })
 
 it("refuses a table with a required column", () => {

@@ -191,6 +191,16 @@ const changesByName = {
   "end-of-downgrades": {
     level: 11,
     description: "Nodes can no longer go back to release 0.9.0, except with a backup from before the level was raised."
+  },
+  "aws-variables": {
+    level: 11,
+    description:
+      "Without --region and --endpoint, effectmq connector parquet follows AWS_REGION, AWS_DEFAULT_REGION, AWS_ENDPOINT_URL_S3 and AWS_ENDPOINT_URL. Existing connectors do not change."
+  },
+  "connector-options": {
+    level: 11,
+    description:
+      "A Kafka connector can have the logins of a mirror, and a Parquet connector can write to Azure. Releases before 0.10.0 cannot run such connectors."
   }
 } satisfies Readonly<Record<string, Change>>
 

@@ -81,7 +81,7 @@ const Iceberg = Schema.Struct({
   table: filled(255),
   warehouse: optional(filled(1024)),
   token: optional(secret),
-  /** OAuth's client credentials, as `id:secret`. */
+  /** OAuth's client credentials, as `id:secret` or as the secret alone. */
   credential: optional(secret),
   /** The token endpoint. Absent: that of the catalog. */
   oauthUrl: optional(secret),

@@ -189,15 +189,8 @@ it("adds, renames, widens and drops fields, and stops at a change that Iceberg c
   expect(await peers.python("avro", 'len(table.scan("count = 1 AND ratio = 0.5").to_arrow())')).toBe(1)
 
   await produce("avro", "AVRO", avro([{ name: "count", type: "double" }]), [{ count: 1.5 }])
-  const { lag, problem } = await admin.status("connectors/avro", (status) => status.problem !== undefined)
-  expect([lag, problem]).toEqual([1, "Iceberg cannot change the column count from long to double"])
-  await peers.java("rename", "avro", { from: "count", to: "whole_count" })
   await sent("avro", 3)
-  expect(await pythonRows("avro")).toMatchObject([
-    { whole_count: 1, count: null },
-    { whole_count: 2 ** 40 },
-    { whole_count: null, count: 1.5 }
-  ])
+  expect(await pythonRows("avro")).toMatchObject([{ count_1: 1, count: null }, { count_1: 2 ** 40 }, { count_1: null, count: 1.5 }])
 })
 
 it("follows the numbers of Protobuf's fields, and continues a table from which pyiceberg has deleted a row", async () => {

@@ -54,7 +54,10 @@ export interface TopicMakerService {
   configure(
     topic: Topic,
     configs: ReadonlyMap<string, string>,
-    wish?: Omit<PartitionsWish, "assignment"> & Pick<TopicWish, "settings">
+    wish?: Omit<PartitionsWish, "assignment"> & Pick<TopicWish, "settings"> & {
+      /** The earlier defaults that the topic keeps. */
+      readonly inherited?: ReadonlyMap<string, string> | undefined
+    }
   ): Effect.Effect<void, MetadataError>
   /** `owners`: of those that are new. */
   addPartitions(
@@ -152,7 +155,7 @@ export const layer: Layer.Layer<TopicMaker, never, Controller | Metadata | Broke
       configure: (topic, configs, wish = {}) =>
         Effect.gen(function* () {
           const { name, tenant } = topic
-          const fields = fieldsOf(configs, options.current, [...(topic.settings ?? []), ...(wish.settings ?? [])])
+          const fields = fieldsOf(configs, options.current, [...(topic.settings ?? []), ...(wish.settings ?? [])], wish.inherited)
           const { cleanup, durability, mqttFilter = null, retentionBytes = null, retentionMs = null, settings = [] } = fields
           const { engine, replicas } = yield* storageOfTopic(
             metadata.image(),

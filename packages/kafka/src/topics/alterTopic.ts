@@ -11,7 +11,7 @@ import { repeatsIn } from "../internal/repeats.js"
 import type { KafkaOptions } from "../KafkaOptions.js"
 import { configType, wordsOf } from "./ConfigDefinition.js"
 import { mayManage, noRightTo } from "./rights.js"
-import { definitionOf, textsOf } from "./topicConfigs.js"
+import { configsOfTopic, definitionOf } from "./topicConfigs.js"
 import { afterCatchUp, errorCodeOf, type TopicMakerService } from "./TopicMaker.js"
 
 interface Resource {
@@ -50,7 +50,8 @@ export const alterTopic =
       if (behind !== undefined) return refuse(errorCodeOf(behind), behind.message)
       const topic = client.topics.get(wanted.resourceName)
       if (topic === undefined) return refuse(ErrorCode.unknownTopicOrPartition, `there is no topic ${wanted.resourceName}`)
-      const changed = change(wanted, textsOf(topic, options.current))
+      const before = configsOfTopic(topic, options.current)
+      const changed = change(wanted, before.own)
       if (typeof changed === "string") return refuse(ErrorCode.invalidConfig, changed)
       const filter = changed.get("effectmq.mqtt.filter") || undefined
       // Whoever binds a topic can read what it holds and what is published under the filter, and whoever unbinds it what was.
@@ -62,7 +63,9 @@ export const alterTopic =
         )
       }
       if (validateOnly && client.topics.readOnlyReason(topic) === undefined) return refuse(ErrorCode.none, null)
-      return Effect.matchEffect(maker.configure(topic, changed, { validateOnly }), {
+      // An earlier default stays, unless the request deletes that config. The current default could remove records.
+      const inherited = new Map([...before.inherited].filter(([name]) => wanted.configs.every((one) => one.name !== name)))
+      return Effect.matchEffect(maker.configure(topic, changed, { validateOnly, inherited }), {
         onSuccess: () => Effect.succeed(answer(ErrorCode.none)),
         onFailure: (error) =>
           isConflict(error) && count < attemptsMax

@@ -3,7 +3,7 @@
  */
 import type { KafkaOptions } from "../KafkaOptions.js"
 import { type ConfigFields, configType } from "./ConfigDefinition.js"
-import { configDefinitions, kafka3ConfigNames, textsOf } from "./topicConfigs.js"
+import { configDefinitions, configsOfTopic, kafka3ConfigNames } from "./topicConfigs.js"
 
 /** The protocol's numbers for what has configs. */
 export const resource = { topic: 2, broker: 4, group: 32 } as const
@@ -32,11 +32,11 @@ export interface ShownConfig {
 }
 
 export const showTopicConfigs = (topic: ConfigFields, options: KafkaOptions): ReadonlyArray<ShownConfig> => {
-  const texts = textsOf(topic, options)
+  const { inherited, own: texts } = configsOfTopic(topic, options)
   const shown = configDefinitions.filter(({ name }) => texts.has(name) || !kafka3ConfigNames.has(name))
   return shown.map(({ doc, fallback, name, type }) => ({
     name,
-    value: texts.get(name) ?? fallback(options),
+    value: texts.get(name) ?? inherited.get(name) ?? fallback(options),
     readOnly: false,
     configSource: texts.has(name) ? source.topic : source.default,
     isSensitive: false,

@@ -8,7 +8,7 @@ import { EngineName } from "@effectmq/schemas/Ids"
 import { type Topic, type TopicConfig, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import { topicShardDefaults } from "@effectmq/storage/topics/TopicShard"
 import * as Schema from "effect/Schema"
-import type { KafkaOptions } from "../KafkaOptions.js"
+import { defaultKafkaOptions, type KafkaOptions } from "../KafkaOptions.js"
 import {
   canonicalText,
   type ConfigDefinition,
@@ -288,30 +288,70 @@ const plainFieldsOf = (texts: Texts, options: KafkaOptions): ConfigFields => {
  */
 const givenPrefix = "kafka.given."
 
-/** The configs that are set on a topic. */
-export const textsOf = (topic: ConfigFields, options: KafkaOptions): Texts => {
-  const texts = new Map<string, string>()
-  for (const { fallback, isSetting, name, read } of configDefinitions) {
+/**
+ * A topic keeps the retention and the engine that were the defaults at its creation. A setting with this prefix records such a value, unless it
+ * is the built-in default. Like the other prefix, it counts only while the field agrees with it.
+ */
+const inheritedPrefix = "kafka.inherited."
+
+/** The fields whose default an operator can change. */
+const inheritableNames: ReadonlySet<string> = new Set(["retention.ms", engineConfigName])
+
+const builtInDefaultOf = ({ fallback }: ConfigDefinition, options: KafkaOptions): string =>
+  fallback({ ...options, retentionMs: defaultKafkaOptions.retentionMs, topicEngine: undefined })
+
+/** `own` has the configs that are set on the topic. `inherited` has the earlier defaults that the topic still uses. */
+export const configsOfTopic = (topic: ConfigFields, options: KafkaOptions): { readonly own: Texts; readonly inherited: Texts } => {
+  const [own, inherited] = [new Map<string, string>(), new Map<string, string>()]
+  for (const definition of configDefinitions) {
+    const { fallback, isSetting, name, read } = definition
     const text = read(topic)
     const given = isSetting ? undefined : settingOf(topic, givenPrefix + name)
-    if (given !== undefined && read(plainFieldsOf(new Map([[name, given]]), options)) === text) texts.set(name, given)
-    else if (text !== undefined && (isSetting || text !== fallback(options))) texts.set(name, text)
+    if (given !== undefined && read(plainFieldsOf(new Map([[name, given]]), options)) === text) own.set(name, given)
+    else if (text !== undefined && (isSetting || text !== fallback(options))) {
+      const isInherited =
+        inheritableNames.has(name) && text === (settingOf(topic, inheritedPrefix + name) ?? builtInDefaultOf(definition, options))
+      ;(isInherited ? inherited : own).set(name, text)
+    }
   }
-  return texts
+  return { own, inherited }
 }
 
-/** The fields of a topic on which these configs are set, which `withConfigs` has checked. `others`: settings that are none of Kafka's. */
-export const fieldsOf = (texts: Texts, options: KafkaOptions, others: Topic["settings"] = []): ConfigFields => {
-  const fields = plainFieldsOf(texts, options)
-  const settings = others.filter(({ key }) => !definitionByName.has(key) && !key.startsWith(givenPrefix))
+/** The configs in which a topic may differ from the current defaults. */
+export const textsOf = (topic: ConfigFields, options: KafkaOptions): Texts => {
+  const { inherited, own } = configsOfTopic(topic, options)
+  return new Map([...own, ...inherited])
+}
+
+/**
+ * The fields of a topic on which these configs are set, which `withConfigs` has checked. `others` has the settings that are not Kafka's.
+ * `inherited` has the earlier defaults that the topic keeps.
+ */
+export const fieldsOf = (
+  texts: Texts,
+  options: KafkaOptions,
+  others: Topic["settings"] = [],
+  inherited: Texts = new Map()
+): ConfigFields => {
+  const fields = plainFieldsOf(new Map([...inherited, ...texts]), options)
+  const settings = others.filter(
+    ({ key }) => !definitionByName.has(key) && !key.startsWith(givenPrefix) && !key.startsWith(inheritedPrefix)
+  )
   const canTier = fields.engine === "file" && fields.cleanup === "delete"
-  for (const { fallback, isSetting, name, read } of configDefinitions) {
+  for (const definition of configDefinitions) {
+    const { fallback, isSetting, name, read } = definition
     const value = texts.get(name)
-    if (value === undefined) continue
+    if (value === undefined) {
+      const usual = inheritableNames.has(name) ? read(fields) : undefined
+      if (usual !== undefined && usual !== builtInDefaultOf(definition, options))
+        settings.push({ key: inheritedPrefix + name, value: usual })
+      continue
+    }
     // Tools write back all that they were shown, and this default is also shown for topics that cannot follow it.
     if (name === topicSettingName.tier && value === "true" && options.isTierUsual === true && !canTier) continue
     if (isSetting) settings.push({ key: name, value })
-    else if (value === fallback(options) || value !== read(fields)) settings.push({ key: givenPrefix + name, value })
+    else if (inheritableNames.has(name) || value === fallback(options) || value !== read(fields))
+      settings.push({ key: givenPrefix + name, value })
   }
   return { ...fields, durability: settings.reduce(durabilityFor, fields.durability), settings }
 }

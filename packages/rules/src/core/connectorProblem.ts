@@ -8,7 +8,7 @@ import { keyProblem } from "@effectmq/storage/ObjectStore"
 import { parsePostgresUrl } from "./PostgresUrl.js"
 import { compileColumns } from "./Query.js"
 import { filterProblem } from "./Source.js"
-import { hidden } from "./secrets.js"
+import { credentialOf, hidden } from "./secrets.js"
 import { Template } from "./Template.js"
 import { fail, RuleError } from "./Values.js"
 
@@ -98,7 +98,8 @@ const checkIceberg = ({ catalog, credential, oauthScope, oauthUrl, signingName, 
   if (signingName !== undefined && !/^[a-z\d-]+$/.test(signingName))
     fail("a signing name is that of a service, such as glue or s3tables")
   if (token !== undefined && !/^[!-~]+$/.test(token)) fail("the token must be printable ASCII without spaces")
-  if (credential !== undefined && !/^[^:]+:./.test(credential)) fail("the credential is given as id:secret")
+  if (credential !== undefined && credentialOf(credential).clientSecret === "")
+    fail("the credential is given as id:secret, or as the secret alone")
   if (credential === undefined && (oauthUrl ?? oauthScope) !== undefined) fail("an OAuth URL or scope needs a credential")
 }
 

@@ -91,3 +91,9 @@ export const withSecrets = (options: AnyConnectorOptions, valuesByText: Readonly
       return field === "text" || reference === text ? value : encodeURIComponent(value)
     })
   )
+
+/** As in Iceberg's own clients, a credential without a colon is a secret without a client id. */
+export const credentialOf = (credential: string): { readonly clientId: string; readonly clientSecret: string } => {
+  const colonAt = credential.indexOf(":")
+  return { clientId: credential.slice(0, Math.max(0, colonAt)), clientSecret: credential.slice(colonAt + 1) }
+}

@@ -12,6 +12,9 @@ const variables = [
   "AWS_SECRET_ACCESS_KEY",
   "AWS_SESSION_TOKEN",
   "AWS_REGION",
+  "AWS_DEFAULT_REGION",
+  "AWS_SHARED_CREDENTIALS_FILE",
+  "AWS_PROFILE",
   "AWS_ROLE_ARN",
   "AWS_ROLE_SESSION_NAME",
   "AWS_WEB_IDENTITY_TOKEN_FILE",
@@ -28,7 +31,7 @@ export type Environment = Readonly<Record<string, string | undefined>>
 const webIdentityOf = (settings: Settings, environment: Environment): S3Credentials | undefined => {
   const { AWS_ROLE_ARN: roleArn, AWS_ROLE_SESSION_NAME: sessionName, AWS_WEB_IDENTITY_TOKEN_FILE: tokenPath } = environment
   if (!roleArn || !tokenPath) return undefined
-  const region = environment["AWS_REGION"] || settings["storage.s3.region"]
+  const region = environment["AWS_REGION"] || environment["AWS_DEFAULT_REGION"] || settings["storage.s3.region"]
   const url = environment["AWS_ENDPOINT_URL_STS"] || `https://sts.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`
   return { source: "web-identity", url, tokenPath, roleArn, sessionName: sessionName || undefined }
 }
@@ -41,6 +44,9 @@ const containerOf = (environment: Environment): S3Credentials | undefined => {
   return url ? { source: "container", url, token: token || undefined, tokenPath: tokenPath || undefined } : undefined
 }
 
+const sharedFileOf = ({ AWS_PROFILE: profile, AWS_SHARED_CREDENTIALS_FILE: path }: Environment): S3Credentials | undefined =>
+  path ? { source: "file", path, profile: profile || "default" } : undefined
+
 /** The first of these that is there: keys in the settings, a file, the service of the machine, the variables of AWS's tools. */
 export const credentialsOf = (settings: Settings, environment: Environment): S3Credentials | undefined => {
   const accessKeyId = settings["storage.s3.accessKeyId"]
@@ -52,7 +58,7 @@ export const credentialsOf = (settings: Settings, environment: Environment): S3C
   if (url !== undefined) return { source: "instance", url }
   const { AWS_ACCESS_KEY_ID: id, AWS_SECRET_ACCESS_KEY: secret, AWS_SESSION_TOKEN: sessionToken } = environment
   return !id || !secret
-    ? (webIdentityOf(settings, environment) ?? containerOf(environment))
+    ? (webIdentityOf(settings, environment) ?? containerOf(environment) ?? sharedFileOf(environment))
     : { source: "keys", accessKeyId: id, secretAccessKey: secret, sessionToken: sessionToken || undefined }
 }
 

@@ -8,6 +8,7 @@ import type { BodyOf } from "@effectmq/schemas/admin/RouteCall"
 import * as Effect from "effect/Effect"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
+import { awsKeys, awsLocationOf } from "../internal/awsEnvironment.js"
 import * as Flags from "../internal/Flags.js"
 import { done, list, record } from "../Output.js"
 import {
@@ -172,19 +173,6 @@ const postgres = Command.make(
     )
 ).pipe(Command.withDescription("write a topic to a PostgreSQL table, each record once"))
 
-const awsKeys = Effect.suspend(() => {
-  const { AWS_ACCESS_KEY_ID: accessKeyId, AWS_SECRET_ACCESS_KEY: secretAccessKey, AWS_SESSION_TOKEN: token } = process.env
-  if (!accessKeyId || !secretAccessKey)
-    return Effect.fail(
-      usage("a target in S3 needs credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or use --node-identity")
-    )
-  if (token)
-    process.stderr.write(
-      "effectmq: these keys are temporary, and the connector stalls when they expire; --node-identity renews them\n"
-    )
-  return Effect.succeed({ accessKeyId, secretAccessKey, sessionToken: token || undefined })
-})
-
 const parquet = Command.make(
   "parquet",
   {
@@ -194,8 +182,8 @@ const parquet = Command.make(
       "where the files go, or s3:// to let an Iceberg catalog choose; S3 credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN"
     ),
     usesNodeIdentity: Flags.flag("node-identity", "use each node's own AWS credentials, such as its role, instead of keys"),
-    endpoint: text("endpoint", "S3 endpoint; default: AWS in the region"),
-    region: text("region", "S3 region; default: us-east-1"),
+    endpoint: text("endpoint", "S3 endpoint; default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or AWS in the region"),
+    region: text("region", "S3 region; default: AWS_REGION, AWS_DEFAULT_REGION, or us-east-1"),
     schema: text("schema", "the subject that gives the columns; default: that of the topic"),
     partitionBy: choice("partition-by", ["hour", "day"], "start a new folder for each hour or day; default: hour"),
     flushSeconds: duration("flush", "time span of the records in one file (a number is seconds); default: 1m"),
@@ -211,7 +199,7 @@ const parquet = Command.make(
     isVended: Flags.flag("vended-credentials", "access the table's files with credentials from the catalog"),
     ...common
   },
-  ({ flushSeconds, partitionBy, region = "us-east-1", schema, target, ...options }) => {
+  ({ flushSeconds, partitionBy, schema, target, ...options }) => {
     const { catalog, isVended, oauthScope, oauthUrl, signingName, table, warehouse } = options
     const isIceberg = (catalog ?? table ?? warehouse ?? oauthUrl ?? oauthScope ?? signingName) !== undefined || isVended
     if (isIceberg && (catalog === undefined || table === undefined))
@@ -231,15 +219,17 @@ const parquet = Command.make(
       }
     const own = { type: "parquet" as const, schema, partitionBy, flushSeconds, ...(iceberg && { iceberg }) }
     const [, bucket = "", prefix] = /^s3:\/\/([^/]+)\/?(.*)$/.exec(target) ?? []
-    const { endpoint = `https://s3.${region}.amazonaws.com`, usesNodeIdentity } = options
+    const { usesNodeIdentity } = options
     if (bucket === "" && target !== "s3://")
       return usesNodeIdentity
         ? Effect.fail(usage("--node-identity needs a target in S3"))
         : put(options, { ...own, folder: resolve(target) })
     const needsKeys = !usesNodeIdentity && (!isVended || signingName !== undefined)
-    return Effect.flatMap(needsKeys ? awsKeys : Effect.succeed<object>({ usesNodeIdentity }), (login) =>
-      put(options, { ...own, s3: { endpoint, region, bucket, prefix, accessKeyId: "", secretAccessKey: "", ...login } })
-    )
+    return Effect.gen(function* () {
+      const login = needsKeys ? yield* awsKeys : { usesNodeIdentity }
+      const location = yield* awsLocationOf(options)
+      yield* put(options, { ...own, s3: { ...location, bucket, prefix, accessKeyId: "", secretAccessKey: "", ...login } })
+    })
   }
 ).pipe(Command.withDescription("write a topic as Parquet files or to an Iceberg table, each record once"))
 

@@ -2,7 +2,7 @@
  * Finds the table's column for each field of a data file, and the change of the table's schema that those fields need.
  *
  * Invariant: a column keeps its id, is never dropped, and changes its type only by a promotion. So no stored value changes, and files of
- * different versions of the fields can be committed in any order.
+ * different versions of the fields can be committed in any order. A field whose new type does not fit its column gets another column.
  *
  * The table property `effectmq.field.<id>` holds `#` and the number of a Protobuf field, or else the column's previous name. With it, a node
  * that still has the previous version of the fields finds the same column.
@@ -19,6 +19,16 @@ const isPromotable = (from: string, to: string): boolean => {
   if (one !== undefined && other !== undefined) return one[0] <= other[0] && one[1] === other[1]
   return from === to || (from === "int" && to === "long") || (from === "float" && to === "double")
 }
+
+/** Whether the column can hold the field, perhaps after a promotion. The fields within a struct find their own columns. */
+const fits = (wanted: IcebergType, stored: FieldType): boolean => {
+  if (typeof wanted === "string") return typeof stored === "string" && (isPromotable(wanted, stored) || isPromotable(stored, wanted))
+  if (typeof stored === "string") return false
+  return "fields" in wanted ? stored.type === "struct" : stored.type === "list" && fits(wanted.item, stored.element)
+}
+
+/** No schema changes the type of these columns, and the table's partitioning can refer to them, so they are never replaced. */
+const ownColumn = /^_(topic_partition|offset|timestamp|timestamp_millis|key|key_bytes|headers|value|value_bytes)$/
 
 const inWords = (type: FieldType | IcebergType): string =>
   typeof type === "string" ? type : "type" in type ? type.type : "item" in type ? "list" : "struct"
@@ -45,6 +55,7 @@ class Evolution {
       for (const field of wanted.filter((one) => !columnsByField.has(one))) {
         for (const column of unused) {
           if (!matches(field, column, this.properties[sourceKeyOf(column.id)])) continue
+          if (!fits(field.type, column.type) && !ownColumn.test(path + field.name)) continue
           columnsByField.set(field, column)
           unused.delete(column)
           break
@@ -53,10 +64,12 @@ class Evolution {
     }
     // Query engines ignore the case of names.
     const names = new Set(wanted.map(({ name }) => name.toLowerCase()))
+    const taken = new Set([...names, ...columns.map(({ name }) => name.toLowerCase())])
+    const freeName = (name: string): string => (taken.has(name.toLowerCase()) ? freeName(`${name}_`) : name)
     return [
       ...wanted.map((field) => this.field(field, columnsByField.get(field), path)),
       ...Array.from(unused, (column) =>
-        names.has(column.name.toLowerCase()) ? this.renamed(column, `${column.name}_${column.id}`) : column
+        names.has(column.name.toLowerCase()) ? this.renamed(column, freeName(`${column.name}_${column.id}`)) : column
       )
     ]
   }

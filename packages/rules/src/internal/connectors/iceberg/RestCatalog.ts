@@ -11,7 +11,7 @@ import type { AwsSigner } from "@effectmq/storage/objectStores/AwsSigner"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { Table, type TableChange } from "../../../core/iceberg/Table.js"
-import { hidden } from "../../../core/secrets.js"
+import { credentialOf, hidden } from "../../../core/secrets.js"
 import { attempt, Outage } from "../../Connector.js"
 import type { Job } from "../../Job.js"
 import { credentialsFor, type S3Target } from "../openBucket.js"
@@ -90,12 +90,12 @@ export class RestCatalog implements Catalog {
     private readonly signer?: AwsSigner
   ) {
     const levels = options.table.split(".")
-    const [clientId, ...secret] = options.credential?.split(":") ?? [""]
+    const { clientId, clientSecret } = credentialOf(options.credential ?? "")
     this.base = `${options.catalog.replace(/\/+$/, "")}/v1`
     this.namespace = levels.slice(0, -1)
     this.name = levels[levels.length - 1]
     this.clientId = clientId
-    this.clientSecret = secret.join(":")
+    this.clientSecret = clientSecret
     this.token = options.token
   }
 
@@ -213,7 +213,7 @@ export class RestCatalog implements Catalog {
   private logIn(): Effect.Effect<void, Outage> {
     return Effect.gen(this, function* () {
       const { oauthScope: scope = "catalog", oauthUrl = `${this.base}/oauth/tokens` } = this.options
-      const form = { grant_type: "client_credentials", client_id: this.clientId, client_secret: this.clientSecret, scope }
+      const form = { grant_type: "client_credentials", ...(this.clientId !== "" && { client_id: this.clientId }), client_secret: this.clientSecret, scope }
       const answer = yield* this.send("the OAuth server", oauthUrl, { method: "POST", body: new URLSearchParams(form) })
       this.token = (yield* this.decode(Grant, answer, "the OAuth server")).access_token
     })
