@@ -160,8 +160,6 @@ export const commonOptions = () => ({
   legalComments: "none",
   logLevel: "warning",
   external: [...Object.keys(machineCode()), ...optional],
-  // This entry has its WebAssembly inline, and not in a file beside it.
-  alias: { "@platformatic/wasm-utils": "@platformatic/wasm-utils/bundled" },
   plugins: [loadsFromOwnFile, driverOverAnyLibrary],
   define: { __dirname: "bundleFolder" }
 })

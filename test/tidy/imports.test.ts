@@ -33,7 +33,7 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   registry: [...waist, "metadata", "admin"],
   client: ["schemas", "storage"],
   export: ["schemas", "storage", "metadata", "topics", "admin", "registry"],
-  rules: [...waist, "metadata", "admin", "registry", "export"],
+  rules: [...waist, "metadata", "admin", "registry", "export", "kafka"],
   testing: ["bytes", "schemas", "storage", "network", "raft", "metrics", "metadata", "cluster", "kafka"],
   server: [...waist, "client", "rules", "raft", "metadata", "admin", "registry", "export", "mqtt", "kafka", "amqp", "rocketmq"],
   cli: ["bytes", "schemas", "server"],

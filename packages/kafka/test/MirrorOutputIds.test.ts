@@ -5,7 +5,8 @@ import { ErrorCode } from "../src/codec/ErrorCode.js"
 import type { MirrorContext } from "../src/internal/mirror/MirrorContext.js"
 import { readOutputIds } from "../src/internal/mirror/site/outputIds.js"
 import { siteTopic } from "../src/internal/mirror/site/siteQuestions.js"
-import { type SourceConnection, sourceError } from "../src/internal/mirror/source/SourceConnection.js"
+import type { BrokerConnection } from "../src/internal/client/BrokerConnection.js"
+import { sourceError } from "../src/internal/mirror/source/SourceError.js"
 import type { Partition } from "../src/topics/Partition.js"
 
 /** Returns a function that copies an output at a given time, while the source answers with an error code or else with the output's id. */
@@ -23,7 +24,7 @@ const connect = () => {
     host: { run: () => {} },
     topics: { sourcesOf: () => {} }
   } as unknown as MirrorContext
-  const [connection, partition] = [{} as SourceConnection, { topic: { name: "t" }, index: 0 } as Partition]
+  const [connection, partition] = [{} as BrokerConnection, { topic: { name: "t" }, index: 0 } as Partition]
   const clock = vi.spyOn(performance, "now")
   onTestFinished(() => clock.mockRestore())
   return (atMs: number, code?: number) => {

@@ -3,7 +3,7 @@
  */
 import { expect, it, onTestFinished, vi } from "vitest"
 import { copiedConfigs } from "../src/internal/mirror/core/copiedConfigs.js"
-import { requestJson } from "../src/internal/mirror/source/http.js"
+import { requestJson } from "../src/internal/client/http.js"
 import { PacedReads } from "../src/internal/mirror/source/PacedReads.js"
 import { defaultKafkaOptions } from "../src/KafkaOptions.js"
 import { source } from "../src/topics/describeConfigs.js"

@@ -2,14 +2,14 @@
  * A mirror reads the metadata of a large source in steps.
  */
 import type { Dial } from "@effectmq/network/Dial"
-import type { MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { table as metadata } from "../src/apis/Metadata.js"
 import { zeroUuid } from "../src/codec/Field.js"
 import { WireReader } from "../src/codec/WireReader.js"
 import { WireWriter } from "../src/codec/WireWriter.js"
+import type { Connections } from "../src/internal/client/Connections.js"
 import { SourceCluster } from "../src/internal/mirror/source/SourceCluster.js"
-import { SourceConnection } from "../src/internal/mirror/source/SourceConnection.js"
+import { BrokerConnection } from "../src/internal/client/BrokerConnection.js"
 
 const topicOf = (name: string, partitionCount: number, leaderId = 1) => ({
   errorCode: 0,
@@ -34,9 +34,9 @@ const sourceWith = (version: number, topics: ReadonlyArray<ReturnType<typeof top
   const frame = writer.view()
   frame.writeUInt32BE(frame.length - 4)
   const dial = ((_: unknown, { onData }: Parameters<Dial>[1]) => ({ write: () => onData(frame) })) as unknown as Dial
-  const connection = new SourceConnection(dial, { host: "source", port: 9092 }, "mirror")
+  const connection = new BrokerConnection(dial, { host: "source", port: 9092 }, { clientId: "mirror", peer: "the source" })
   vi.spyOn(connection, "versionOf").mockReturnValue(version)
-  const source = new SourceCluster(dial, "mirror", {} as MirrorOptions, async (secret) => secret)
+  const source = new SourceCluster({} as Connections, [])
   vi.spyOn(source, "anyConnection").mockResolvedValue(connection)
   return source
 }

@@ -67,6 +67,17 @@ it.each([
   expect(forms).toEqual(Array(2).fill({ grant_type: "client_credentials", client_id: "id", client_secret: "a:b&c", scope }))
 })
 
+it("sends a credential without a colon as the secret alone", async () => {
+  const forms: Array<object> = []
+  const { load } = await catalogAt({ credential: "secret" }, (request, body) =>
+    request.includes("/oauth/")
+      ? [200, { access_token: `${forms.push(Object.fromEntries(new URLSearchParams(body)))}` }]
+      : undefined
+  )
+  expect(await load()).toBeUndefined()
+  expect(forms).toEqual([{ grant_type: "client_credentials", client_secret: "secret", scope: "catalog" }])
+})
+
 it.each<readonly [Partial<IcebergOptions>, Answer, string]>([
   [{ token: "SECRET" }, errorOf(403, "Forbidden", "SECRET may not"), "the catalog answered 403: Forbidden: *** may not"],
   [{ token: "SECRET" }, errorOf(401, "NotAuthorized", "SEC... is unknown"), "the catalog answered 401: NotAuthorized"],

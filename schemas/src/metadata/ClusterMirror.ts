@@ -5,6 +5,7 @@
 import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
+import { KafkaLogin } from "./KafkaLogin.js"
 
 const text = (lengthMax: number) => Schema.String.pipe(Schema.minLength(1), Schema.maxLength(lengthMax))
 
@@ -13,29 +14,12 @@ const Patterns = Schema.Array(text(255)).pipe(Schema.maxItems(1000))
 
 const secret = text(16_384)
 
-export const saslMechanisms = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"] as const
+export { saslMechanisms } from "./KafkaLogin.js"
 
 export const MirrorOptions = Schema.Struct({
   /** Bootstrap brokers of the source, as `host:port`. */
   brokers: Schema.Array(text(300)).pipe(Schema.minItems(1), Schema.maxItems(32)),
-  /** All three are PEM. Without `ca`, the system's authorities are trusted. */
-  tls: Schema.optional(
-    Schema.Struct({ ca: Schema.optional(text(65_536)), certificate: Schema.optional(secret), key: Schema.optional(secret) })
-  ),
-  /** With OAUTHBEARER, the password is a token. With `tokenUrl` too, the user name and the password are those of an OAuth client. */
-  sasl: Schema.optional(
-    Schema.Struct({
-      mechanism: Schema.Literal(...saslMechanisms),
-      username: Schema.optional(text(1024)),
-      password: secret,
-      tokenUrl: Schema.optional(text(2048)),
-      scope: Schema.optional(text(1024)),
-      /** Sent with an OAUTHBEARER token [KIP-342], such as Confluent Cloud's `logicalCluster`. */
-      extensions: Schema.optional(Schema.Record({ key: Schema.String, value: text(1024) }))
-    })
-  ),
-  /** Logs in at Amazon MSK in this region with the node's own AWS credentials, instead of `sasl`. */
-  iamRegion: Schema.optional(text(64).pipe(Schema.pattern(/^[a-z\d-]+$/))),
+  ...KafkaLogin.fields,
   topics: Patterns.pipe(Schema.minItems(1)),
   excludedTopics: Schema.optional(Patterns),
   /** The consumer groups whose offsets are copied. Default: all. */

@@ -4,6 +4,7 @@
 import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
+import { KafkaLogin, oauthFields, saslMechanisms } from "./KafkaLogin.js"
 import { filled, headerTemplates, jobFields, runFields, storedTopicName, text } from "./Rule.js"
 
 const optional = Schema.optional
@@ -138,7 +139,10 @@ const KafkaBridge = Schema.Struct({
   url: secret,
   /** Further brokers to begin with, as `host:port`. */
   brokers: optional(Schema.Array(filled(300)).pipe(Schema.maxItems(16))),
-  mechanism: optional(Schema.Literal("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512")),
+  mechanism: optional(Schema.Literal(...saslMechanisms)),
+  ...oauthFields,
+  tls: KafkaLogin.fields.tls,
+  iamRegion: KafkaLogin.fields.iamRegion,
   remoteTopic: filled(249),
   /** With it, the remote topic is copied into this local one. Without it, the connector sends to the remote topic. */
   intoTopic: optional(storedTopicName),
@@ -197,6 +201,11 @@ export const releaseNeededBy = (options: AnyConnectorOptions): string | undefine
   if (options.type === "parquet" && options.iceberg !== undefined) return versionOf("iceberg")
   return isKnownToFirstRelease(options) ? undefined : sinksSince
 }
+
+/** Whether release 0.9.0 would misread these options. They need the compatibility change `connector-options`. */
+export const needsConnectorOptions = (options: AnyConnectorOptions): boolean =>
+  options.type === "kafka" &&
+  (options.mechanism === "OAUTHBEARER" || (options.tokenUrl ?? options.iamRegion ?? options.tls) !== undefined)
 
 export const ownTopicPrefix = "connector."
 

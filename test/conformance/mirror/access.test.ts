@@ -63,7 +63,7 @@ describe("a mirror's access", { timeout: 60_000 }, () => {
     )
   }
 
-  it("logs in with SASL, OAuth or a client certificate, and shows no secret", async () => {
+  it("logs in with SASL, OAuth or a client certificate, as a connector does, and shows no secret", async () => {
     const at = (login: string) => `kafka://${login}@${source.address}`
     const { caFile, clientCertFile, clientKeyFile } = certificates
     const combinedFile = join(secrets, "combined.pem")
@@ -78,9 +78,14 @@ describe("a mirror's access", { timeout: 60_000 }, () => {
     for (const [name, words] of Object.entries(ways)) {
       expect(await create(name, ...words), name).toMatchObject({ code: 0, stderr: "" })
       await expectEqualLogs(source, target, name)
+      const [url, ...flags] = words
+      const connector = ["connector", "kafka", name, url, name, "--into", `${name}-copy`, ...flags]
+      expect(await target.process.command(...connector), name).toMatchObject({ code: 0, stderr: "" })
+      await until(async () => (await target.admin("GET", `connectors/${name}`)).status.sent === 1, `the connector ${name} copies`)
     }
     const shown = JSON.stringify([
       await target.admin("GET", "mirrors"),
+      await target.admin("GET", "connectors"),
       await target.admin("GET", "changes"),
       target.process.output
     ])

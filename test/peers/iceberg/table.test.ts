@@ -190,7 +190,11 @@ it("adds, renames, widens and drops fields, and stops at a change that Iceberg c
 
   await produce("avro", "AVRO", avro([{ name: "count", type: "double" }]), [{ count: 1.5 }])
   await sent("avro", 3)
-  expect(await pythonRows("avro")).toMatchObject([{ count_1: 1, count: null }, { count_1: 2 ** 40 }, { count_1: null, count: 1.5 }])
+  expect(await pythonRows("avro")).toMatchObject([
+    { count_1: 1, count: null },
+    { count_1: 2 ** 40 },
+    { count_1: null, count: 1.5 }
+  ])
 })
 
 it("follows the numbers of Protobuf's fields, and continues a table from which pyiceberg has deleted a row", async () => {

@@ -14,7 +14,7 @@ import { answerList } from "../internal/answerList.js"
 import { maySeeTransactionalId } from "../internal/transactions/transactionCalls.js"
 import { hasTransactions } from "../internal/transactions/Transactions.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 10,
   name: "FindCoordinator",
   versions: [0, 6],

@@ -22,7 +22,7 @@ import { traceCommit } from "../internal/observeConsumer.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 import { mayRead, quietly } from "../topics/rights.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 8,
   name: "OffsetCommit",
   // Kafka 4 has dropped 1, with which older versions of Sarama commit whatever a broker advertises.

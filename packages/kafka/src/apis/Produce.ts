@@ -53,7 +53,7 @@ import type { Partition } from "../topics/Partition.js"
 import { isRefusedByName, mayWrite, quietly } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 
-const table = new ApiTable({
+export const table = new ApiTable({
   key: 0,
   name: "Produce",
   versions: [0, 13],

@@ -54,10 +54,11 @@ export interface TopicMakerService {
   configure(
     topic: Topic,
     configs: ReadonlyMap<string, string>,
-    wish?: Omit<PartitionsWish, "assignment"> & Pick<TopicWish, "settings"> & {
-      /** The earlier defaults that the topic keeps. */
-      readonly inherited?: ReadonlyMap<string, string> | undefined
-    }
+    wish?: Omit<PartitionsWish, "assignment"> &
+      Pick<TopicWish, "settings"> & {
+        /** The earlier defaults that the topic keeps. */
+        readonly inherited?: ReadonlyMap<string, string> | undefined
+      }
   ): Effect.Effect<void, MetadataError>
   /** `owners`: of those that are new. */
   addPartitions(

@@ -301,7 +301,10 @@ const builtInDefaultOf = ({ fallback }: ConfigDefinition, options: KafkaOptions)
   fallback({ ...options, retentionMs: defaultKafkaOptions.retentionMs, topicEngine: undefined })
 
 /** `own` has the configs that are set on the topic. `inherited` has the earlier defaults that the topic still uses. */
-export const configsOfTopic = (topic: ConfigFields, options: KafkaOptions): { readonly own: Texts; readonly inherited: Texts } => {
+export const configsOfTopic = (
+  topic: ConfigFields,
+  options: KafkaOptions
+): { readonly own: Texts; readonly inherited: Texts } => {
   const [own, inherited] = [new Map<string, string>(), new Map<string, string>()]
   for (const definition of configDefinitions) {
     const { fallback, isSetting, name, read } = definition

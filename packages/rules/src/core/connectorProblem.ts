@@ -4,7 +4,9 @@
 import { isAbsolute } from "node:path"
 import { hasWildcard } from "@effectmq/messaging/core/TopicFilter"
 import type { AnyConnectorOptions, IcebergOptions, OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import { loginProblem } from "@effectmq/schemas/metadata/KafkaLogin"
 import { keyProblem } from "@effectmq/storage/ObjectStore"
+import { loginOf } from "./kafkaAccess.js"
 import { parsePostgresUrl } from "./PostgresUrl.js"
 import { compileColumns } from "./Query.js"
 import { filterProblem } from "./Source.js"
@@ -146,10 +148,16 @@ const checkPostgres = ({ columns, upsertKeys = [], url }: OptionsOf<"postgres">)
   if (missing !== undefined) fail(`the key ${missing} is not among the columns`)
 }
 
-const checkKafka = ({ brokers = [], filter, group, intoTopic, mechanism, topic, url }: OptionsOf<"kafka">): void => {
+const checkKafka = (options: OptionsOf<"kafka">): void => {
+  const { brokers = [], extensions, filter, group, intoTopic, mechanism, scope, tls, tokenUrl, topic, url } = options
   checkUrl(url, ["kafka", "kafkas"])
   if (brokers.some((broker) => !/^[^/@\s]+:\d{1,5}$/.test(broker))) fail("a further broker is given as host:port")
-  if (mechanism !== undefined && new URL(url).username === "") fail("a mechanism needs a user in the URL")
+  const login = loginOf(options)
+  if (mechanism !== undefined && login.sasl === undefined) fail("a mechanism needs a user in the URL, or a token as the password")
+  if ((tokenUrl ?? scope ?? extensions) !== undefined && login.sasl === undefined) fail("OAuth needs a login in the URL")
+  if (tls !== undefined && login.tls === undefined) fail("certificates need a URL that begins with kafkas://")
+  const problem = loginProblem(login, "")
+  if (problem !== undefined) fail(problem)
   if (intoTopic !== undefined && (topic ?? filter) !== undefined)
     fail("a Kafka connector either sends or copies: create one for each direction")
   if (intoTopic === undefined && group !== undefined) fail("only a connector that copies a remote topic has a group")

@@ -38,8 +38,15 @@ const mapSecrets = (options: AnyConnectorOptions, map: (text: string, field: Fie
     }
     case "mqtt":
     case "postgres":
-    case "kafka":
       return { ...options, url: map(options.url, "url") }
+    case "kafka": {
+      const { tls, url } = options
+      // One PEM file often holds a certificate together with its key.
+      const pem = (text: string | undefined) =>
+        text && (isReference(text) || text.includes("PRIVATE KEY") ? map(text, "text") : text)
+      const mapped = tls && { ca: pem(tls.ca), certificate: pem(tls.certificate), key: tls.key && map(tls.key, "text") }
+      return { ...options, url: map(url, "url"), ...(mapped && { tls: mapped }) }
+    }
     case "shovel":
       return { ...options, from: options.from && ofEnd(options.from), to: ofEnd(options.to) }
     case "parquet": {

@@ -26,7 +26,7 @@ import { connectorProblem } from "../core/connectorProblem.js"
 import { RuleError } from "../core/Values.js"
 import { tryRule, tryRuleWithJq } from "../core/tryRule.js"
 import { attempt, Outage, outageOf } from "./Connector.js"
-import { credentialsFor } from "./connectors/openBucket.js"
+import { credentialsFor, nodeIdentity } from "./connectors/openBucket.js"
 import { Job, type JobHost } from "./Job.js"
 import { inboundIdOf, sharedIdOfConnector, sharedIdOfRule } from "./jobIdentity.js"
 import { runJq } from "./jq/runJq.js"
@@ -105,6 +105,7 @@ const usable = ({ nodeSettings }: JobHost, options: AnyConnectorOptions): Effect
   Effect.flatMap(resolveSecrets(nodeSettings, options), (resolved) => {
     const problem = connectorProblem(resolved)
     if (problem !== undefined) return Effect.fail(new Outage(problem))
+    if (resolved.type === "kafka" && resolved.iamRegion !== undefined) return Effect.as(nodeIdentity(nodeSettings), resolved)
     const s3 = resolved.type === "parquet" ? resolved.s3 : undefined
     return s3 === undefined ? Effect.succeed(resolved) : Effect.as(credentialsFor(nodeSettings, s3), resolved)
   })

@@ -10,6 +10,7 @@ import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import { awsKeys, awsLocationOf } from "../internal/awsEnvironment.js"
 import * as Flags from "../internal/Flags.js"
+import { kafkaLoginOf, kafkaLoginOptions } from "../internal/kafkaLoginOptions.js"
 import { done, list, record } from "../Output.js"
 import {
   choice,
@@ -149,11 +150,15 @@ const kafka = Command.make(
     intoTopic: text("into", "copy the remote topic into this topic; default: send to the remote topic"),
     group: text("group", "with --into: the remote consumer group that keeps the position; default: none"),
     brokers: texts("broker", "another bootstrap broker, as host:port"),
-    mechanism: choice("mechanism", ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512"], "SASL mechanism; default: PLAIN"),
+    ...kafkaLoginOptions,
     ...common
   },
-  ({ brokers, group, intoTopic, mechanism, remoteTopic, url, ...options }) =>
-    put(options, { type: "kafka", url, remoteTopic, intoTopic, group, brokers, mechanism })
+  (options) => {
+    const { brokers, group, intoTopic, remoteTopic, url } = options
+    return Effect.flatMap(kafkaLoginOf(options), (login) =>
+      put(options, { type: "kafka", url, remoteTopic, intoTopic, group, brokers, ...login })
+    )
+  }
 ).pipe(Command.withDescription("send a topic to another Kafka cluster, or copy one from there"))
 
 const postgres = Command.make(

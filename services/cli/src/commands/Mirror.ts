@@ -4,19 +4,18 @@
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
-import { FileSystem } from "@effect/platform/FileSystem"
 import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
-import { saslMechanisms } from "@effectmq/schemas/metadata/ClusterMirror"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { confirmLoss, requireConsent, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
+import { kafkaLoginOf, kafkaLoginOptions } from "../internal/kafkaLoginOptions.js"
 import { perform } from "../internal/perform.js"
 import { date, done, json, line, table } from "../Output.js"
 import { bytes, quantityOption } from "../UnitOptions.js"
-import { choice, duration, text, texts } from "./Jobs.js"
+import { duration, text, texts } from "./Jobs.js"
 
 const name = Flags.argument("name", "name of the mirror")
 
@@ -32,14 +31,6 @@ const splitLogin = (url: string) =>
     },
     catch: () => usage("a login in a URL is written as user:password@, with special characters percent-encoded")
   })
-
-/** A reference is resolved by each broker. Anything else names a file on this machine. */
-const pemOf = (given: string | undefined) =>
-  given === undefined || given.startsWith("${")
-    ? Effect.succeed(given)
-    : Effect.flatMap(FileSystem, (files) =>
-        Effect.mapError(files.readFileString(given), () => usage(`cannot read the file ${given}`))
-      )
 
 const create = Command.make(
   "create",
@@ -59,14 +50,7 @@ const create = Command.make(
       "copy the schemas of this registry with their ids; a URL with user:password@ if needed; default: that of an EffectMQ source"
     ),
     noSchemas: Flags.flag("no-schemas", "do not copy the schemas of an EffectMQ source"),
-    mechanism: choice("mechanism", saslMechanisms, "SASL mechanism; default: PLAIN, or OAUTHBEARER with --token-url"),
-    tokenUrl: text("token-url", "OAuth token endpoint, for which the URL's login is the client's id and secret; default: none"),
-    scope: text("scope", "OAuth scope; default: none"),
-    extensions: texts("sasl-extension", "NAME=VALUE to send with an OAuth token, such as logicalCluster=lkc-abc123"),
-    iamRegion: text("iam-region", "log in at Amazon MSK in this region with each node's own AWS credentials; default: none"),
-    ca: text("ca-file", "PEM file with the authority of the source's certificates; default: those of the system"),
-    certificate: text("cert-file", "PEM file with a client certificate; default: none"),
-    key: text("key-file", "PEM file with its key; default: none"),
+    ...kafkaLoginOptions,
     user: text("user", "act with this user's rights; default: all rights in the tenant"),
     rate: quantityOption("rate", bytes, "maximum bytes per second that each node copies; default: no limit").pipe(
       Options.optional
@@ -87,12 +71,7 @@ const create = Command.make(
         return yield* usage("--mechanism, --token-url, --scope and --sasl-extension need a login in the URL")
       if (options.noSchemas && options.registry !== undefined)
         return yield* usage("--schema-registry and --no-schemas exclude each other")
-      if (options.extensions.some((pair) => !pair.includes("="))) return yield* usage("--sasl-extension is written as NAME=VALUE")
-      const pairs = options.extensions.map((pair) => pair.split(/=(.*)/s, 2))
-      const extensions = pairs.length > 0 ? Object.fromEntries(pairs) : undefined
-      if (scheme === "kafka" && (options.ca ?? options.certificate ?? options.key) !== undefined)
-        return yield* usage("certificates need a URL that begins with kafkas://")
-      const tls = { ca: yield* pemOf(options.ca), certificate: yield* pemOf(options.certificate), key: yield* pemOf(options.key) }
+      const { extensions, tls = {} } = yield* kafkaLoginOf(options)
       const registry = options.registry === undefined ? undefined : yield* splitLogin(options.registry)
       const body = {
         brokers: rest.split(",").map((broker) => (/:\d+$/.test(broker) ? broker : `${broker}:9092`)),

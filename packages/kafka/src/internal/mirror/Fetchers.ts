@@ -14,7 +14,7 @@ import { table as fetchTable } from "../../apis/Fetch.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { zeroUuid } from "../../codec/Field.js"
 import { wholeBatches } from "./batches.js"
-import type { BrokerAddress } from "./core/options.js"
+import { type BrokerAddress, addressKey } from "../client/Connections.js"
 import { Diverged } from "./history/LogReader.js"
 import { SourceEpochs } from "./history/SourceEpochs.js"
 import { SourceHistories } from "./history/SourceHistories.js"
@@ -26,8 +26,9 @@ import { Pauses } from "./Pauses.js"
 import { readOutputIds } from "./site/outputIds.js"
 import { SourceSwitches } from "./site/SourceSwitches.js"
 import { epochEndOf } from "./source/epochEndOf.js"
-import { addressKey, groupBy, type SourceMetadata } from "./source/SourceCluster.js"
-import { type SourceConnection, sourceError } from "./source/SourceConnection.js"
+import { groupBy, type SourceMetadata } from "./source/SourceCluster.js"
+import type { BrokerConnection } from "../client/BrokerConnection.js"
+import { sourceError } from "./source/SourceError.js"
 
 interface Assignment {
   readonly copy: PartitionCopy
@@ -67,7 +68,7 @@ export const copyKey = ({ topicId }: Topic, partition: number): string => `${top
 
 /** One Fetch. Returns each partition that was answered, once. */
 const request = async (
-  connection: SourceConnection,
+  connection: BrokerConnection,
   wanted: ReadonlyArray<Wanted>,
   { maxBytes, maxWaitMs }: { readonly maxBytes: number; readonly maxWaitMs: number }
 ) => {
@@ -125,7 +126,7 @@ export class Fetchers {
   private readonly switches: SourceSwitches
   /** Verifications run one after another, which bounds their memory. The other partitions are copied meanwhile. */
   private verifications: Promise<void> = Promise.resolve()
-  private verifyingOn: SourceConnection | undefined
+  private verifyingOn: BrokerConnection | undefined
 
   constructor(private readonly context: MirrorContext) {
     this.epochs = new SourceEpochs(context)
@@ -285,7 +286,7 @@ export class Fetchers {
     return answers.reduce((sum, [, { records }]) => sum + (records?.length ?? 0), 0)
   }
 
-  private async readHistories(connection: SourceConnection, wanted: ReadonlyArray<Wanted>): Promise<void> {
+  private async readHistories(connection: BrokerConnection, wanted: ReadonlyArray<Wanted>): Promise<void> {
     const due = wanted.filter(({ copy }) => copy.needsHistory)
     if (due.length === 0) return
     const names = due.map(({ copy }) => copy.partition.topic.name)
@@ -293,7 +294,7 @@ export class Fetchers {
     for (const { copy, leaderEpoch } of due) copy.takeHistory(historyOf(copy.partition, leaderEpoch))
   }
 
-  private async take(wanted: Wanted, answer: FetchedPartition & { readonly errorCode: number }, connection: SourceConnection) {
+  private async take(wanted: Wanted, answer: FetchedPartition & { readonly errorCode: number }, connection: BrokerConnection) {
     const { copy } = wanted
     if (answer.errorCode === ErrorCode.offsetOutOfRange) {
       const names = [{ topic: copy.partition.topic.name, partition: copy.partition.index }]
@@ -309,7 +310,7 @@ export class Fetchers {
     this.verifications = this.verifications.then(() => this.verify(wanted, connection))
   }
 
-  private async verify(wanted: Wanted, connection: SourceConnection): Promise<void> {
+  private async verify(wanted: Wanted, connection: BrokerConnection): Promise<void> {
     const { options, source } = this.context
     const { copy } = wanted
     const names = [{ topic: copy.partition.topic.name, partition: copy.partition.index }]
@@ -327,7 +328,7 @@ export class Fetchers {
     copy.isVerifying = false
   }
 
-  private sourceLogOf(wanted: Wanted, connection: SourceConnection, readBytesMax: number): SourceLog {
+  private sourceLogOf(wanted: Wanted, connection: BrokerConnection, readBytesMax: number): SourceLog {
     const { context } = this
     const { partition } = wanted.copy
     const read = async (fetchOffset: number, maxBytes: number) => {

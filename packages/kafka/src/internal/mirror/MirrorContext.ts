@@ -19,10 +19,12 @@ import type { Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
 import { zeroUuid } from "../../codec/Field.js"
 import type { TenantTopics } from "../../topics/TenantTopics.js"
+import { Connections } from "../client/Connections.js"
+import type { AwsIdentity } from "../client/iamTokens.js"
+import { Login } from "../client/Login.js"
 import { referenceIn } from "./core/options.js"
 import { choosesTopic } from "./core/patterns.js"
-import type { MirrorHost } from "./MirrorHost.js"
-import { iamTokens } from "./source/iamTokens.js"
+import { type MirrorHost, messageOf } from "./MirrorHost.js"
 import { reservedLengthOf } from "./StateBudget.js"
 import { SourceCluster, type SourceMetadata } from "./source/SourceCluster.js"
 
@@ -53,14 +55,19 @@ export const resolveSecret = (host: MirrorHost, text: string): Promise<string> =
   return host.run(Effect.mapError(readSecret(host.nodeSettings, reference), (reason) => new Error(`${text}: ${reason}`)))
 }
 
-export const sourceOf = (host: MirrorHost, name: string, options: MirrorOptions): SourceCluster =>
-  new SourceCluster(
-    host.dial,
-    `effectmq-mirror-${name}`,
-    options,
-    (secret) => resolveSecret(host, secret),
-    options.iamRegion === undefined ? undefined : iamTokens(host, options.iamRegion)
-  )
+const awsIdentityOf = (host: MirrorHost): AwsIdentity => ({
+  credentials: async () => {
+    const { nodeCredentials } = await import("@effectmq/storage/objectStores/NodeIdentity")
+    return host.run(Effect.mapError(nodeCredentials(host.nodeSettings), (reason) => new Error(reason)))
+  },
+  onFailure: (error) => host.log("warn", "a mirror cannot renew its AWS credentials", { error: messageOf(error) })
+})
+
+export const sourceOf = (host: MirrorHost, name: string, options: MirrorOptions): SourceCluster => {
+  const login = new Login(options, { aws: awsIdentityOf(host), resolve: (secret) => resolveSecret(host, secret) })
+  const connections = new Connections(host.dial, login, { clientId: `effectmq-mirror-${name}`, peer: "the source" })
+  return new SourceCluster(connections, options.brokers)
+}
 
 /** Why the source's topic of that name is not the one that was copied so far. */
 export const replacementOf = ({ state, topic }: CopiedTopic, source: SourceMetadata): string | undefined => {

@@ -28,7 +28,7 @@ import { askOperator } from "./history/undecided.js"
 import { withLostMarkers } from "./lostMarkers.js"
 import type { MirrorContext } from "./MirrorContext.js"
 import type { EpochEnd } from "./source/epochEndOf.js"
-import type { SourceConnection } from "./source/SourceConnection.js"
+import type { BrokerConnection } from "../client/BrokerConnection.js"
 
 export interface FetchedPartition {
   readonly highWatermark: number
@@ -48,7 +48,7 @@ export interface SourceLog {
 }
 
 interface Link {
-  readonly connection: Pick<SourceConnection, "isUsable">
+  readonly connection: Pick<BrokerConnection, "isUsable">
   readonly leaderEpoch: number
   /** The end of the last batch that the source has returned and that the copy has too. */
   commonEnd: number

@@ -10,7 +10,7 @@ import * as Schema from "effect/Schema"
 import { type MirrorContext, resolveSecret } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"
 import { askSite, SiteRegistry } from "./site/askSite.js"
-import { basicLogin, requestJson } from "./source/http.js"
+import { basicLogin, requestJson } from "../client/http.js"
 import { PacedReads } from "./source/PacedReads.js"
 import type { Findings } from "./syncTopics.js"
 

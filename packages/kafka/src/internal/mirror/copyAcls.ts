@@ -15,7 +15,7 @@ import { clusterTarget } from "../../topics/rights.js"
 import { ruleOf } from "../admin/aclBindings.js"
 import { choosesTopic } from "./core/patterns.js"
 import { inChunks, type MirrorContext } from "./MirrorContext.js"
-import { sourceError } from "./source/SourceConnection.js"
+import { sourceError } from "./source/SourceError.js"
 import type { Findings } from "./syncTopics.js"
 
 const any = 1

@@ -21,7 +21,8 @@ import { isUndecided } from "./history/undecided.js"
 import { inChunks, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"
 import { groupBy, type PartitionName, type SourceMetadata } from "./source/SourceCluster.js"
-import { type SourceConnection, sourceError } from "./source/SourceConnection.js"
+import type { BrokerConnection } from "../client/BrokerConnection.js"
+import { sourceError } from "./source/SourceError.js"
 import type { Findings } from "./syncTopics.js"
 
 interface SourceOffset extends PartitionName {
@@ -43,7 +44,7 @@ export const shardGroupIdsOf = (image: Image, nodeId?: number): ReadonlyArray<nu
   sharesPartitions(image) ? groupsOf(image).flatMap(({ groupId, owner }) => ((nodeId ?? owner) === owner ? [groupId] : [])) : [0]
 
 /** A broker lists the groups that it coordinates. Share groups have no offsets of this kind. */
-export const groupsAt = async (context: MirrorContext, connection: SourceConnection) => {
+export const groupsAt = async (context: MirrorContext, connection: BrokerConnection) => {
   const { errorCode, groups } = await connection.call(listGroups, [0, 4], { statesFilter: [], typesFilter: [] })
   if (errorCode !== ErrorCode.none) throw sourceError(listGroups.name, errorCode)
   return groups.filter(({ groupId, protocolType }) => protocolType !== "share" && choosesGroup(context.options, groupId))
@@ -52,7 +53,7 @@ export const groupsAt = async (context: MirrorContext, connection: SourceConnect
 /** The offsets in the mirror's topics. With `requireStable`, an offset that a transaction is about to replace is a problem. */
 export const offsetsAt = async (
   context: MirrorContext,
-  connection: SourceConnection,
+  connection: BrokerConnection,
   groupIds: ReadonlyArray<string>,
   { problems, requireStable }: { readonly problems: Array<string>; readonly requireStable: boolean }
 ): Promise<ReadonlyArray<SourceOffset>> => {

@@ -4,7 +4,8 @@
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { stopReasonOf } from "./history/undecided.js"
 import { type CopiedTopic, type MirrorContext, replacementOf } from "./MirrorContext.js"
-import { addressKey, groupBy, type PartitionName, type SourceMetadata } from "./source/SourceCluster.js"
+import { groupBy, type PartitionName, type SourceMetadata } from "./source/SourceCluster.js"
+import { addressKey } from "../client/Connections.js"
 
 export interface SourceEnd extends PartitionName {
   readonly endOffset: number

@@ -22,7 +22,8 @@ const isPromotable = (from: string, to: string): boolean => {
 
 /** Whether the column can hold the field, perhaps after a promotion. The fields within a struct find their own columns. */
 const fits = (wanted: IcebergType, stored: FieldType): boolean => {
-  if (typeof wanted === "string") return typeof stored === "string" && (isPromotable(wanted, stored) || isPromotable(stored, wanted))
+  if (typeof wanted === "string")
+    return typeof stored === "string" && (isPromotable(wanted, stored) || isPromotable(stored, wanted))
   if (typeof stored === "string") return false
   return "fields" in wanted ? stored.type === "struct" : stored.type === "list" && fits(wanted.item, stored.element)
 }

@@ -14,10 +14,12 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
 import { type AnyConnectorView, PutAnyConnectorBody } from "@effectmq/schemas/admin/Rules"
 import { ruleRoutes } from "@effectmq/schemas/admin/routes/ruleRoutes"
+import { changes } from "@effectmq/schemas/config/Compatibility"
 import {
   type AnyConnector,
   type AnyConnectorOptions,
   anyConnectors,
+  needsConnectorOptions,
   ownDeadLetterTopicOf,
   ownTopicOf,
   releaseNeededBy,
@@ -84,6 +86,8 @@ const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
       `an older node could not read this connector: upgrade all nodes to ${releasedVersionOf(release)} first`
     )
   }
+  if (needsConnectorOptions(options) && !hasChange((yield* Metadata).image(), "connector-options"))
+    return yield* conflict(`this connector needs compatibility level ${changes["connector-options"].level}`)
   const engine = yield* (yield* NodeRules).load
   yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))
   yield* checkUser(tenantId, options.user)

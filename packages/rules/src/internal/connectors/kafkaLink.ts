@@ -1,13 +1,17 @@
 /** The connection of a Kafka bridge to its remote topic, in either direction. */
+import { type Leader, Login, RemoteTopic } from "@effectmq/kafka/RemoteTopic"
+import { dialSocket } from "@effectmq/network/Dial"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { keyPartition } from "@effectmq/topics/keyPartition"
+import * as Effect from "effect/Effect"
+import { bootstrapBrokersOf, loginOf } from "../../core/kafkaAccess.js"
 import { Outage } from "../Connector.js"
 import type { Job } from "../Job.js"
-import { KafkaCluster, type Leader } from "./KafkaCluster.js"
 import { Link } from "./Link.js"
+import { nodeIdentity } from "./openBucket.js"
 
 export interface Connection {
-  readonly cluster: KafkaCluster
+  readonly cluster: RemoteTopic
   readonly remoteTopic: string
   leaders: ReadonlyArray<Leader | undefined>
   leadersAtMs: number
@@ -34,9 +38,31 @@ export const leaderOf = ({ leaders, remoteTopic }: Connection, partition: number
   return leader
 }
 
+/** All shard groups of a node share the login of a connector, and so its token, until one of its secrets changes. */
+const loginsByJob = new WeakMap<Job, { readonly text: string; readonly login: Login }>()
+
+const sharedLogin = (job: Job, options: OptionsOf<"kafka">): Login => {
+  const given = loginOf(options)
+  const [text, known] = [JSON.stringify(given), loginsByJob.get(job)]
+  if (known?.text === text) return known.login
+  const aws = {
+    credentials: () => Effect.runPromise(nodeIdentity(job.host.nodeSettings)),
+    onFailure: (error: unknown) => job.note(`the AWS credentials cannot be renewed: ${String(error)}`)
+  }
+  const login = new Login(given, { aws, resolve: async (secret) => secret })
+  loginsByJob.set(job, { text, login })
+  return login
+}
+
 export const kafkaLink = (job: Job, options: OptionsOf<"kafka">) =>
   Link.make<Connection>(() => {
-    const cluster = new KafkaCluster(`effectmq-${job.name}`, options)
+    const cluster = new RemoteTopic({
+      dial: dialSocket,
+      login: sharedLogin(job, options),
+      clientId: `effectmq-${job.name}`,
+      bootstrapBrokers: bootstrapBrokersOf(options),
+      topic: options.remoteTopic
+    })
     const connection: Connection = {
       cluster,
       remoteTopic: options.remoteTopic,

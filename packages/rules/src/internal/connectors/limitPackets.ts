@@ -1,5 +1,5 @@
 /**
- * Limits the packets that another broker may send. The client libraries gather a packet of any size in memory before they look at it.
+ * Limits the packets that another broker may send. The client library gathers a packet of any size in memory before it looks at it.
  */
 import type { EventEmitter } from "node:events"
 
@@ -11,8 +11,6 @@ export const mqttLength: LengthReader = (head) =>
   head.length < 2 || (head.length < 5 && head[head.length - 1] >= 0x80)
     ? undefined
     : head.slice(1).reduceRight((length, byte) => length * 0x80 + (byte & 0x7f), 0)
-
-export const kafkaLength: LengthReader = (head) => (head.length < 4 ? undefined : Buffer.from(head).readUInt32BE())
 
 /** Watches the stream from its first byte. Calls `refuse` once, as soon as a packet announces more than `bytesMax`. */
 export const limitPackets = (

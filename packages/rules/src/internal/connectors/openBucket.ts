@@ -16,11 +16,14 @@ export type S3Target = NonNullable<OptionsOf<"parquet">["s3"]>
 
 const onePutBytesMax = 4 * 1024 * 1024
 
+export const nodeIdentity = (settings: Settings): Effect.Effect<S3Credentials, Outage> =>
+  Effect.mapError(nodeCredentials(settings), (problem) => new Outage(problem))
+
 /** Missing keys never fall back to the node's identity. */
 export const credentialsFor = (settings: Settings, s3: S3Target): Effect.Effect<S3Credentials, Outage> => {
   const { accessKeyId, secretAccessKey, sessionToken } = s3
   return s3.usesNodeIdentity === true
-    ? Effect.mapError(nodeCredentials(settings), (problem) => new Outage(problem))
+    ? nodeIdentity(settings)
     : Effect.succeed({ source: "keys", accessKeyId, secretAccessKey, sessionToken })
 }
 

@@ -15,10 +15,10 @@ import { choosesGroup } from "../core/patterns.js"
 import type { MirrorContext } from "../MirrorContext.js"
 import { askSite, SiteAccess } from "../site/askSite.js"
 import type { SourceMetadata } from "../source/SourceCluster.js"
-import type { SourceConnection } from "../source/SourceConnection.js"
+import type { BrokerConnection } from "../../client/BrokerConnection.js"
 
 /** `disabled`: the source has no authorizer. `refused`: it has one, which does not let the mirror's login read them. */
-const aclsAt = async (connection: SourceConnection): Promise<ReadonlyArray<Binding> | "disabled" | "refused" | undefined> => {
+const aclsAt = async (connection: BrokerConnection): Promise<ReadonlyArray<Binding> | "disabled" | "refused" | undefined> => {
   if (!connection.supports(describeAcls, [1, 3])) return undefined
   const { errorCode, resources } = await connection.call(describeAcls, [1, 3], allAcls, { inSteps: true })
   if (errorCode === ErrorCode.securityDisabled) return "disabled"
@@ -28,13 +28,13 @@ const aclsAt = async (connection: SourceConnection): Promise<ReadonlyArray<Bindi
     : undefined
 }
 
-const usersAt = async (connection: SourceConnection) => {
+const usersAt = async (connection: BrokerConnection) => {
   if (!connection.supports(describeUsers, [0, 0])) return undefined
   const { errorCode, results } = await connection.call(describeUsers, [0, 0], { users: null }, { inSteps: true })
   return errorCode === ErrorCode.none ? results.map(({ user }) => user) : undefined
 }
 
-const quotasAt = async (connection: SourceConnection) => {
+const quotasAt = async (connection: BrokerConnection) => {
   if (!connection.supports(describeQuotas, [0, 1])) return undefined
   const { entries, errorCode } = await connection.call(
     describeQuotas,

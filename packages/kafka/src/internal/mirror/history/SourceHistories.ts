@@ -13,7 +13,7 @@ import type { Partition } from "../../../topics/Partition.js"
 import { inChunks, type MirrorContext } from "../MirrorContext.js"
 import type { NewHistory } from "../site/jobPositions.js"
 import { limitPositions } from "../site/limitPositions.js"
-import type { SourceConnection } from "../source/SourceConnection.js"
+import type { BrokerConnection } from "../../client/BrokerConnection.js"
 import { historyConfigName, parseHistories } from "./historyConfig.js"
 import { PartitionChanges, PartitionWrites } from "./PartitionChanges.js"
 
@@ -42,7 +42,7 @@ export class SourceHistories {
   }
 
   /** Asks a broker about these topics. The result returns undefined for a partition that the broker does not have open in that epoch. */
-  async read(connection: SourceConnection, names: ReadonlyArray<string>) {
+  async read(connection: BrokerConnection, names: ReadonlyArray<string>) {
     const { context } = this
     // Only a topic from another kind of broker has its own filter.
     const asked = [...new Set(names)].filter((name) => context.copiedTopics().get(name)?.state.hasOwnFilter !== true)

@@ -13,7 +13,7 @@ import type { Partition } from "../../../topics/Partition.js"
 import { PartitionWrites } from "../history/PartitionChanges.js"
 import { inChunks, type MirrorContext } from "../MirrorContext.js"
 import { groupBy } from "../source/SourceCluster.js"
-import type { SourceConnection } from "../source/SourceConnection.js"
+import type { BrokerConnection } from "../../client/BrokerConnection.js"
 import { askSite } from "./askSite.js"
 import { limitedToCopy, type NewHistory } from "./jobPositions.js"
 import { limitPositions } from "./limitPositions.js"
@@ -41,7 +41,7 @@ export class SourceSwitches {
   constructor(private readonly context: MirrorContext) {}
 
   /** Takes the partitions for which a fetch over this connection has just returned records. */
-  async beforeAppend(connection: SourceConnection, partitions: ReadonlyArray<Partition>): Promise<void> {
+  async beforeAppend(connection: BrokerConnection, partitions: ReadonlyArray<Partition>): Promise<void> {
     if (partitions.length === 0) return
     const passedOn = await this.findPassedOn()
     const storedOf = ({ index, topic }: Partition) => passedOn.get(`${topic.name}/${index}`)

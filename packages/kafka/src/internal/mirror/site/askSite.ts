@@ -5,7 +5,8 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { ErrorCode } from "../../../codec/ErrorCode.js"
 import type { MirrorContext } from "../MirrorContext.js"
-import { type SourceConnection, SourceError } from "../source/SourceConnection.js"
+import type { BrokerConnection } from "../../client/BrokerConnection.js"
+import { SourceError } from "../source/SourceError.js"
 import { siteTopic } from "./siteQuestions.js"
 
 export const SiteAccess = Schema.Struct({
@@ -46,7 +47,7 @@ export const askSite = async <A, I>(
   context: MirrorContext,
   path: string,
   schema: Schema.Schema<A, I>,
-  connection?: SourceConnection
+  connection?: BrokerConnection
 ): Promise<A | undefined> => {
   const parts = isSite(context) ? (await context.source.configs([siteTopic], [path], connection)).get(siteTopic) : undefined
   if (parts instanceof SourceError && !codesOfUnknownQuestion.has(parts.errorCode)) throw parts

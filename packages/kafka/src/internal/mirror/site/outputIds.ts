@@ -10,7 +10,8 @@ import * as Schema from "effect/Schema"
 import type { Partition } from "../../../topics/Partition.js"
 import { checksumIfRouted } from "../batches.js"
 import type { MirrorContext } from "../MirrorContext.js"
-import { type SourceConnection, SourceError } from "../source/SourceConnection.js"
+import type { BrokerConnection } from "../../client/BrokerConnection.js"
+import { SourceError } from "../source/SourceError.js"
 import { askSite, hasSiteAnswered } from "./askSite.js"
 
 /** For each batch: its end offset, its checksum, and its ids. */
@@ -28,12 +29,12 @@ const waitMsMax = 10_000
 const askAgainMs = 2000
 
 /** The connections whose last question has failed, with times of the monotonic clock. */
-const failures = new WeakMap<SourceConnection, { readonly sinceMs: number; readonly nextAtMs: number }>()
+const failures = new WeakMap<BrokerConnection, { readonly sinceMs: number; readonly nextAtMs: number }>()
 
 /** Throws after an error that may pass, so that the batches are fetched again. */
 const askForIds = async (
   context: MirrorContext,
-  connection: SourceConnection,
+  connection: BrokerConnection,
   path: string
 ): Promise<typeof SiteSources.Type> => {
   if (performance.now() < (failures.get(connection)?.nextAtMs ?? 0)) return []
@@ -62,7 +63,7 @@ const idsIn = (base64: string) => {
 /** Asks for the ids of batches that were fetched over this connection. If there are any, it returns the function that stores them. */
 export const readOutputIds = async (
   context: MirrorContext,
-  connection: SourceConnection,
+  connection: BrokerConnection,
   partition: Partition,
   batches: ReadonlyArray<Buffer>
 ): Promise<(() => void) | undefined> => {

@@ -3,7 +3,7 @@
  * a second, which is more than the two rates here together.
  */
 import { backoffMs } from "@effectmq/schemas/limits/Backoff"
-import { Overloaded } from "./http.js"
+import { Overloaded } from "../../client/http.js"
 
 const readsPerSecond = { usual: 20, urgent: 40 }
 const attemptsMax = 5

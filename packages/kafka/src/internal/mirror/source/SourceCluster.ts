@@ -1,8 +1,6 @@
 /**
  * The source cluster of a mirror: its connections, and what it says of its topics.
  */
-import type { Dial } from "@effectmq/network/Dial"
-import type { MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
 import { finishInSteps } from "@effectmq/schemas/Ticks"
 import { table as describeConfigs } from "../../../apis/DescribeConfigs.js"
 import { table as listOffsets } from "../../../apis/ListOffsets.js"
@@ -12,9 +10,10 @@ import { ErrorCode } from "../../../codec/ErrorCode.js"
 import { type Received, zeroUuid } from "../../../codec/Field.js"
 import { resource } from "../../../topics/describeConfigs.js"
 import type { SourceConfig } from "../core/copiedConfigs.js"
-import { type BrokerAddress, parseAddress } from "../core/options.js"
-import { logIn } from "./logIn.js"
-import { SourceConnection, sourceError } from "./SourceConnection.js"
+import { parseAddress } from "../core/options.js"
+import { addressKey, type BrokerAddress, type Connections } from "../../client/Connections.js"
+import type { BrokerConnection } from "../../client/BrokerConnection.js"
+import { sourceError } from "./SourceError.js"
 
 export interface SourcePartition {
   /** Undefined while it has none. */
@@ -43,8 +42,6 @@ export interface PartitionName {
   readonly topic: string
   readonly partition: number
 }
-
-export const addressKey = ({ host, port }: BrokerAddress): string => `${host}:${port}`
 
 export const groupBy = <A, K>(items: Iterable<A>, keyOf: (item: A) => K): Map<K, Array<A>> => {
   const groups = new Map<K, Array<A>>()
@@ -81,48 +78,25 @@ function* topicsOf(topics: MetadataResponse["topics"], brokersById: ReadonlyMap<
   return { lacksLeader, topicsByName }
 }
 
-interface Link {
-  readonly ready: Promise<SourceConnection>
-  connection?: SourceConnection
-  hasFailed?: boolean
-}
-
 export class SourceCluster {
-  private readonly linksByKey = new Map<string, Link>()
   private knownBrokers: ReadonlyArray<BrokerAddress> = []
   /** The broker that answered the last request for metadata. */
   private preferred: BrokerAddress | undefined
-  private isClosed = false
 
-  /** @param resolve returns the value of a secret, which may be a reference. It is called for each connection, so secrets can be rotated. */
   constructor(
-    private readonly dial: Dial,
-    private readonly clientId: string,
-    private readonly options: MirrorOptions,
-    private readonly resolve: (secret: string) => Promise<string>,
-    private readonly makeToken?: () => Promise<string>
+    private readonly connections: Connections,
+    private readonly bootstrapBrokers: ReadonlyArray<string>
   ) {}
 
-  /** A fetch waits at the broker, so it has a connection of its own. */
-  connectionTo(address: BrokerAddress, use: "fetch" | "control" = "control"): Promise<SourceConnection> {
-    const key = `${use} ${addressKey(address)}`
-    const known = this.linksByKey.get(key)
-    if (known !== undefined && known.hasFailed !== true && known.connection?.isUsable !== false) return known.ready
-    known?.connection?.close("the login has expired")
-    const link: Link = { ready: this.connect(address, (connection) => (link.connection = connection)) }
-    this.linksByKey.set(key, link)
-    link.ready.catch(() => {
-      link.hasFailed = true
-      link.connection?.close("the login has failed")
-    })
-    return link.ready
+  connectionTo(address: BrokerAddress, use?: "fetch" | "control"): Promise<BrokerConnection> {
+    return this.connections.to(address, use)
   }
 
   /** The last broker that answered, or else the first of all others that accepts a connection. */
-  async anyConnection(): Promise<SourceConnection> {
+  async anyConnection(): Promise<BrokerConnection> {
     const connection = this.preferred && (await this.connectionTo(this.preferred).catch(() => undefined))
     if (connection !== undefined) return connection
-    const addresses = [...this.options.brokers.flatMap((broker) => parseAddress(broker) ?? []), ...this.knownBrokers]
+    const addresses = [...this.bootstrapBrokers.flatMap((broker) => parseAddress(broker) ?? []), ...this.knownBrokers]
     const [address, first] = await Promise.any(addresses.map(async (one) => [one, await this.connectionTo(one)] as const))
     this.preferred = address
     return first
@@ -148,7 +122,6 @@ export class SourceCluster {
     const brokersById = new Map(answer.brokers.map(({ host, nodeId, port }) => [nodeId, { host, port }]))
     const { lacksLeader, topicsByName } = await finishInSteps("kafka.mirror-source-cluster", topicsOf(answer.topics, brokersById))
     this.knownBrokers = [...brokersById.values()]
-    this.forgetFormerBrokers()
     // A broker that is cut off from its cluster keeps answering with the leaders that it knew last.
     if (lacksLeader) this.distrust()
     return {
@@ -169,7 +142,7 @@ export class SourceCluster {
 
   /** One offset for each partition, in their order. The broker must lead them all. */
   async offsets(
-    connection: SourceConnection,
+    connection: BrokerConnection,
     partitions: ReadonlyArray<PartitionName>,
     which: keyof typeof timestampByEnd
   ): Promise<ReadonlyArray<number>> {
@@ -197,7 +170,7 @@ export class SourceCluster {
   async configs(
     names: ReadonlyArray<string>,
     keys: ReadonlyArray<string> | null = null,
-    connection?: SourceConnection
+    connection?: BrokerConnection
   ): Promise<ReadonlyMap<string, ReadonlyArray<SourceConfig> | Error>> {
     if (names.length === 0) return new Map()
     const resources = names.map((resourceName) => ({ resourceType: resource.topic, resourceName, configurationKeys: keys }))
@@ -212,32 +185,6 @@ export class SourceCluster {
   }
 
   close(): void {
-    this.isClosed = true
-    for (const { connection } of this.linksByKey.values()) connection?.close("the mirror has stopped")
-    this.linksByKey.clear()
-  }
-
-  /** Closes the oldest connections if the source has named ever new addresses. Those that are still needed are opened again. */
-  private forgetFormerBrokers(): void {
-    for (const [key, { connection }] of this.linksByKey) {
-      if (this.linksByKey.size <= 3 * brokersMax) return
-      connection?.close("the source has named too many addresses")
-      this.linksByKey.delete(key)
-    }
-  }
-
-  private async connect(address: BrokerAddress, onDialed: (connection: SourceConnection) => void): Promise<SourceConnection> {
-    const { sasl, tls } = this.options
-    const resolved = async (text: string | undefined) => text && (await this.resolve(text))
-    const [ca, certificate, key, password = ""] = await Promise.all(
-      [tls?.ca, tls?.certificate, tls?.key, sasl?.password].map(resolved)
-    )
-    if (this.isClosed) throw new Error("the mirror has stopped")
-    const connection = new SourceConnection(this.dial, { ...address, tls: tls && { ca, certificate, key } }, this.clientId)
-    onDialed(connection)
-    await connection.negotiateVersions()
-    if (sasl !== undefined) await logIn(connection, { ...sasl, password })
-    else if (this.makeToken !== undefined) await logIn(connection, { mechanism: "OAUTHBEARER", password: await this.makeToken() })
-    return connection
+    this.connections.close("the mirror has stopped")
   }
 }

@@ -4,7 +4,8 @@
 import { table } from "../../../apis/OffsetForLeaderEpoch.js"
 import { ErrorCode } from "../../../codec/ErrorCode.js"
 import type { PartitionName } from "./SourceCluster.js"
-import { type SourceConnection, sourceError } from "./SourceConnection.js"
+import type { BrokerConnection } from "../../client/BrokerConnection.js"
+import { sourceError } from "./SourceError.js"
 
 const versions = [2, 4] as const
 
@@ -16,7 +17,7 @@ export interface EpochEnd {
 
 /** Returns undefined if the source does not offer the request to consumers, or does not know the answer. */
 export const epochEndOf = async (
-  connection: SourceConnection,
+  connection: BrokerConnection,
   { partition, topic }: PartitionName,
   epochs: { readonly leaderEpoch: number; readonly currentLeaderEpoch: number }
 ): Promise<EpochEnd | undefined> => {

@@ -213,7 +213,12 @@ export class RestCatalog implements Catalog {
   private logIn(): Effect.Effect<void, Outage> {
     return Effect.gen(this, function* () {
       const { oauthScope: scope = "catalog", oauthUrl = `${this.base}/oauth/tokens` } = this.options
-      const form = { grant_type: "client_credentials", ...(this.clientId !== "" && { client_id: this.clientId }), client_secret: this.clientSecret, scope }
+      const form = {
+        grant_type: "client_credentials",
+        ...(this.clientId !== "" && { client_id: this.clientId }),
+        client_secret: this.clientSecret,
+        scope
+      }
       const answer = yield* this.send("the OAuth server", oauthUrl, { method: "POST", body: new URLSearchParams(form) })
       this.token = (yield* this.decode(Grant, answer, "the OAuth server")).access_token
     })

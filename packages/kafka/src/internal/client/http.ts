@@ -1,5 +1,5 @@
 /**
- * HTTP requests to the source's schema registry and to its OAuth server. Redirects are not followed, because the requests carry secrets.
+ * HTTP requests to the schema registry and the OAuth server of another cluster. Redirects are not followed, because the requests carry secrets.
  */
 import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
 

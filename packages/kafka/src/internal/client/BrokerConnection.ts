@@ -1,17 +1,17 @@
 /**
- * One connection to a broker of the source cluster. It uses the tables by which this broker answers the same APIs.
+ * One connection to a broker of another cluster. It uses the tables by which this broker answers the same APIs.
  *
  * Invariant: after any failure the connection is closed, and all its requests are rejected.
  */
 import type { Dial, DialTarget, OutboundStream } from "@effectmq/network/Dial"
 import { finishInSteps } from "@effectmq/schemas/Ticks"
-import { table as apiVersions } from "../../../apis/ApiVersions.js"
-import type { ApiTable } from "../../../codec/ApiTable.js"
-import { ErrorCode } from "../../../codec/ErrorCode.js"
-import type { Fields, Received, Sent } from "../../../codec/Field.js"
-import { WireReader } from "../../../codec/WireReader.js"
-import { WireWriter } from "../../../codec/WireWriter.js"
-import { messageOf } from "../MirrorHost.js"
+import { table as apiVersions } from "../../apis/ApiVersions.js"
+import type { ApiTable } from "../../codec/ApiTable.js"
+import { ErrorCode } from "../../codec/ErrorCode.js"
+import type { Fields, Received, Sent } from "../../codec/Field.js"
+import { WireReader } from "../../codec/WireReader.js"
+import { WireWriter } from "../../codec/WireWriter.js"
+import { errorNameOf } from "./errorNameOf.js"
 
 /** The lowest and the highest version that the caller can use. */
 export type Versions = readonly [first: number, last: number]
@@ -23,27 +23,17 @@ interface Pending {
   reject(error: Error): void
 }
 
-/** A request fails if the broker sends nothing for this long. A slow link may take longer for a whole response. */
-const silenceMsMax = 15_000
-/** A fetch returns its first batch whatever its size, and no topic here takes one above 16 MiB. */
-const responseBytesMax = 64 * 1024 * 1024
-
-const errorNames = new Map<number, string>(
-  Object.entries(ErrorCode).map(([name, code]) => [code, name.replace(/[A-Z]/g, "_$&").toUpperCase()])
-)
-
-export class SourceError extends Error {
-  constructor(
-    api: string,
-    readonly errorCode: number
-  ) {
-    super(`the source answered ${api} with ${errorNames.get(errorCode) ?? `error ${errorCode}`}`)
-  }
+export interface ConnectionOptions {
+  readonly clientId: string
+  /** How errors name the cluster, such as "the source". */
+  readonly peer: string
+  /** A request fails if the broker sends nothing for this long. A slow link may take longer for a whole response. Default: 15 s. */
+  readonly silenceMsMax?: number
+  /** A fetch returns its first batch whatever its size. Default: 64 MiB. */
+  readonly responseBytesMax?: number
 }
 
-export const sourceError = (api: string, errorCode: number): Error => new SourceError(api, errorCode)
-
-export class SourceConnection {
+export class BrokerConnection {
   /** The time on the monotonic clock after which the broker would end the login. */
   expiresAtMs = Number.POSITIVE_INFINITY
   private failure: Error | undefined
@@ -55,11 +45,12 @@ export class SourceConnection {
   private frame = Buffer.alloc(4)
   private filledBytes = 0
   private isReadingSize = true
+  private isRetired = false
 
   constructor(
     dial: Dial,
     private readonly target: DialTarget,
-    private readonly clientId: string
+    readonly options: ConnectionOptions
   ) {
     this.stream = dial(target, { onData: (chunk) => this.receive(chunk), onClose: (reason) => this.close(reason) })
   }
@@ -68,9 +59,13 @@ export class SourceConnection {
     return this.failure === undefined && performance.now() < this.expiresAtMs
   }
 
+  get isClosed(): boolean {
+    return this.failure !== undefined
+  }
+
   async negotiateVersions(): Promise<void> {
     const { apiKeys, errorCode } = await this.call(apiVersions, [0, 0], { clientSoftwareName: "", clientSoftwareVersion: "" })
-    if (errorCode !== ErrorCode.none) throw sourceError(apiVersions.name, errorCode)
+    if (errorCode !== ErrorCode.none) throw new Error(`${this.options.peer} answered ApiVersions with ${errorNameOf(errorCode)}`)
     for (const { apiKey, maxVersion, minVersion } of apiKeys) this.versionsByKey.set(apiKey, [minVersion, maxVersion])
   }
 
@@ -81,7 +76,8 @@ export class SourceConnection {
 
   /** The highest version that both sides have. */
   versionOf({ key, name }: Pick<ApiTable, "key" | "name">, [first, last]: Versions): number {
-    if (!this.supports({ key }, [first, last])) throw new Error(`the source has no version of ${name} from ${first} to ${last}`)
+    if (!this.supports({ key }, [first, last]))
+      throw new Error(`${this.options.peer} has no version of ${name} from ${first} to ${last}`)
     return Math.min(last, this.versionsByKey.get(key)?.[1] ?? last)
   }
 
@@ -104,11 +100,12 @@ export class SourceConnection {
     writer.uint16(table.key)
     writer.uint16(version)
     writer.uint32(correlationId)
-    writer.text(this.clientId)
+    writer.text(this.options.clientId)
     if (isFlexible) writer.uint8(0)
     table.request.write(writer.begin(version, isFlexible), request as Readonly<Record<string, unknown>>)
     const bytes = writer.view()
     bytes.writeUInt32BE(bytes.length - 4)
+    const { silenceMsMax = 15_000 } = this.options
     const frame = await new Promise<Buffer>((resolve, reject) => {
       const timer = setTimeout(() => this.close(`no answer to ${table.name} within ${silenceMsMax / 1000} s`), silenceMsMax)
       this.pending.push({ correlationId, timer, resolve, reject })
@@ -124,9 +121,15 @@ export class SourceConnection {
           : table.response.read(reader)
       ) as Received<Res>
     } catch (error) {
-      this.close(`the answer to ${table.name} is malformed: ${messageOf(error)}`)
+      this.close(`the answer to ${table.name} is malformed: ${error instanceof Error ? error.message : error}`)
       throw this.failure
     }
+  }
+
+  /** Closes the connection as soon as its requests have been answered. */
+  retire(): void {
+    this.isRetired = true
+    if (this.pending.length === 0) this.close("the login has expired")
   }
 
   close(reason: string): void {
@@ -151,6 +154,7 @@ export class SourceConnection {
 
   private takeFrame(): void {
     const { frame } = this
+    const { responseBytesMax = 64 * 1024 * 1024 } = this.options
     const [first] = this.pending
     const sizeBytes = this.isReadingSize ? frame.readInt32BE() : 4
     const isExpected = this.isReadingSize || frame.readInt32BE() === first?.correlationId
@@ -160,6 +164,7 @@ export class SourceConnection {
       this.pending.shift()
       clearTimeout(first.timer)
       first.resolve(frame)
+      if (this.isRetired) this.retire()
     }
     this.frame = Buffer.allocUnsafe(sizeBytes)
     this.filledBytes = 0

@@ -6,7 +6,7 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { table as describeAcls } from "../src/apis/DescribeAcls.js"
 import { WireReader } from "../src/codec/WireReader.js"
 import { WireWriter } from "../src/codec/WireWriter.js"
-import { SourceConnection } from "../src/internal/mirror/source/SourceConnection.js"
+import { BrokerConnection } from "../src/internal/client/BrokerConnection.js"
 
 const aclsOf = (count: number) =>
   Array.from({ length: count }, (_, at) => ({ principal: `User:u${at}`, host: "*", operation: 3, permissionType: 3 }))
@@ -28,7 +28,11 @@ const describeAll = (version: number, missingBytes = 0) => {
   const frame = writer.view().subarray(0, writer.position - missingBytes)
   frame.writeUInt32BE(frame.length - 4)
   const dial = (_: unknown, { onData }: Parameters<Dial>[1]) => ({ write: () => onData(frame), close: () => {} })
-  const connection = new SourceConnection(dial as unknown as Dial, { host: "source", port: 9092 }, "mirror")
+  const connection = new BrokerConnection(
+    dial as unknown as Dial,
+    { host: "source", port: 9092 },
+    { clientId: "mirror", peer: "the source" }
+  )
   vi.spyOn(connection, "versionOf").mockReturnValue(version)
   // Every look at the clock takes a millisecond, so that a step has a fixed number of items.
   let nowMs = performance.now()
