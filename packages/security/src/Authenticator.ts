@@ -2,6 +2,7 @@
  * The port that says who a client is. Adapters: `UsersAuthenticator.layer` (users in metadata),
  * `UsersAuthenticator.layerAnonymous`, `AuthenticatorChain.layer` (identity providers beside one of those).
  */
+import { isUtf8 } from "node:buffer"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
@@ -36,6 +37,13 @@ export interface Credentials {
   /** Set for a trial login, as in `effectmq auth try`. */
   readonly explain?: Explain | undefined
 }
+
+/**
+ * A password as text, for checks that compare texts. Plain decoding would turn every invalid byte into U+FFFD, so that different binary
+ * passwords became equal. Bytes that are not UTF-8 give a lone surrogate and their hexadecimal digits, which no other password gives.
+ */
+export const passwordText = (password: Uint8Array): string =>
+  isUtf8(password) ? Buffer.from(password).toString() : `\udc00${Buffer.from(password).toString("hex")}`
 
 /** The identity of an authenticated client. */
 export interface Principal {

@@ -8,7 +8,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { AndFilter, EqualityFilter, FilterParser, OrFilter, ResultCodeError } from "ldapts"
-import { AuthenticationFailed, badCredentials, type Explain } from "./Authenticator.js"
+import { AuthenticationFailed, badCredentials, type Explain, passwordText } from "./Authenticator.js"
 import type { Identity, IdentityProvider } from "./IdentityProvider.js"
 import { CircuitBreaker } from "./internal/CircuitBreaker.js"
 import { LdapConnection, valuesOf } from "./internal/ldap/LdapConnection.js"
@@ -147,7 +147,7 @@ export const make = (options: LdapProviderOptions, nowMs: () => number = Date.no
 
   const byPassword = (username: string, password: Uint8Array, explain?: Explain) =>
     remote.identify({ name: username, password, explain }, async () => {
-      const identity = await ask(username, Buffer.from(password).toString(), explain)
+      const identity = await ask(username, passwordText(password), explain)
       if (identity !== undefined) lookUps.forget(lookUpOf(identity.user))
       return identity
     })

@@ -2,6 +2,7 @@
  * What is wrong with a configuration: every problem at once, each with the key, where the value came from, and what was expected.
  */
 import * as Data from "effect/Data"
+import { redactText, redactValue } from "../Redaction.js"
 
 /**
  * Where a value came from. `name` is the file's path, the variable's name or the flag as written; `dynamic` is the metadata.
@@ -36,13 +37,29 @@ const shown = (value: unknown): string => {
   return json.length > 120 ? `${json.slice(0, 117)}...` : json
 }
 
-export const problemToString = (problem: ConfigProblem): string =>
-  `${problem.key} = ${shown(problem.value)} (${sourceToString(problem.source)}): expected ${problem.expected}` +
-  (problem.suggestion === undefined ? "" : `; did you mean ${problem.suggestion}?`)
+/** What is shown in place of a secret. */
+export const mask = "********"
+
+const redacted = (problem: ConfigProblem): ConfigProblem => ({
+  ...problem,
+  value: redactValue(problem.value, mask),
+  expected: redactText(problem.expected, mask)
+})
+
+export const problemToString = (problem: ConfigProblem): string => {
+  const { expected, key, source, suggestion, value } = redacted(problem)
+  const advice = suggestion === undefined ? "" : `; did you mean ${suggestion}?`
+  return `${key} = ${shown(value)} (${sourceToString(source)}): expected ${expected}${advice}`
+}
 
 export class ConfigError extends Data.TaggedError("ConfigError")<{
   readonly problems: ReadonlyArray<ConfigProblem>
 }> {
+  /** Programs print errors with all their fields, so the fields contain no secret either. */
+  constructor({ problems }: { readonly problems: ReadonlyArray<ConfigProblem> }) {
+    super({ problems: problems.map(redacted) })
+  }
+
   override get message(): string {
     return this.problems.map(problemToString).join("\n")
   }

@@ -6,7 +6,8 @@
  */
 import * as Either from "effect/Either"
 import { isRecord } from "effect/Predicate"
-import { ConfigError } from "./ConfigError.js"
+import { containsSecret, isSecretName } from "../Redaction.js"
+import { ConfigError, mask } from "./ConfigError.js"
 import type { ConfigProblem, Source } from "./ConfigError.js"
 import { judge, valueOfText } from "./Key.js"
 import type { Key, KeyType } from "./Key.js"
@@ -65,13 +66,25 @@ interface Given {
   readonly source: Source
 }
 
-/** What is shown in place of a secret. */
-export const mask = "********"
+export { mask }
+
+/** Whether the last word of an unknown key or variable announces a secret, as in `mqtt.password` or `EFFECTMQ_TLS_KEY`. */
+const namesSecret = (name: string): boolean => {
+  const word = name.split(/[._]/).at(-1) as string
+  return isSecretName(word) || /key$/i.test(word)
+}
+
+/** The form of a master key: 32 bytes in Base64 or in hexadecimal digits. */
+const masterKey = /(^|\s)([\w+/-]{43}=|[\da-f]{64})(\s|$)/i
+
+/** Other errors quote the name of a file, so a secret must not get that far. */
+const isMisplacedSecret = (name: KeyName, value: unknown): boolean =>
+  typeof value === "string" && (containsSecret(value) || (name.endsWith("File") && masterKey.test(value)))
 
 export const unknownKey = (name: string, source: Source, value: unknown): ConfigProblem => {
   const suggestion = nearest(name, keyNames)
   // The value of a mistyped secret is a secret as well.
-  const secret = suggestion !== undefined && definitions[suggestion]?.secret === true
+  const secret = namesSecret(name) || (suggestion !== undefined && definitions[suggestion]?.secret === true)
   return { key: name, source, value: secret ? mask : value, expected: "a known key", suggestion }
 }
 
@@ -82,7 +95,9 @@ const fromFile = (path: string, content: unknown, problems: Array<ConfigProblem>
     for (const [part, value] of Object.entries(node)) {
       const name = prefix === "" ? part : `${prefix}.${part}`
       if (keyNamed(name) !== undefined) {
-        if (given.has(name)) problems.push({ key: name, source, value, expected: "the key only once", suggestion: undefined })
+        const shown = keyNamed(name)?.secret === true || isMisplacedSecret(name as KeyName, value) ? mask : value
+        if (given.has(name))
+          problems.push({ key: name, source, value: shown, expected: "the key only once", suggestion: undefined })
         if (value !== null || isSecurityKey(name)) given.set(name, { value, source })
       } else if (isRecord(value)) {
         walk(value, name)
@@ -93,7 +108,8 @@ const fromFile = (path: string, content: unknown, problems: Array<ConfigProblem>
   }
   if (isRecord(content)) walk(content, "")
   else if (content !== null && content !== undefined) {
-    problems.push({ key: "(file)", source, value: content, expected: "a mapping of keys to values", suggestion: undefined })
+    // The file may be a key or a token that was named by mistake.
+    problems.push({ key: "(file)", source, value: mask, expected: "a mapping of keys to values", suggestion: undefined })
   }
   return given
 }
@@ -113,7 +129,7 @@ const fromEnvironment = (
     } else {
       const suggestion = nearest(variable, keyByEnvironmentName.keys())
       const meant = suggestion === undefined ? undefined : keyByEnvironmentName.get(suggestion)
-      const secret = meant !== undefined && keys[meant].secret
+      const secret = namesSecret(variable) || (meant !== undefined && keys[meant].secret)
       problems.push({ key: variable, source, value: secret ? mask : value, expected: "a known key", suggestion })
     }
   }
@@ -129,7 +145,8 @@ const fromFlags = (flags: ReadonlyArray<string>, problems: Array<ConfigProblem>)
   const given = new Map<string, Given>()
   for (const flag of flags) {
     const at = flag.indexOf("=")
-    const name = (at < 0 ? flag : flag.slice(0, at)).trim()
+    // In a flag such as `admin.token:VALUE`, the value must not be quoted as a part of the name.
+    const name = (at < 0 ? flag : flag.slice(0, at)).trim().replace(/[\s:].*/s, "...")
     const source: Source = { kind: "flag", name: `--set ${name}` }
     const definition = keyNamed(name)
     const value = flag.slice(at + 1)
@@ -146,6 +163,12 @@ export const resolveOne = (name: KeyName, value: unknown, source: Source): Eithe
   if (isSecurityKey(name) && (value === null || (typeof value === "string" && value.trim() === ""))) {
     const expected = `${definition.expected}; a security setting cannot be empty, so remove the key if you want its default`
     return Either.left({ key: name, source, value, expected, suggestion: undefined })
+  }
+  if (!definition.secret && isMisplacedSecret(name, value)) {
+    const expected = name.endsWith("File")
+      ? "the name of a file, and not its content"
+      : `${definition.expected}, and not a secret`
+    return Either.left({ key: name, source, value: mask, expected, suggestion: undefined })
   }
   return Either.mapLeft(judge(definition, value), (where) => ({
     key: name,

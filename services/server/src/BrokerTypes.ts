@@ -50,7 +50,10 @@ export interface BrokerClient {
 }
 
 export interface LoginAttempt extends BrokerClient {
+  /** The password as text. If its bytes are not UTF-8, this is a placeholder that equals no other password. */
   readonly password: string | undefined
+  /** The password as the client sent it. */
+  readonly passwordBytes?: Buffer | undefined
   /** The common name of a verified certificate. It is also the `user` of a client that has sent no password. */
   readonly certificateCommonName: string | undefined
 }

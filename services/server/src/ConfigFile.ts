@@ -51,7 +51,8 @@ const parse = (path: string, text: string): Effect.Effect<unknown, ConfigFileErr
           try: (): unknown => document.toJS({ maxAliasCount: 100 }),
           catch: (error) => new ConfigFileError({ path, message: `${path}: ${String(error)}` })
         })
-      : Effect.fail(new ConfigFileError({ path, message: `${path} is not valid YAML: ${fault.message}` }))
+      : // The rest of the message quotes the file, which may contain secrets.
+        Effect.fail(new ConfigFileError({ path, message: `${path} is not valid YAML: ${fault.message.replace(/:?\n.*/s, "")}` }))
   })
 
 const whyByReason: { readonly [reason: string]: string } = {

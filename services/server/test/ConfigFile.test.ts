@@ -25,6 +25,14 @@ it.effect("reads YAML and JSON under environment and flags", () =>
   })
 )
 
+it.effect("does not quote a file that it cannot parse", () =>
+  Effect.gen(function* () {
+    const { message } = yield* Effect.flip(withFile("node.id: 1\nadmin.token: sesame: 1\n"))
+    expect(message).toContain("line 2")
+    expect(message).not.toContain("sesame")
+  })
+)
+
 it.effect("refuses what is no YAML, keys twice, and files that grow when read", () =>
   Effect.gen(function* () {
     for (const text of ["a: [", "node.id: 1\nnode.id: 2\n", "\ta: 1"]) {

@@ -7,9 +7,10 @@ import { problemToString, sourceToString } from "@effectmq/schemas/config/Config
 import { dynamicSource, type Overlaid } from "@effectmq/schemas/config/DynamicSettings"
 import type { KeyName, Resolved } from "@effectmq/schemas/config/Settings"
 import { keyNamed, keyNames, mask } from "@effectmq/schemas/config/Settings"
+import { redactValue } from "@effectmq/schemas/Redaction"
 
 const shown = (name: KeyName, value: unknown): unknown =>
-  value === undefined ? null : keyNamed(name)?.secret === true ? mask : value
+  value === undefined ? null : keyNamed(name)?.secret === true ? mask : redactValue(value, mask)
 
 const entryOf = (name: KeyName, { settings, sources }: Resolved): ConfigEntry => {
   const definition = keyNamed(name)

@@ -5,6 +5,8 @@
  * a line or steer a terminal); values under a key that names a secret are never printed; the line is bounded in depth, items
  * and length.
  */
+import { isSecretName, redactText } from "@effectmq/schemas/Redaction"
+
 export type LogFormat = "json" | "text"
 
 export interface LogEvent {
@@ -25,18 +27,11 @@ const depthMax = 5
 const itemsMax = 50
 const textLengthMax = 4096
 
-const secretKey =
-  /password|passwd|passphrase|^pass$|secret|token|credential|authorization|cookie|private.?key|api.?key|verifier|^salt$|(stored|server)key$/i
-
 /** True where a value under this name is not to be printed. */
-export const isSecretKey = (key: string): boolean => secretKey.test(key)
-
-/** `scheme://user:password@host` without the password. */
-const withoutUrlPassword = (text: string): string =>
-  text.replace(/(\b[a-z][a-z0-9+.-]{0,20}:\/\/[^\s:/@]{0,256}):[^\s@/]{1,256}@/gi, "$1:[redacted]@")
+export const isSecretKey = isSecretName
 
 const boundedText = (text: string): string =>
-  withoutUrlPassword(text.length > textLengthMax ? `${text.slice(0, textLengthMax)}... (${text.length} characters)` : text)
+  text.length > textLengthMax ? `${redactText(text.slice(0, textLengthMax))}... (${text.length} characters)` : redactText(text)
 
 /** A value that JSON can hold: bounded, without secrets, without what cannot be printed. Bytes are only counted. */
 export const printable = (value: unknown, depth = 0): unknown => {

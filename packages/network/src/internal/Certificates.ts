@@ -4,10 +4,15 @@
 import { createPrivateKey, X509Certificate } from "node:crypto"
 import { readFile, stat } from "node:fs/promises"
 import { createSecureContext, type SecureContextOptions } from "node:tls"
+import { containsSecret } from "@effectmq/schemas/Redaction"
 import type { PemSource, TlsOptions } from "../TlsOptions.js"
 
-const pemText = (source: PemSource): Promise<string> =>
-  "pem" in source ? Promise.resolve(source.pem) : readFile(source.file, "utf8")
+const pemText = async (source: PemSource): Promise<string> => {
+  if ("pem" in source) return source.pem
+  // The error of `readFile` would quote the key.
+  if (containsSecret(source.file)) throw new Error("a private key was given in place of the name of a file")
+  return readFile(source.file, "utf8")
+}
 
 const sourcesOf = (options: TlsOptions): ReadonlyArray<PemSource> =>
   [options.certificate, options.key, options.clientAuthorities, options.clientRevocations].filter(

@@ -4,6 +4,7 @@
 import { constants } from "node:os"
 import process from "node:process"
 import * as ValidationError from "@effect/cli/ValidationError"
+import { redactText } from "@effectmq/schemas/Redaction"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -40,7 +41,7 @@ export const setEnding = (next: Ending): Effect.Effect<void> =>
     ending = next
   })
 
-const complain = (message: string): void => void process.stderr.write(`effectmq: ${message}\n`)
+const complain = (message: string): void => void process.stderr.write(`effectmq: ${redactText(message)}\n`)
 
 /** As shells report a process that a signal has ended. */
 const codeOfSignal = (signal: NodeJS.Signals): number => 128 + constants.signals[signal]

@@ -5,7 +5,7 @@ import { coversFilter } from "@effectmq/messaging/core/TopicFilter"
 import { Waiting } from "@effectmq/messaging/pipeline/Pipeline"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { Authenticator, badCredentials, type Credentials, type Principal } from "@effectmq/security/Authenticator"
+import { Authenticator, badCredentials, type Credentials, passwordText, type Principal } from "@effectmq/security/Authenticator"
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
 import { ConnectionWatcher } from "@effectmq/security/Login"
 import * as Effect from "effect/Effect"
@@ -59,7 +59,12 @@ export const access = (options: BrokerOptions, started: Effect.Effect<void>, rep
     if (tenant !== defaultTenant) return undefined
     const protocol = listener?.split(".")[0] as BrokerProtocol
     const client = { protocol, clientId, user: claimedUser(credentials), address }
-    const attempt = { ...client, password: password && Buffer.from(password).toString(), certificateCommonName }
+    const attempt = {
+      ...client,
+      password: password && passwordText(password),
+      passwordBytes: password && Buffer.from(password),
+      certificateCommonName
+    }
     if (authenticate !== undefined && (await authenticate(attempt)) !== true) return undefined
     const principal = { tenant, user: client.user, superuser: false }
     clientsByPrincipal.set(principal, client)

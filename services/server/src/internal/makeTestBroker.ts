@@ -17,7 +17,7 @@ import * as SessionStore from "@effectmq/mqtt/SessionStore"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as Network from "@effectmq/network/Network"
 import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
-import { AuthenticationFailed, Authenticator } from "@effectmq/security/Authenticator"
+import { AuthenticationFailed, Authenticator, passwordText } from "@effectmq/security/Authenticator"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
 import * as OptionalParts from "@effectmq/security/OptionalParts"
@@ -84,7 +84,7 @@ const authenticator = ({ users }: TestBrokerOptions) =>
   Layer.succeed(Authenticator, {
     authenticate: ({ tenant, username, password }) => {
       const wanted = username === undefined || users === undefined ? undefined : users[username]
-      const isRight = users === undefined || (wanted !== undefined && Buffer.from(password ?? []).toString() === wanted)
+      const isRight = users === undefined || (wanted !== undefined && passwordText(password ?? new Uint8Array(0)) === wanted)
       return isRight
         ? Effect.succeed({ tenant, user: username, superuser: false })
         : Effect.fail(new AuthenticationFailed({ reason: "bad-credentials", message: "wrong user name or password" }))

@@ -7,7 +7,8 @@ import {
   Authenticator,
   type AuthenticatorService,
   badCredentials,
-  type Credentials
+  type Credentials,
+  passwordText
 } from "@effectmq/security/Authenticator"
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
@@ -105,9 +106,7 @@ export function passwords<R>(
         if (user === undefined || (password === undefined && !certificateCommonName)) return Effect.fail(badCredentials())
         if (tenant !== defaultTenant && !checksTenant) return Effect.fail(badCredentials())
         const accepted =
-          password === undefined
-            ? askAboutCertificate(user, credentials)
-            : ask(user, Buffer.from(password).toString(), credentials)
+          password === undefined ? askAboutCertificate(user, credentials) : ask(user, passwordText(password), credentials)
         return Effect.as(accepted, { tenant, user, superuser: false })
       },
       exchange: noExchange,

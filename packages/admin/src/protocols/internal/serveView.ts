@@ -2,6 +2,7 @@
  * Serves an `AdminView`. HTTP Basic credentials become a sign-in, whose token is remembered, so a password is hashed once per sign-in.
  * An identity provider is asked for each request: only its own cache may outlast a revocation.
  */
+import { isUtf8 } from "node:buffer"
 import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
 import { createHmac, randomBytes } from "node:crypto"
 import { TLSSocket } from "node:tls"
@@ -138,7 +139,10 @@ export const serveView = (view: AdminView) =>
         const { authorization } = client.headers
         const basic = /^Basic +(.*)$/i.exec(authorization ?? "")?.[1]
         if (basic === undefined) return authorization
-        const login = Buffer.from(basic, "base64").toString()
+        const bytes = Buffer.from(basic, "base64")
+        // Decoded as text, different binary passwords would be equal.
+        if (!isUtf8(bytes)) return authorization
+        const login = bytes.toString()
         const [first = "", second = "", third] = login.split(":", 3)
         // Clients do not escape the colon of `tenant:user`.
         const image = metadata.image()

@@ -23,7 +23,7 @@ import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Cache } from "@effectmq/schemas/limits/Cache"
-import { Authenticator, type Principal } from "@effectmq/security/Authenticator"
+import { Authenticator, passwordText, type Principal } from "@effectmq/security/Authenticator"
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import { Login, LoginRefused } from "@effectmq/security/Login"
@@ -134,7 +134,10 @@ export const makeCallers = (gate: Gate, cacheSeconds: number) =>
         const address = addressOf(request)
         const basic = /^Basic +(.*)$/i.exec(request.headers["authorization"] ?? "")?.[1]
         // Clients that are given no credentials may send empty ones.
-        const [, user = "", password = ""] = /^([^:]*):(.*)$/s.exec(Buffer.from(basic ?? "", "base64").toString()) ?? []
+        const login = Buffer.from(basic ?? "", "base64")
+        const colon = login.indexOf(":")
+        const [user, password] =
+          colon < 0 ? ["", ""] : [login.toString("utf8", 0, colon), passwordText(login.subarray(colon + 1))]
         if (password !== "") {
           if (!isPrivate(request, gate)) return yield* forbidden("passwords from other machines need TLS (admin.tls.certFile)")
           return yield* asUser(tenant, address, user, password)
