@@ -54,7 +54,7 @@ export interface CheckSummary {
   readonly counts: Readonly<Record<string, number>>
 }
 
-const faultLinesMax = 12
+const faultLinesMax = 24
 const progressIntervalMs = 5_000
 
 /** Test runners hold back the console's output until a test ends, but not that of the stream. */
@@ -91,6 +91,13 @@ const unrepeatable =
   "Warning: a second run of this scenario took another course, so the command may not repeat the failure. The application keeps state " +
   "between runs, for example in the variables of a module, or has random numbers that do not come from the seed."
 
+/** The cause of a failure may be an early fault. */
+const shortened = (faults: ReadonlyArray<string>): ReadonlyArray<string> => {
+  const [half, omitted] = [faultLinesMax / 2, faults.length - faultLinesMax]
+  if (omitted <= 1) return faults
+  return [...faults.slice(0, half), `    ... ${omitted} more faults, which the timeline shows ...`, ...faults.slice(-half)]
+}
+
 const report = (replay: Replay, scenario: ApplicationScenario, outcome: ClusterOutcome, directory: string, repeats: boolean) => {
   const command = replayCommand(replay)
   const path = resolve(directory, `seed-${replay.seed}-${outcome.traceHash}.html`)
@@ -101,7 +108,7 @@ const report = (replay: Replay, scenario: ApplicationScenario, outcome: ClusterO
     ...outcome.violations,
     "",
     faults.length === 0 ? `Seed ${replay.seed} fails without any fault.` : `Seed ${replay.seed} fails with these faults:`,
-    ...faults.slice(-faultLinesMax).map((line) => line.replace(" * ", " s  ")),
+    ...shortened(faults.map((line) => line.replace(" * ", " s  "))),
     "",
     `Reproduce: ${command}`,
     `Timeline:  ${path}`,

@@ -3,6 +3,8 @@
  */
 import { execFileSync } from "node:child_process"
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import http from "node:http"
+import Module from "node:module"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import process from "node:process"
@@ -134,4 +136,22 @@ it("explains why a file cannot be loaded", () => {
   expect(problemOfEntry({ entry: "absent.js" })).toMatch(/Cannot find module .*absent\.js/)
   expect(problemOfEntry({ entry: written({ "main.ts": "" }) })).toContain("name its compiled entry file")
   expect(problemOfEntry({ entry: written({ "main.mjs": "\nlet let" }) })).toMatch(/main\.mjs: .*\(2:4\)/)
+})
+
+it("the patches of Node's modules apply only to the start that has made them", async () => {
+  const entry = written({
+    "main.cjs": `const http = require("node:http")
+      const places = [[http, "request"], [http.Server.prototype, "emit"], [require("module").prototype, "require"], [globalThis, "fetch"]]
+      const depthOf = (one) => (one.inner === undefined ? 0 : 1 + depthOf(one.inner))
+      for (const [target, name] of places) {
+        const inner = target[name]
+        target[name] = Object.assign(function (...all) { return inner.apply(this, all) }, { inner })
+      }
+      setTimeout(() => { console.log(places.map(([target, name]) => depthOf(target[name])).join()); process.exitCode = 2 }, 10)`
+  })
+  const functions = () => [http.request, http.Server.prototype.emit, Module.prototype.require, fetch]
+  const before = functions()
+  const { lines } = await simulateJob({ entry }, 2)
+  expect(textsOf(lines).filter((line) => !line.startsWith("exits"))).toEqual(["1,1,1,1", "1,1,1,1"])
+  expect(functions()).toEqual(before)
 })

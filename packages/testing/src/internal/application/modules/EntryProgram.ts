@@ -1,5 +1,5 @@
 /**
- * One start of an entry file: its modules, its arguments, and the variables that it adds to the global object.
+ * One start of an entry file: its modules, its arguments, its patches of Node's modules, and the variables that it adds to the global object.
  */
 import { resolve } from "node:path"
 import process from "node:process"
@@ -7,6 +7,7 @@ import { runInThisContext } from "node:vm"
 import type { EntryFile } from "../../../Application.js"
 import { compiled, pathOf, resolverOf } from "./ModuleFiles.js"
 import { ModuleRegistry } from "./ModuleRegistry.js"
+import { OwnPatches } from "./OwnPatches.js"
 
 export const isEntryFile = (main: unknown): main is EntryFile => typeof main === "object" && main !== null && "entry" in main
 
@@ -25,6 +26,9 @@ export const problemOfEntry = (file: EntryFile): string | undefined => {
   }
 }
 
+/** A program installs its patches while it starts or loads modules. */
+const watchedTasksMax = 20
+
 export class EntryProgram {
   /** The code at the top level of the entry file has run to its end. */
   isEvaluated = false
@@ -32,6 +36,8 @@ export class EntryProgram {
   private argv: Array<string>
   /** TypeORM and Prisma keep state there. */
   private readonly globals = new Map<PropertyKey, PropertyDescriptor>()
+  private readonly patches = new OwnPatches()
+  private taskCount = 0
   /** Defined during a task of the process. */
   private sharedKeys: ReadonlySet<PropertyKey> | undefined
 
@@ -41,7 +47,7 @@ export class EntryProgram {
   }
 
   async run(): Promise<void> {
-    await new ModuleRegistry(this.path).runEntry()
+    await new ModuleRegistry(this.path, this.patches).runEntry()
     this.isEvaluated = true
   }
 
@@ -50,10 +56,12 @@ export class EntryProgram {
     const { argv, globals, sharedKeys } = this
     this.argv = process.argv
     process.argv = argv
+    this.patches.swap()
     const keys = Reflect.ownKeys(globalThis)
     if (sharedKeys === undefined) {
       this.sharedKeys = new Set(keys)
       for (const [key, descriptor] of globals) if (!this.sharedKeys.has(key)) Object.defineProperty(globalThis, key, descriptor)
+      if (this.taskCount++ < watchedTasksMax) this.patches.watch()
       return
     }
     this.sharedKeys = undefined

@@ -9,6 +9,7 @@ import { versions } from "node:process"
 import { pathToFileURL } from "node:url"
 import { resolve } from "import-meta-resolve"
 import { type Compiled, compiled, pathOf, resolverOf } from "./ModuleFiles.js"
+import type { OwnPatches } from "./OwnPatches.js"
 import type { Binding } from "./translate.js"
 
 type Namespace = Record<string, unknown>
@@ -62,6 +63,9 @@ const marksCommonJs = Number.parseFloat(versions.node) > 23
 
 const isShared = (path: string): boolean => isBuiltin(path) || path.endsWith(".node")
 
+/** Loads one of Node's modules past the hooks in `Module.prototype.require`. */
+const loadBuiltin = (Module as unknown as { _load(name: string): object })._load.bind(Module)
+
 export class ModuleRegistry {
   private readonly cache: Record<string, CommonJsModule | undefined> = Object.create(null)
   private readonly importedByPath = new Map<string, Imported>()
@@ -71,7 +75,10 @@ export class ModuleRegistry {
       key === "createRequire" ? (file: string | URL) => this.requireOf(pathOf(file)) : Reflect.get(target, key)
   })
 
-  constructor(private readonly entryPath: string) {}
+  constructor(
+    private readonly entryPath: string,
+    private readonly patches: OwnPatches
+  ) {}
 
   runEntry(): Promise<unknown> | undefined {
     return evaluate(this.link(this.entryPath))
@@ -97,7 +104,8 @@ export class ModuleRegistry {
   private exportsOf(path: string, parent?: CommonJsModule): unknown {
     const known = this.cache[path]
     if (known !== undefined) return known.exports
-    if (isShared(path)) return /^(node:)?module$/.test(path) ? this.ownModule : resolverOf(this.entryPath).native(path)
+    if (isShared(path)) return /^(node:)?module$/.test(path) ? this.ownModule : this.sharedExportsOf(path)
+    this.patches.watch()
     const file = compiled(path)
     const place = {
       id: path,
@@ -120,6 +128,12 @@ export class ModuleRegistry {
     }
     module.loaded = true
     return module.exports
+  }
+
+  private sharedExportsOf(path: string): unknown {
+    // A hook in `require` patches the module before it returns it.
+    if (isBuiltin(path)) this.patches.addModule(loadBuiltin(path))
+    return resolverOf(this.entryPath).native(path)
   }
 
   private requireModule(path: string): unknown {
@@ -185,6 +199,7 @@ export class ModuleRegistry {
     one.run = () => {
       // The names of a CommonJS module are known only now that it has run.
       for (const source of reexported) forwardNames(namespace, source)
+      this.patches.watch()
       const result = steps.next()
       return file.isAsync ? Promise.resolve(result) : undefined
     }
