@@ -1,12 +1,12 @@
 /**
- * Bundles the command line, with the broker in it, and the broker for tests into `services/cli/dist/bundle`: a few files are read several
+ * Bundles the command line with the broker in it, the embedded broker and the broker for tests into `services/cli/dist/bundle`: a few files are read several
  * times faster than a thousand. Does nothing where no input is newer than the bundle.
  *
  * The bundle is a copy of what `tsc -b` made, no more: `bin/effectmq.js` runs the compiled files themselves where they are newer.
  */
 import { isAscii } from "node:buffer"
 import { createHash } from "node:crypto"
-import { existsSync, readFileSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, readFileSync, readdirSync, rmSync, statSync, utimesSync, writeFileSync } from "node:fs"
 import { createRequire } from "node:module"
 import { basename, dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
@@ -82,13 +82,13 @@ const withoutOptionParsers = {
  * Copies of Effect 3 share their default services through a global. The test broker runs beside the project's copy, and if their versions
  * differ, each fiber that uses such a service logs a warning. The bundle passes no effects to the project, so it gets its own global.
  */
-const ownEffectGlobals = {
+const ownEffectGlobals = (name) => ({
   name: "own-effect-globals",
   setup: (build) =>
     build.onLoad({ filter: /effect[\\/]dist[\\/]esm[\\/]GlobalValue\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, "utf8").replace("`effect/GlobalValue`", "`effectmq/GlobalValue`")
+      contents: readFileSync(path, "utf8").replace("`effect/GlobalValue`", `"${name}/GlobalValue"`)
     }))
-}
+})
 
 /** Effect reads a stack trace when it loads, to learn whether calls keep their frames. For that, V8 would index all lines of the command's script. */
 const withoutStackProbe = {
@@ -115,13 +115,26 @@ const bundleLibrariesOf = (build, loader) => {
   })
 }
 
+/** The sources of the small files through which programs reach the embedded broker. */
+const brokerEntries = {
+  "broker.js": ".ci/packaged/broker.mjs",
+  "broker.cjs": ".ci/packaged/broker.cjs",
+  "loadBroker.cjs": ".ci/packaged/loadBroker.cjs"
+}
+
 /** The files that are in the bundle, relative to the repository. */
 export const bundleInputs = () => JSON.parse(readFileSync(inputsPath, "utf8"))
 
 const isFresh = () => {
   try {
     const madeAtMs = statSync(inputsPath).mtimeMs
-    const inputs = [".ci/bundle.mjs", ".ci/lateModules.mjs", ".ci/lazySchemas.mjs", ...bundleInputs()]
+    const inputs = [
+      ".ci/bundle.mjs",
+      ".ci/lateModules.mjs",
+      ".ci/lazySchemas.mjs",
+      ...Object.values(brokerEntries),
+      ...bundleInputs()
+    ]
     return inputs.every((path) => statSync(join(root, path)).mtimeMs < madeAtMs)
   } catch {
     return false
@@ -170,15 +183,12 @@ const writeHelpPages = async () => {
 }
 
 /**
- * The command is one script, because Node can keep the compiled code of a script, including that of the functions which have run.
- * A module that is imported on demand still runs only then. `main.js` starts the script.
+ * Makes one function expression around all modules, whose first parameters are `require`, `bundleUrl` and `bundleFolder`.
+ * A module that is imported on demand still runs only then, and each schema is built on first use.
  */
-const bundleCommand = async (build, options) => {
-  const outfile = join(folder, "command.cjs")
+const bundleScript = async (build, options, moreParameters = []) => {
   const script = await build({
     ...options,
-    entryPoints: ["services/cli/dist/main.js"],
-    outfile,
     write: false,
     splitting: false,
     format: "cjs",
@@ -187,11 +197,37 @@ const bundleCommand = async (build, options) => {
     lineLimit: 200,
     supported: { "dynamic-import": false },
     define: { ...options.define, "import.meta.url": "bundleUrl" },
-    banner: { js: '(function (require, bundleUrl, bundleFolder) { "use strict";' },
+    banner: { js: `(function (${["require", "bundleUrl", "bundleFolder", ...moreParameters].join(", ")}) { "use strict";` },
     footer: { js: "})" }
   })
   const { withLazySchemas } = await import("./lazySchemas.mjs")
-  const bytes = Buffer.from(withLazySchemas(script.outputFiles[0].text))
+  return { metafile: script.metafile, bytes: Buffer.from(withLazySchemas(script.outputFiles[0].text)) }
+}
+
+/** `loadBroker.cjs` requires the libraries for patterns, so that a program's bundler finds them. */
+const patternsFromLoader = {
+  name: "patterns-from-loader",
+  setup: (build) =>
+    build.onLoad({ filter: /patternLibraries\.js$/ }, ({ path }) => ({
+      contents: readFileSync(path, "utf8").replace(/^const load = .*$/m, "const load = (name) => loadPatternLibraries()[name]()")
+    }))
+}
+
+/** `effectmq/broker` is a script too, because any bundler can take that as it is. */
+const bundleEmbeddedBroker = async (build, options) => {
+  const stdin = { contents: 'provideBroker(import("./services/server/dist/Broker.js"))', resolveDir: root }
+  const plugins = [patternsFromLoader, ...options.plugins]
+  const script = await bundleScript(build, { ...options, stdin, plugins }, ["loadPatternLibraries", "provideBroker"])
+  writeFileSync(join(folder, "embeddedBroker.cjs"), `module.exports = ${script.bytes}`)
+  for (const [name, source] of Object.entries(brokerEntries)) cpSync(join(root, source), join(folder, name))
+  return script
+}
+
+/** The command is one script, because Node can keep the compiled code of a script, including that of the functions which have run. */
+const bundleCommand = async (build, options) => {
+  const outfile = join(folder, "command.cjs")
+  const script = await bundleScript(build, { ...options, entryPoints: ["services/cli/dist/main.js"], outfile })
+  const { bytes } = script
   writeFileSync(outfile, bytes)
   if (!isAscii(bytes)) throw new Error(`${outfile} is read as ASCII: escape the other characters in regular expressions`)
   const buildId = createHash("sha256").update(bytes).digest("hex").slice(0, 16)
@@ -219,12 +255,13 @@ export const bundle = async () => {
   rmSync(inputsPath, { force: true })
   const { build } = createRequire(import.meta.url)("esbuild")
   const options = commonOptions()
-  options.plugins.push(withoutOptionParsers, onlyPrometheusRegistry, ownEffectGlobals, withoutStackProbe)
+  options.plugins.push(withoutOptionParsers, onlyPrometheusRegistry, withoutStackProbe)
+  const embedded = { ...options, plugins: [ownEffectGlobals("effectmq/broker"), ...options.plugins] }
+  options.plugins.push(ownEffectGlobals("effectmq"))
   const { metafile } = await build({
     ...options,
     plugins: [...options.plugins, lateModules],
     entryPoints: [
-      { in: "services/server/dist/Broker.js", out: "broker" },
       { in: "services/server/dist/Testing.js", out: "testing" },
       { in: "packages/export/dist/internal/encoderThread.js", out: "encoderThread" },
       { in: "packages/raft/dist/internal/store/pageCheckThread.js", out: "pageCheckThread" },
@@ -240,8 +277,11 @@ export const bundle = async () => {
   const made = new Set(Object.keys(metafile.outputs).map((path) => basename(path)))
   for (const name of readdirSync(folder)) if (!made.has(name)) rmSync(join(folder, name))
   const command = await bundleCommand(build, options)
+  const broker = await bundleEmbeddedBroker(build, embedded)
   const libraries = await Promise.all(libraryLoaders.map((loader) => bundleLibrariesOf(build, loader)))
-  const inputs = Object.keys(Object.assign({}, metafile.inputs, ...[...command, ...libraries].map((one) => one.metafile.inputs)))
+  const inputs = Object.keys(
+    Object.assign({}, metafile.inputs, ...[...command, broker, ...libraries].map((one) => one.metafile.inputs))
+  )
   writeFileSync(inputsPath, JSON.stringify(inputs.filter((path) => existsSync(join(root, path)))))
   // What changed while it was made is not in it.
   utimesSync(inputsPath, startedAt, startedAt)

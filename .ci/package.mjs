@@ -15,7 +15,7 @@
  *     dist/THIRD-PARTY-NOTICES.txt   the licences of the other packages whose code is in these folders
  */
 import { spawnSync } from "node:child_process"
-import { cpSync, existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
 import { installPackages, root } from "./dependencies.mjs"
@@ -36,6 +36,16 @@ if (process.argv[2] !== "start" || (await import("./launcher.js")).launch() === 
   await import("./bundle/main.js")
 }
 `
+
+/** A project that compiles to CommonJS cannot import the declarations of an ES module, so it gets those of `effectmq/broker` in one file. */
+const writeCommonJsTypes = () => {
+  const declarationsOf = (name) => readFileSync(join(root, "services", "server", "dist", `${name}.d.ts`), "utf8")
+  const text = ["BrokerTypes", "Broker"]
+    .map(declarationsOf)
+    .join("\n")
+    .replace(/^(.*"\.\/BrokerTypes\.js";|\/\/# .*)$/gm, "")
+  writeFileSync(join(target, "bundle", "broker.d.cts"), text)
+}
 
 const compiler = join(root, "node_modules", "typescript", "bin", "tsc")
 const { npm_lifecycle_event: event, _PACOTE_NO_PREPARE_: clonedByNpm } = process.env
@@ -59,6 +69,7 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   for (const name of ["Testing.d.ts", "TestBrokerService.d.ts"]) {
     cpSync(join(root, "services", "server", "dist", name), join(target, "testing", name))
   }
+  writeCommonJsTypes()
   const libraryInputs = await bundleLibraries(target)
   const declarations = copyDeclarations(target)
   writeNotices(target, [...bundleInputs(), ...(await dashboardInputs()), ...libraryInputs, ...declarations])
