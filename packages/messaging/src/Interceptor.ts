@@ -59,6 +59,9 @@ export interface MessageView {
   readonly payload: Buffer | undefined
   /** In the vocabulary of `@effectmq/schemas/record/Headers`. */
   readonly headers: ReadonlyArray<RecordHeader>
+  /** The QoS and the retain flag with which an MQTT message was published. Other messages have neither. */
+  readonly qos?: 0 | 1 | 2 | undefined
+  readonly retain?: boolean | undefined
   /** Whether the message deletes its key, as a record without a value or an empty retained message does. */
   readonly isTombstone: boolean
   /**

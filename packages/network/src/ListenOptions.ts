@@ -3,6 +3,7 @@
  */
 import type { RefusalReason } from "./ConnectionLimits.js"
 import type { ConnectionOptions } from "./ConnectionOptions.js"
+import type { Inlet } from "./Inlet.js"
 import type { ProxyProtocolOptions } from "./ProxyProtocolOptions.js"
 import type { TlsOptions } from "./TlsOptions.js"
 import type { WebSocketOptions } from "./WebSocketOptions.js"
@@ -50,6 +51,8 @@ interface CommonListenOptions extends Partial<ConnectionOptions> {
 
 export interface TcpListenOptions extends CommonListenOptions {
   readonly kind: "tcp"
+  /** The connections come from the program, and no port is opened. The bound listener has an empty host. */
+  readonly inlet?: Inlet | undefined
 }
 
 export interface TlsListenOptions extends CommonListenOptions {

@@ -13,11 +13,13 @@ import type { ConnectionAcceptor, TransportKind } from "./Connection.js"
 import { ConnectionLimits } from "./ConnectionLimits.js"
 import { withConnectionDefaults } from "./ConnectionOptions.js"
 import { TokenBucket } from "./core/TokenBucket.js"
+import { requestsByConnection } from "./Inlet.js"
 import { AcceptGate } from "./internal/AcceptGate.js"
 import { Admission } from "./internal/Admission.js"
 import { readCertificates } from "./internal/Certificates.js"
 import { chosenHandles } from "./internal/chosenHandles.js"
 import { ConnectionHome } from "./internal/ConnectionHome.js"
+import { InletServer } from "./internal/InletServer.js"
 import { ListenerServer, type PortServer, type Stage } from "./internal/ListenerServer.js"
 import { makeProxyStage } from "./internal/ProxyStage.js"
 import { type LogLine, RefusalLog } from "./internal/RefusalLog.js"
@@ -74,9 +76,10 @@ const makeStages = (
     carrySocket(home, socket, arrival, arrival.certificate)
   }
   const webSocketStage = (ws: Partial<WebSocketOptions> | undefined): WebSocketStage =>
-    new WebSocketStage({ ...defaultWebSocketOptions, ...ws }, (socket, arrival, messageBytesMax) => {
+    new WebSocketStage({ ...defaultWebSocketOptions, ...ws }, (socket, arrival, messageBytesMax, request) => {
       arrival.gate.arrived(arrival)
-      carryWebSocket(home, socket, messageBytesMax, arrival, arrival.certificate)
+      const connection = carryWebSocket(home, socket, messageBytesMax, arrival, arrival.certificate)
+      if (ws?.keepsRequest === true) requestsByConnection.set(connection, request)
     })
   const webSocket = options.kind === "ws" || options.kind === "wss" ? webSocketStage(options.ws) : undefined
   const inner = webSocket?.stage ?? carry
@@ -150,8 +153,10 @@ export const listen = (
           })
         : undefined
     const tls = quic ?? stages.tls
-    const handles = kind === "tcp" && (options.proxyProtocol?.mode ?? "off") === "off" ? yield* chosenHandles : undefined
-    const server: PortServer = quic ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError, handles)
+    const inlet = options.kind === "tcp" && options.inlet ? new InletServer(options.inlet, gate, home, nowMs) : undefined
+    const handles =
+      kind === "tcp" && inlet === undefined && (options.proxyProtocol?.mode ?? "off") === "off" ? yield* chosenHandles : undefined
+    const server: PortServer = quic ?? inlet ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError, handles)
     yield* Effect.acquireRelease(
       Effect.async<void, ListenError>((resume) => {
         server.begin((error) =>

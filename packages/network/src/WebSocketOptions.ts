@@ -13,6 +13,8 @@ export interface WebSocketOptions {
    * message is gathered: the protocol judges the packets in it.
    */
   readonly messageBytesMax: number
+  /** Keeps the HTTP request of each connection for its login. Default false, because it costs memory. */
+  readonly keepsRequest?: boolean
 }
 
 export const defaultWebSocketOptions: WebSocketOptions = {

@@ -3,6 +3,7 @@
  * `UsersAuthenticator.layerAnonymous`, `AuthenticatorChain.layer` (identity providers beside one of those).
  */
 import { isUtf8 } from "node:buffer"
+import type { IncomingMessage } from "node:http"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
@@ -30,6 +31,8 @@ export interface Credentials {
   readonly address: string
   /** The listener that accepted the client: a protocol and a transport, such as `mqtt.tls`, or `admin`. */
   readonly listener?: string | undefined
+  /** The HTTP request from which an MQTT connection came, if its listener keeps it. */
+  readonly request?: IncomingMessage | undefined
   /** The protocol has said that `password` is a token. */
   readonly isToken?: boolean | undefined
   /** The client has asked for `tenant` in its user name, so no provider may put it into another. */

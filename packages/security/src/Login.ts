@@ -30,8 +30,11 @@ export class LoginRefused extends Data.TaggedError("LoginRefused")<{
   readonly tenant: string
 }> {}
 
-/** Called for each connection that `Login.connect` admits. The returned function is called when it ends. Neither may throw. */
-export type WatchConnection = (subject: Subject) => () => void
+/**
+ * Called for each connection that `Login.connect` admits. The returned function is called when it ends. Neither may throw.
+ * `current` gives the subject of the connection's latest login.
+ */
+export type WatchConnection = (subject: Subject, current?: () => Subject) => () => void
 
 export class ConnectionWatcher extends Context.Reference<ConnectionWatcher>()("@effectmq/security/Login/ConnectionWatcher", {
   defaultValue: (): WatchConnection | undefined => undefined
@@ -231,7 +234,7 @@ export class Login {
     const permissions = new RecordingPermissions(admitted)
     let stopTimer = this.whenExpired(first.principal, onExpired)
     let isOpen = true
-    const reportEnd = this.ports.watch?.(first)
+    const reportEnd = this.ports.watch?.(first, (): Subject => client.subject)
     const client = {
       subject: first,
       permissions,

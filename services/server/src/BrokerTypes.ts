@@ -1,6 +1,8 @@
 /**
- * The types of `startBroker` and of messages inside a program. This module imports nothing, so a project needs no types of Effect for it.
+ * The types of `startBroker` and of messages inside a program. This module imports only from Node, so a project needs no types of Effect for it.
  */
+import type { IncomingMessage } from "node:http"
+import type { Duplex } from "node:stream"
 
 /** Keys of docs/reference/configuration.md. A key that would have no effect is refused when the broker starts. */
 export type BrokerSettings = { readonly [key: `${"mqtt" | "kafka" | "amqp" | "limits" | "storage"}.${string}`]: unknown }
@@ -10,7 +12,7 @@ export interface ReceivedMessage {
   /** A copy that belongs to the subscriber. */
   readonly payload: Buffer
   readonly qos: 0 | 1 | 2
-  /** Whether it is a retained message that was stored before the subscription began. */
+  /** Whether it is a retained message that was stored before the subscription began. See also `retainAsPublished`. */
   readonly retain: boolean
   /** The publisher's client id, which is `$code` for the program itself. */
   readonly publisher: string
@@ -33,6 +35,8 @@ export interface SubscribeOptions {
    * if the buffer fills nevertheless. With `drop`, no client is ever paused, and new messages are dropped while the buffer is full.
    */
   readonly whenSlow?: "pause" | "drop"
+  /** As in MQTT 5: `retain` is also true for a new message that was published with the retain flag. Default false. */
+  readonly retainAsPublished?: boolean
 }
 
 /** Leaving a `for await` loop closes the subscription. */
@@ -47,7 +51,12 @@ export interface BrokerClient {
   readonly clientId: string
   readonly user: string | undefined
   readonly address: string
+  /** The HTTP request of an MQTT client that came over WebSocket, or that was given to `handle` with a request. */
+  readonly request?: IncomingMessage | undefined
 }
+
+/** Selects the connected clients that have all of these values. A client from `clients` selects itself, and Kafka connections like it. */
+export type ClientSelector = Partial<BrokerClient>
 
 export interface LoginAttempt extends BrokerClient {
   /** The password as text. If its bytes are not UTF-8, this is a placeholder that equals no other password. */
@@ -69,6 +78,10 @@ export interface InterceptedMessage {
   /** The topic as it was published, also after a change of the key. */
   readonly topic: string
   readonly payload: Buffer | undefined
+  /** The QoS of an MQTT message. Other messages have none. */
+  readonly qos?: 0 | 1 | 2 | undefined
+  /** Whether an MQTT message has the retain flag. */
+  readonly retain?: boolean
   header(name: string): string | undefined
   change(change: {
     readonly key?: string | Uint8Array
@@ -88,8 +101,32 @@ export interface MessageSender {
   readonly user: string | undefined
 }
 
+export type ListenerName =
+  | `mqtt.${"tcp" | "tls" | "ws" | "wss" | "quic"}`
+  | `kafka.${"tcp" | "tls"}`
+  | `amqp.${"tcp" | "tls" | "ws" | "wss"}`
+
+/** These options of Node's `tls.createServer`, with their content in PEM. */
+export interface BrokerTls {
+  readonly cert: string | Uint8Array
+  readonly key: string | Uint8Array
+  readonly passphrase?: string
+  readonly ca?: string | Uint8Array | ReadonlyArray<string | Uint8Array>
+  readonly crl?: string | Uint8Array | ReadonlyArray<string | Uint8Array>
+  readonly requestCert?: boolean
+  /** With false, clients without a certificate are admitted to the login. An invalid certificate is always refused. */
+  readonly rejectUnauthorized?: boolean
+  readonly minVersion?: "TLSv1.2" | "TLSv1.3"
+}
+
 export interface BrokerOptions {
-  /** The protocols that get listeners. Default `["mqtt"]`. With an empty list, the broker opens no port. */
+  /** The ports to open, by the name of the listener. The broker opens no others. It replaces `protocols`, and the settings of ports. */
+  readonly listen?: { readonly [Name in ListenerName]?: number }
+  /** The certificate of the TLS listeners in `listen`. It replaces the settings that name files. */
+  readonly tls?: BrokerTls
+  /** Refuses the arguments and settings that have no effect. By default, they are logged as warnings. */
+  readonly strict?: boolean
+  /** The protocols that get their default listeners. Default `["mqtt"]`. With an empty list, the broker opens no port. */
   readonly protocols?: ReadonlyArray<BrokerProtocol>
   /** Where the data is stored. By default, it stays in memory. */
   readonly directory?: string
@@ -98,7 +135,7 @@ export interface BrokerOptions {
   readonly logLevel?: "debug" | "info" | "warn" | "error" | "none"
   /** Only `true` admits the client. Without this function, the broker admits all clients and listens only on the loopback address. */
   readonly authenticate?: (attempt: LoginAttempt) => boolean | Promise<boolean>
-  /** Called after each login. The rights last until the client logs in again. By default, clients may do everything. */
+  /** Called after each login. The rights last until `reauthorize` or the next login. By default, clients may do everything. */
   readonly authorize?: (client: BrokerClient) => ClientRights | Promise<ClientRights>
   /** Sees each message of a client before it is routed. The connection waits for a promise, for 10 s at most. */
   readonly intercept?: (message: InterceptedMessage, sender: MessageSender) => unknown
@@ -106,6 +143,10 @@ export interface BrokerOptions {
   readonly onConnect?: (client: BrokerClient) => unknown
   /** Called when such a connection has ended. MQTT gives a reason such as `normal` or `keepalive_timeout`, and the others give `closed`. */
   readonly onDisconnect?: (client: BrokerClient, reason: string) => unknown
+  /** Called for each filter that an MQTT client has subscribed to, with the QoS that was granted. */
+  readonly onSubscribe?: (client: BrokerClient, filter: string, qos: 0 | 1 | 2) => unknown
+  /** Called for each subscription that an MQTT client has ended with UNSUBSCRIBE. */
+  readonly onUnsubscribe?: (client: BrokerClient, filter: string) => unknown
 }
 
 export interface RunningBroker {
@@ -116,4 +157,21 @@ export interface RunningBroker {
   subscribe(filter: string, options?: SubscribeOptions): Promise<Subscription>
   /** Closes all connections and releases the directory. Each subscription ends after its unread messages. */
   stop(): Promise<void>
+}
+
+/** The result of `startBroker`. */
+export interface EmbeddedBroker extends RunningBroker {
+  /** Serves MQTT on a socket or another stream of bytes, which the broker then owns. `request` is passed on to `authenticate`. */
+  handle(stream: Duplex, request?: IncomingMessage): void
+  /** Serves MQTT over WebSocket for the `upgrade` event of an HTTP server, on any path. */
+  handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void
+  /** The connections that have logged in. */
+  clients(): Array<BrokerClient>
+  /** Ends the selected connections, and returns their number. Persistent sessions stay, and the clients may connect again. */
+  disconnect(selector: ClientSelector): number
+  /**
+   * Calls `authorize` again for the selected clients, or for all, and resolves once the new rights apply. An MQTT client that may no longer
+   * have one of its subscriptions is disconnected, and so is a client for which `authorize` fails.
+   */
+  reauthorize(selector?: ClientSelector): Promise<void>
 }

@@ -30,10 +30,10 @@ export {
   listeners,
   type ProtocolSettings,
   inMemory,
-  onDisk,
   allowAll,
   minimal
 } from "./internal/protocolPresets.js"
+export { onDisk } from "./internal/onDisk.js"
 export { type PasswordOptions, passwords } from "./internal/passwords.js"
 
 /** The server's own parts that a replacement may use. */

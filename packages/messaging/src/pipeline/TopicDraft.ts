@@ -72,6 +72,14 @@ export class TopicDraft extends Draft {
     return this.newKey?.toString() ?? this.message.topic
   }
 
+  get qos(): Message["qos"] {
+    return this.message.qos
+  }
+
+  get retain(): boolean {
+    return this.message.retain
+  }
+
   get sourceId(): string | undefined {
     return sourceIdOfMessage(this.message)
   }

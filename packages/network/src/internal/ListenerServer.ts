@@ -28,7 +28,17 @@ export interface ListenAt {
 export type PortServer = Pick<ListenerServer, "home" | "begin" | "boundAddress" | "stopAccepting" | "finish">
 
 /** How long a peer is silent before the system asks whether it is there. */
-const silenceMs = 60_000
+export const silenceMs = 60_000
+
+/** Checks the deadlines of handshakes and connections. */
+export const scanTicker = (gate: AcceptGate, home: ConnectionHome, nowMs: () => number): Ticker => {
+  const listenedMs = listenedTime(nowMs)
+  return new Ticker(scanIntervalMs, () => {
+    const now = listenedMs()
+    gate.scan(now)
+    home.scan(now)
+  }).unref()
+}
 
 export class ListenerServer {
   private readonly server: Server
@@ -48,12 +58,7 @@ export class ListenerServer {
     // Peers that vanish are found by the system where their protocol has no keep alive of its own.
     const options = { allowHalfOpen: true, noDelay: true, keepAlive: true, keepAliveInitialDelay: silenceMs }
     this.server = createServer(options, (socket) => this.onAccepted(socket))
-    const listenedMs = listenedTime(nowMs)
-    this.scanTimer = new Ticker(scanIntervalMs, () => {
-      const now = listenedMs()
-      gate.scan(now)
-      home.scan(now)
-    }).unref()
+    this.scanTimer = scanTicker(gate, home, nowMs)
   }
 
   private onAccepted(socket: Socket): void {

@@ -6,7 +6,7 @@
  */
 import type { X509Certificate } from "node:crypto"
 import type { Socket } from "node:net"
-import { createServer, type SecureContextOptions, type Server, type TLSSocket } from "node:tls"
+import { createServer, type SecureContextOptions, type Server, TLSSocket } from "node:tls"
 import type { TicketSeed } from "@effectmq/schemas/rpc/TicketRpcs"
 import type { PeerCertificate } from "../Connection.js"
 import { TicketSeedKeeper } from "../TicketSeeds.js"
@@ -39,6 +39,15 @@ export const describeCertificate = (certificate: X509Certificate): PeerCertifica
 const problemOf = (socket: TLSSocket, certificate: X509Certificate, nowMs: number): string | undefined => {
   if (!socket.authorized) return String(socket.authorizationError)
   return socket.isSessionReused() && Date.parse(certificate.validTo) < nowMs ? "CERT_HAS_EXPIRED" : undefined
+}
+
+/** The client certificate that another TLS server has verified, if the stream is such a socket. */
+export const verifiedCertificateOf = (stream: object): PeerCertificate | undefined => {
+  if (!(stream instanceof TLSSocket)) return undefined
+  const presented = stream.getPeerX509Certificate()
+  return presented !== undefined && problemOf(stream, presented, Date.now()) === undefined
+    ? describeCertificate(presented)
+    : undefined
 }
 
 export class TlsStage {

@@ -153,7 +153,7 @@ export const carryWebSocket = (
   messageBytesMax: number,
   peer: PeerAddress,
   certificate: PeerCertificate | undefined
-): void => {
+): StreamConnection => {
   const link = new WebSocketLink(socket, messageBytesMax)
   const connection = home.accept(webSocketCarrier, link, peer, certificate)
   link.connection = connection
@@ -165,4 +165,5 @@ export const carryWebSocket = (
   carrying.on("data", onData)
   if (connection.pauseBits === 0) carrying.resume()
   else carrying.pause()
+  return connection
 }

@@ -7,12 +7,33 @@
 import { createServer, type IncomingMessage, STATUS_CODES, type Server } from "node:http"
 import type { Socket } from "node:net"
 import type { Duplex } from "node:stream"
-import { judgeWebSocketRequest } from "../core/WebSocketRequest.js"
+import { judgeWebSocketRequest, type WebSocketRequest } from "../core/WebSocketRequest.js"
 import type { WebSocketOptions } from "../WebSocketOptions.js"
 import { type Arrival, arrivalOfSocket } from "./AcceptGate.js"
 import type { Stage } from "./ListenerServer.js"
 
 const requestHeaderBytesMax = 16 * 1024
+
+/** Returns false if it has refused the request and ends the socket. */
+export const answerUpgrade = (
+  request: WebSocketRequest,
+  socket: Duplex,
+  head: Buffer,
+  arrival: Arrival,
+  options: WebSocketOptions
+): boolean => {
+  const verdict = judgeWebSocketRequest(request, options)
+  if (verdict.kind === "refused") {
+    const { detail, headers, status } = verdict
+    const lines = [`HTTP/1.1 ${status} ${STATUS_CODES[status]}`, "Connection: close", "Content-Length: 0", ...headers]
+    socket.end(`${lines.join("\r\n")}\r\n\r\n`)
+    arrival.gate.refuseGently(arrival, "websocket-request", detail)
+    return false
+  }
+  socket.write(verdict.answer)
+  if (head.length > 0) socket.unshift(head)
+  return true
+}
 
 export class WebSocketStage {
   private readonly server: Server
@@ -21,7 +42,7 @@ export class WebSocketStage {
 
   constructor(
     private readonly options: WebSocketOptions,
-    private readonly next: (socket: Socket, arrival: Arrival, messageBytesMax: number) => void
+    private readonly next: (socket: Socket, arrival: Arrival, messageBytesMax: number, request: IncomingMessage) => void
   ) {
     this.messageBytesMax = options.messageBytesMax
     this.server = createServer({ maxHeaderSize: requestHeaderBytesMax, keepAliveTimeout: 1 })
@@ -51,16 +72,7 @@ export class WebSocketStage {
       socket.destroy()
       return
     }
-    const verdict = judgeWebSocketRequest(request, this.options)
-    if (verdict.kind === "refused") {
-      const { detail, headers, status } = verdict
-      const lines = [`HTTP/1.1 ${status} ${STATUS_CODES[status]}`, "Connection: close", "Content-Length: 0", ...headers]
-      socket.end(`${lines.join("\r\n")}\r\n\r\n`)
-      arrival.gate.refuseGently(arrival, "websocket-request", detail)
-      return
-    }
-    socket.write(verdict.answer)
-    if (head.length > 0) socket.unshift(head)
-    this.next(socket as Socket, arrival, this.messageBytesMax)
+    if (answerUpgrade(request, socket, head, arrival, this.options))
+      this.next(socket as Socket, arrival, this.messageBytesMax, request)
   }
 }

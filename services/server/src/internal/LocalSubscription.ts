@@ -32,7 +32,10 @@ const copyOf = ({ payload, properties, publisher, qos, topic }: Message, retain:
   return { topic, payload: own, qos, retain, publisher, headers }
 }
 
-const problemOf = (filter: string, { bufferBytesMax = 1, whenSlow = "pause" }: SubscribeOptions): string | undefined => {
+const problemOf = (filter: string, options: SubscribeOptions): string | undefined => {
+  // Nobody would read the subscription, so it would pause its publishers.
+  if (typeof options === "function") return "subscribe takes no callback; read its result with for await"
+  const { bufferBytesMax = 1, whenSlow = "pause" } = options
   if (typeof filter !== "string") return "the filter must be a string"
   if (/^\$(share|queue|exclusive|replay)\//.test(filter)) return `only MQTT clients can subscribe to ${filter}`
   if (!(Number.isSafeInteger(bufferBytesMax) && bufferBytesMax > 0)) return "bufferBytesMax must be a positive integer"
@@ -129,7 +132,8 @@ export class LocalSubscription implements Subscription {
     if (this.bytes >= this.bytesMax) return this.overflow()
     const bytes = message.sizeBytes + overheadBytes
     this.bytes += bytes
-    if (this.buffered.push({ message: copyOf(message, false), bytes }) === 1) this.wake?.()
+    if (this.buffered.push({ message: copyOf(message, this.options.retainAsPublished === true && message.retain), bytes }) === 1)
+      this.wake?.()
     if (this.options.whenSlow !== "drop" && this.isCongested()) this.space.streams.noteCongested(message.publisher, this)
   }
 

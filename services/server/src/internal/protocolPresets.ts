@@ -1,7 +1,6 @@
 /**
  * The presets for a node that serves chosen protocols: their storage, settings and access control. `Presets` exports them.
  */
-import { join } from "node:path"
 import * as NodeState from "@effectmq/admin/NodeState"
 import type { OpenBeyondLoopback } from "@effectmq/admin/protocols/ProtocolListeners"
 import * as Protocols from "@effectmq/admin/Protocols"
@@ -12,43 +11,35 @@ import type { InvalidRewriteRule } from "@effectmq/messaging/core/TopicRewrite"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import type { Controller } from "@effectmq/metadata/Controller"
-import { levelOf } from "@effectmq/metadata/core/compatibility"
-import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as Network from "@effectmq/network/Network"
-import type { RaftNode } from "@effectmq/raft/RaftNode"
-import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
 import { changes } from "@effectmq/schemas/config/Compatibility"
 import type { ConfigError } from "@effectmq/schemas/config/ConfigError"
 import { resolve, type Settings } from "@effectmq/schemas/config/Settings"
-import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
-import { version } from "@effectmq/schemas/Version"
 import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import type { Authenticator } from "@effectmq/security/Authenticator"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
 import * as OptionalParts from "@effectmq/security/OptionalParts"
-import * as DirectoryLock from "@effectmq/storage/disk/DirectoryLock"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
+import { connectionLimits } from "./connectionLimits.js"
 import type { ProtocolKey } from "./protocolKeys.js"
 import { withPublisher } from "./withPublisher.js"
 import { messagingOptions } from "../MessagingSettings.js"
-import * as Server from "../Server.js"
 import type { BaseServices, MessagingServices } from "../ServerTypes.js"
 
 export const resolveGiven = (content: Partial<Settings>, environment: Readonly<Record<string, string | undefined>> = {}) =>
   resolve({ file: { path: "the settings in code", content }, environment })
 
-const withSettings = <A, E, R>(make: (settings: ServerSettings.ServerSettingsService) => Layer.Layer<A, E, R>) =>
+export const withSettings = <A, E, R>(make: (settings: ServerSettings.ServerSettingsService) => Layer.Layer<A, E, R>) =>
   Layer.unwrapEffect(Effect.map(ServerSettings.ServerSettings, make))
 
 type StartOf<P extends Protocols.AnyProtocol> = ReturnType<P["start"]>
@@ -79,7 +70,7 @@ export const protocols = <List extends ReadonlyArray<Protocols.AnyProtocol>>(
     ({ live }) =>
       withPublisher(Protocols.layer<List[number]>(list), Messaging.layer(live.map(messagingOptions))).pipe(
         Layer.provide([ShardLifecycle.layer(live.current["node.id"]), Network.layer]),
-        Layer.provideMerge(ConnectionLimits.layer(live.map(Server.connectionLimits(list))))
+        Layer.provideMerge(ConnectionLimits.layer(live.map(connectionLimits(list))))
       )
     // The compiler cannot simplify nested exclusions from a type parameter.
   ) as Layer.Layer<MessagingServices | Protocols.ServicesOf<List[number]>, ProtocolsError<List[number]>, never>
@@ -93,14 +84,14 @@ export type ProtocolSettings = Partial<Pick<Settings, ProtocolKey>>
 /** These presets have always had these defaults, also in a new directory, and a program must not change with an upgrade of the library. */
 const presetDefaults = { ...changes["memory-overhead"].defaultsBefore, ...changes["storage-overhead"].defaultsBefore }
 
-const base = (settings: Partial<Settings>) =>
+export const base = (settings: Partial<Settings>) =>
   Layer.mergeAll(
     PrometheusMeters.layer(),
     NodeState.layer,
     Layer.unwrapEffect(Effect.map(resolveGiven({ ...presetDefaults, ...settings }), ServerSettings.layer))
   )
 
-const memoryOptions = (settings: Settings) => ({
+export const memoryOptions = (settings: Settings) => ({
   bytesMax: settings["storage.memory.bytesMax"],
   countsOverhead: settings["limits.countMemoryOverhead"],
   hasFairShares: settings["storage.memory.fairShares"]
@@ -122,35 +113,6 @@ export const inMemory = (settings: ProtocolSettings = {}): Layer.Layer<BaseServi
       })
     )
   )
-
-/** Like `inMemory`, but stores everything in files below `directory`, which it locks. */
-export const onDisk = (
-  directory: string,
-  settings: ProtocolSettings = {}
-): Layer.Layer<BaseServices | RaftNode, ConfigError | StorageError | MetadataStore.MetadataStartError> =>
-  withSettings(({ atStart, live, overlaid }) => {
-    const { "node.id": nodeId, "node.name": name, "node.roles": roles } = live.current
-    const file = live.map((now) => ({
-      directory: join(directory, "shards"),
-      syncIntervalMs: now["storage.wal.syncIntervalMs"],
-      segmentBytes: now["storage.segmentBytes"],
-      carriesTails: now["storage.sharedTails"]
-    }))
-    return Layer.merge(
-      ShardEngines.layer({ memory: live.map(memoryOptions), file }),
-      MetadataStore.layer({ node: { nodeId, name, version, addresses: [], roles } })
-    ).pipe(
-      // The level cannot change while the directory is open, because these presets have no admin API.
-      Layer.tap((context) =>
-        Effect.sync(() => {
-          const level = levelOf(Context.get(context, Metadata).image())
-          overlaid.set({ resolved: withDefaultsAt(atStart, level), ignored: [] })
-        })
-      ),
-      Layer.provide(SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite") })),
-      Layer.provide(DirectoryLock.layer(directory))
-    )
-  }).pipe(Layer.provideMerge(base({ ...settings, "data.dir": directory })))
 
 /** Turns off access control and bans, so an authenticated client may do everything. */
 export const allowAll: Layer.Layer<Authorizer | Bans.Bans | FlappingDetector.FlappingDetector> = Layer.mergeAll(

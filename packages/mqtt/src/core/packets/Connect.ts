@@ -2,6 +2,7 @@
  * CONNECT and CONNACK [MQTT5 3.1, 3.2]: judges the packet, has the client authenticated, opens its session, answers.
  */
 import { anyTransportKindOf } from "@effectmq/network/Connection"
+import { requestsByConnection } from "@effectmq/network/Inlet"
 import type { Authenticated } from "../ConnectionContext.js"
 import { encodeAuth } from "../../codec/Auth.js"
 import { encodeConnack } from "../../codec/Connack.js"
@@ -115,6 +116,7 @@ export const credentialsOf = (machine: ConnectionMachine, packet: ConnectPacket)
   password: packet.password,
   certificateCommonName: machine.connection.peerCertificate?.commonName,
   address: machine.connection.remoteAddress,
+  request: requestsByConnection.get(machine.connection),
   listener: `mqtt.${anyTransportKindOf(machine.connection.transport, machine.connection.isQuic)}`
 })
 

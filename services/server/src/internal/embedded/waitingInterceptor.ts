@@ -5,15 +5,17 @@ import type { MessageBatch, MessageSource, MessageView } from "@effectmq/messagi
 import { copiedHeader } from "@effectmq/messaging/MessageHeaders"
 import { Draft } from "@effectmq/messaging/pipeline/Draft"
 import type { Decision, WaitingInterceptor } from "@effectmq/messaging/pipeline/Pipeline"
-import type { BrokerOptions } from "../BrokerTypes.js"
+import type { BrokerOptions } from "../../BrokerTypes.js"
 
 type Intercept = NonNullable<BrokerOptions["intercept"]>
-type Content = Pick<MessageView, "headers" | "payload">
+type Content = Pick<MessageView, "headers" | "payload" | "qos" | "retain">
 
 /** The function is called for this many records of a Kafka batch at once. */
 const concurrentRecordsMax = 100
 
-const contentOf = ({ headers, payload }: MessageView): Content => ({
+const contentOf = ({ headers, payload, qos, retain }: MessageView): Content => ({
+  qos,
+  retain,
   headers: headers.map(({ name, value }) => copiedHeader(name, value)),
   payload: payload && Buffer.from(payload)
 })
@@ -24,6 +26,14 @@ class CopiedMessage extends Draft {
     private readonly content: Content
   ) {
     super()
+  }
+
+  get qos(): Content["qos"] {
+    return this.content.qos
+  }
+
+  get retain(): boolean {
+    return this.content.retain === true
   }
 
   /** `InterceptedMessage` has no key. */
