@@ -271,7 +271,7 @@ describe.runIf(canRun)("the dashboard", () => {
     await page.getByLabel("Retention (days)").fill("1")
     await page.getByRole("button", { name: "Change" }).click()
     await page
-      .getByRole("dialog", { name: /records are deleted/ })
+      .getByRole("dialog", { name: /deletes the (oldest )?records/ })
       .getByRole("button", { name: "Change" })
       .click()
     await page.getByText("1 d 0 h").waitFor()
@@ -286,6 +286,11 @@ describe.runIf(canRun)("the dashboard", () => {
       .click()
     await page.getByLabel("log.level", { exact: true }).fill("warn")
     await page.getByRole("button", { name: "Save" }).click()
+    await page
+      .getByRole("dialog")
+      .filter({ hasText: /log.level from \w+ to warn/ })
+      .getByRole("button", { name: "Change setting" })
+      .click()
     await page.getByRole("cell", { name: "warn" }).waitFor()
   })
 

@@ -113,6 +113,8 @@ export interface RecordCodecs {
   decoder(topic: Topic): (value: Buffer, headers: ReadonlyArray<RecordHeader>) => DecodedValue | undefined
   /** The same without holding the event loop: large schemas and payloads are decoded in a worker thread. It is preferred. */
   yieldingDecoder?(topic: Topic): (value: Buffer, headers: ReadonlyArray<RecordHeader>) => Effect.Effect<DecodedValue | undefined>
+  /** As `yieldingDecoder`, for keys. It is undefined if the topic's keys have no schema. */
+  keyDecoder?(topic: Topic): ((key: Buffer) => Effect.Effect<DecodedValue | undefined>) | undefined
   encode(topic: Topic, subject: string, json: Buffer): Either.Either<Buffer, string>
 }
 

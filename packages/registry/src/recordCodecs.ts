@@ -2,6 +2,7 @@
  * Decodes the records of stored topics for the admin API, and encodes those that it produces.
  *
  * The subject is the one that is bound to the topic or to its MQTT filter, else the schema that the payload names, else `<topic>-value`.
+ * Keys are decoded only if the subject `<topic>-key` exists, because many binary keys begin like a framed payload.
  */
 import type { RecordCodecs } from "@effectmq/admin/Protocol"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -24,6 +25,13 @@ import { SchemaCodecs, type SubjectOptions } from "./SchemaCodecs.js"
 
 /** A larger payload can take tens of milliseconds to decode. */
 const quickPayloadBytesMax = 64 * 1024
+
+interface SchemaUse {
+  readonly payload: Buffer
+  readonly options: SubjectOptions | undefined
+  /** The name that is shown. */
+  readonly schema: string
+}
 
 export const recordCodecs = (metadata: MetadataService): RecordCodecs => {
   const codecs = SchemaCodecs.of(metadata)
@@ -53,6 +61,25 @@ export const recordCodecs = (metadata: MetadataService): RecordCodecs => {
       throw error
     }
   }
+  const decodeYielding = (tenant: string, { options, payload, schema }: SchemaUse): Effect.Effect<DecodedValue> => {
+    const layout = layoutOf(tenant, payload, options)
+    if (layout instanceof PayloadError) return Effect.succeed({ schema, error: layout.message })
+    const { isFramed, start } = layout
+    const source = codecs.source(tenant, layout.schema)
+    if (source === undefined || (lengthOf(source) <= quickSchemaLengthMax && payload.length <= quickPayloadBytesMax)) {
+      const shown = shownValue(() => codecs.parsed(tenant, layout.schema), payload, start, isFramed, options?.message)
+      return Effect.succeed({ schema, ...shown })
+    }
+    // The payload is a range of its batch, all of which would be sent to the thread.
+    const shown = inThread("show", source, new Uint8Array(payload), start, isFramed, options?.message)
+    return Effect.match(
+      Effect.locallyWith(shown, currentRequester, ({ address }) => ({ tenant, address })),
+      {
+        onSuccess: (shown): DecodedValue => ({ schema, ...shown }),
+        onFailure: ({ message }) => ({ schema, error: message })
+      }
+    )
+  }
   return {
     decoder: (topic) => {
       const useOf = usesOf(topic)
@@ -75,31 +102,17 @@ export const recordCodecs = (metadata: MetadataService): RecordCodecs => {
       }
     },
     yieldingDecoder: (topic) => {
-      const { tenant } = topic
       const useOf = usesOf(topic)
       return (value, headers) =>
         Effect.suspend(() => {
           const use = useOf(value, headers)
-          if (use === undefined) return Effect.succeed(undefined)
-          const { options, payload, schema } = use
-          const layout = layoutOf(tenant, payload, options)
-          if (layout instanceof PayloadError) return Effect.succeed({ schema, error: layout.message })
-          const { isFramed, start } = layout
-          const source = codecs.source(tenant, layout.schema)
-          if (source === undefined || (lengthOf(source) <= quickSchemaLengthMax && payload.length <= quickPayloadBytesMax)) {
-            const shown = shownValue(() => codecs.parsed(tenant, layout.schema), payload, start, isFramed, options?.message)
-            return Effect.succeed({ schema, ...shown })
-          }
-          // The payload is a range of its batch, all of which would be sent to the thread.
-          const shown = inThread("show", source, new Uint8Array(payload), start, isFramed, options?.message)
-          return Effect.match(
-            Effect.locallyWith(shown, currentRequester, ({ address }) => ({ tenant, address })),
-            {
-              onSuccess: (shown): DecodedValue => ({ schema, ...shown }),
-              onFailure: ({ message }) => ({ schema, error: message })
-            }
-          )
+          return use === undefined ? Effect.succeed(undefined) : decodeYielding(topic.tenant, use)
         })
+    },
+    keyDecoder: ({ name, tenant }) => {
+      const subject = `${name}-key`
+      if (!codecs.has(tenant, subject)) return undefined
+      return (payload) => Effect.suspend(() => decodeYielding(tenant, { payload, options: { subject }, schema: subject }))
     },
     encode: (topic, subject, json) => {
       const binding = bindingOf(topic)

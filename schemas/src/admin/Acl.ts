@@ -1,5 +1,6 @@
 /**
  * `/api/v1/acl`: `GET` shows rules and default, `POST /rules` adds one at the end, `PUT` and `DELETE /rules/<id>`, `PUT /default`.
+ * `POST /rules/<id>/move` changes the order.
  * `POST /try` answers whether somebody may do something, `POST /try/rule` whom a rule would shut out; neither changes anything.
  */
 import * as Schema from "effect/Schema"
@@ -33,6 +34,10 @@ export const PutAclBody = Schema.Struct({
   validity: AclRule.fields.validity
 })
 export type PutAclBody = typeof PutAclBody.Type
+
+/** Exactly one of the two is given: the id of the rule that becomes the neighbour. */
+export const MoveAclBody = Schema.Struct({ before: Schema.optional(Schema.String), after: Schema.optional(Schema.String) })
+export type MoveAclBody = typeof MoveAclBody.Type
 
 /** null: the configuration decides again. */
 export const PutAclDefaultBody = Schema.Struct({ effect: Schema.NullOr(AclEffect) })
@@ -72,8 +77,8 @@ export const AclVerdict = Schema.Struct({
 })
 export type AclVerdict = typeof AclVerdict.Type
 
-/** A rule as it would be put, in place of the one with `id` where there is one. */
-export const TryRuleBody = Schema.Struct({ ...PutAclBody.fields, id: Schema.optional(Schema.String) })
+/** A rule as it would be put, in place of the one with `id` where there is one. `before` or `after` replaces `position`. */
+export const TryRuleBody = Schema.Struct({ ...PutAclBody.fields, ...MoveAclBody.fields, id: Schema.optional(Schema.String) })
 export type TryRuleBody = typeof TryRuleBody.Type
 
 /** What a client has now and would lose. */

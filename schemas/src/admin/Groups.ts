@@ -1,6 +1,6 @@
 /**
- * `/api/v1/groups`: the consumer groups of Kafka clients. `GET` lists, `GET` and `DELETE /<group>`; `POST /<group>/reset` lets a group
- * that nobody is in go on elsewhere.
+ * `/api/v1/groups`: the consumer groups of Kafka clients. `GET` lists, `GET` and `DELETE /<group>`; `POST /<group>/reset` moves the
+ * offsets of a group without members, and `POST /<group>/reset/preview` answers how they would move.
  */
 import * as Schema from "effect/Schema"
 
@@ -65,12 +65,30 @@ export type GroupView = typeof GroupView.Type
 
 const offset = Schema.Int.pipe(Schema.nonNegative())
 
-/** With `topic`: there alone, also where the group has read nothing of it yet. */
+/** Exactly one of `to`, `timeMs` and `shift` is given. An offset outside of a partition becomes its first or its end offset. */
 export const ResetGroupBody = Schema.Struct({
+  /** Only this topic, even if the group has not read it yet. Absent: all topics that the group has offsets in. */
   topic: Schema.optional(Schema.String),
+  /** Only these partitions of `topic`. */
+  partitions: Schema.optional(Schema.Array(offset).pipe(Schema.minItems(1))),
   /** An offset, or the first or next record. */
   to: Schema.optional(Schema.Union(Schema.Literal("earliest", "latest"), offset)),
-  /** Instead: the first record that is not older, ms since 1970. */
-  timeMs: Schema.optional(offset)
+  /** The first record that is not older than this time, in milliseconds since 1970. */
+  timeMs: Schema.optional(offset),
+  /** Is added to each committed offset. A partition without one is left out. */
+  shift: Schema.optional(Schema.Int)
 })
 export type ResetGroupBody = typeof ResetGroupBody.Type
+
+export const OffsetChange = Schema.Struct({
+  topic: Schema.String,
+  partition: Schema.Int,
+  /** The committed offset, or null if there is none. */
+  offset: Schema.NullOr(Schema.Int),
+  newOffset: Schema.Int,
+  startOffset: Schema.Int,
+  endOffset: Schema.Int
+})
+export type OffsetChange = typeof OffsetChange.Type
+
+export const OffsetChangeList = Schema.Array(OffsetChange)

@@ -41,6 +41,12 @@ export const NamesQuery = Schema.Struct({
   limit: Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.between(1, namesMax)))
 })
 
+export const TopicGroupsQuery = Schema.Struct({
+  ...NamesQuery.fields,
+  /** Only the groups that have offsets in this topic. */
+  topic: Schema.optional(Schema.String)
+})
+
 export const TopicDetailsQuery = Schema.Struct({
   tenant,
   ...page,
@@ -128,10 +134,25 @@ export const BrowseQuery = Schema.Struct({
   end: Schema.optionalWith(Schema.Literal("newest", "oldest"), { default: () => "newest" as const }),
   /** Text in the key, a header or the value, decoded or not. */
   contains: page.contains,
+  /** Only records with exactly this key, as text or decoded to JSON. A record may match `keyHex` instead. */
+  key: Schema.optional(Schema.String),
+  /** Only records with exactly one of these keys, in hexadecimal and separated by commas. */
+  keyHex: Schema.optional(
+    Schema.String.pipe(
+      Schema.pattern(/^([0-9a-f]{2})+(,([0-9a-f]{2})+){0,7}$/i, { message: () => "expected up to 8 keys in hexadecimal" })
+    )
+  ),
+  /** The page has one record, and nothing of it is cut. */
+  whole: Schema.optional(Schema.Literal("true")),
   limit: limit(50, 100)
 })
 
-export const PeekQuery = Schema.Struct({ tenant, limit: limit(20, 100) })
+export const PeekQuery = Schema.Struct({
+  tenant,
+  limit: limit(20, 100),
+  /** Only the message at the position `limit` is answered, with its whole payload. */
+  whole: Schema.optional(Schema.Literal("true"))
+})
 
 export const SubscribersQuery = Schema.Struct({ tenant, topic: Schema.NonEmptyString })
 

@@ -3,7 +3,7 @@
  */
 import * as Schema from "effect/Schema"
 
-/** Longer keys, headers and values are cut. */
+/** Longer keys, headers and values are cut, unless the request asks for a whole record. */
 export const shownBytesMax = 16 * 1024
 
 export const DecodedValue = Schema.Struct({
@@ -19,13 +19,25 @@ export const BrowsedRecord = Schema.Struct({
   partition: Schema.Int,
   offset: Schema.Int,
   timestampMs: Schema.Number,
+  /** Read as UTF-8. */
   key: Schema.NullOr(Schema.String),
-  headers: Schema.Array(Schema.Struct({ name: Schema.String, value: Schema.String })),
+  /** Present if the key is binary or was cut, so that `key` does not show its bytes. */
+  keyBase64: Schema.optional(Schema.String),
+  /** Present if the key was cut: its whole size. */
+  keyBytes: Schema.optional(Schema.Int),
+  /** Present if the key matches the subject `<topic>-key`. */
+  decodedKey: Schema.optional(DecodedValue),
+  /** A header has `valueBase64` if its value is binary. */
+  headers: Schema.Array(
+    Schema.Struct({ name: Schema.String, value: Schema.String, valueBase64: Schema.optional(Schema.String) })
+  ),
   /** null: a tombstone. */
   valueBase64: Schema.NullOr(Schema.String),
   /** Before it was cut. */
   valueBytes: Schema.Int,
-  decoded: Schema.optional(DecodedValue)
+  decoded: Schema.optional(DecodedValue),
+  /** Present if a part of the record was cut. */
+  isCut: Schema.optional(Schema.Literal(true))
 })
 export type BrowsedRecord = typeof BrowsedRecord.Type
 

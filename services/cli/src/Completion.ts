@@ -58,6 +58,7 @@ const listedAt: Readonly<Record<string, ListRoute>> = {
   "retained show": "GET /retained",
   "retained delete": "GET /retained",
   "delayed cancel": "GET /delayed",
+  "acl move": "GET /acl",
   "acl delete": "GET /acl",
   "queue show": "GET /amqp/queues",
   "queue purge": "GET /amqp/queues",

@@ -33,7 +33,11 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
 
   "group list": [""],
   "group show": ["billing"],
-  "group reset": ["billing --to earliest", "billing --topic orders --to 2h"],
+  "group reset": [
+    "billing --to earliest",
+    "billing --topic orders --to 2h --dry-run",
+    "billing --topic orders --partition 0 --shift 1"
+  ],
   "group delete": ["billing"],
 
   "rocketmq group list": [""],
@@ -108,6 +112,7 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
 
   "acl add": ["allow publish 'sensors/%c/#'", "allow subscribe 'sensors/#' --user alice --for 7d"],
   "acl list": [""],
+  "acl move": ["RULE_ID --before OTHER_RULE_ID"],
   "acl delete": ["RULE_ID"],
   "acl default": ["deny"],
   "acl try": ["publish sensors/kitchen --user alice", "deny subscribe 'sensors/#'"],

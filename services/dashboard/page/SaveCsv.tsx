@@ -1,15 +1,8 @@
 /**
  * Gives the browser what a page shows, as a file for a spreadsheet.
  */
+import { saveFile } from "./content/saveFile.js"
 import { csvOf } from "./text.js"
-
-const save = (name: string, rows: ReadonlyArray<ReadonlyArray<unknown>>): void => {
-  const link = document.createElement("a")
-  link.href = URL.createObjectURL(new Blob([`\ufeff${csvOf(rows)}`], { type: "text/csv" }))
-  link.download = name
-  link.click()
-  URL.revokeObjectURL(link.href)
-}
 
 export const SaveCsv = ({
   name,
@@ -20,7 +13,11 @@ export const SaveCsv = ({
   readonly heads: ReadonlyArray<string>
   readonly rows: ReadonlyArray<ReadonlyArray<unknown>> | undefined
 }) => (
-  <button type="button" disabled={rows === undefined || rows.length === 0} onClick={() => save(name, [heads, ...(rows ?? [])])}>
+  <button
+    type="button"
+    disabled={rows === undefined || rows.length === 0}
+    onClick={() => saveFile(name, `\ufeff${csvOf([heads, ...(rows ?? [])])}`)}
+  >
     Save as CSV
   </button>
 )

@@ -18,10 +18,24 @@ export interface Question {
   readonly done?: (() => void) | undefined
 }
 
-const asked = signal<Question | undefined>(undefined)
+const asked = signal<(Question & { readonly answer: (isDone: boolean) => void }) | undefined>(undefined)
 
-export const ask = (question: Question): void => {
-  asked.value = question
+/** Resolves to true once the action has succeeded, and to false if the user cancels. */
+export const ask = (question: Question): Promise<boolean> =>
+  new Promise((answer) => {
+    asked.value?.answer(false)
+    asked.value = { ...question, answer }
+  })
+
+/** Asks only if there is a question. Otherwise it acts at once. */
+export const askIfNeeded = async ({
+  question,
+  ...rest
+}: Omit<Question, "question"> & { readonly question: string | undefined }) => {
+  if (question !== undefined) return ask({ question, ...rest })
+  await rest.act()
+  rest.done?.()
+  return true
 }
 
 export const Asked = () => {
@@ -34,14 +48,15 @@ export const Asked = () => {
     if (now === undefined) dialog.current?.close()
     else if (dialog.current?.open === false) dialog.current.showModal()
   }, [now])
-  const close = () => {
+  const close = (isDone = false) => {
+    asked.value?.answer(isDone)
     asked.value = undefined
   }
   const go = async (question: Question) => {
     setBusy(true)
     try {
       await question.act()
-      close()
+      close(true)
       question.done?.()
     } catch (error) {
       setProblem(error instanceof Error ? error.message : String(error))
@@ -49,14 +64,14 @@ export const Asked = () => {
     setBusy(false)
   }
   return (
-    <dialog ref={dialog} aria-labelledby="question" onClose={close}>
+    <dialog ref={dialog} aria-labelledby="question" onClose={() => close()}>
       {now === undefined ? null : (
         <>
           <p id="question">{now.question}</p>
           {now.details}
           <Problem of={problem} />
           <div class="row end">
-            <button type="button" onClick={close}>
+            <button type="button" autofocus onClick={() => close()}>
               Cancel
             </button>
             <button type="button" class="danger" disabled={isBusy} onClick={() => void go(now)}>
@@ -72,7 +87,7 @@ export const Asked = () => {
 /** A button that does something for good: it asks first. */
 export const Act = (question: Question) =>
   useMayChange() ? (
-    <button type="button" class="small" onClick={() => ask(question)}>
+    <button type="button" class="small" onClick={() => void ask(question)}>
       {question.label}
     </button>
   ) : null

@@ -66,10 +66,10 @@ export const milliseconds = (ms: number): string =>
 export const rate = (perSecond: number): string =>
   number(perSecond < 10 ? Math.round(perSecond * 10) / 10 : Math.round(perSecond))
 
-const shownMax = 4096
+const payloadBytesShownMax = 4096
 
 /** A payload: JSON set out in lines, text as it is, anything else as hexadecimal bytes. `sizeBytes`: before it was cut. */
-export const payloadText = (given: string | Uint8Array | null, sizeBytes?: number): string => {
+export const payloadText = (given: string | Uint8Array | null, sizeBytes?: number, shownMax = payloadBytesShownMax): string => {
   if (given === null) return "(no value)"
   const whole = typeof given === "string" ? Uint8Array.from(atob(given), (character) => character.charCodeAt(0)) : given
   const cutAt = (bytesMax: number) => (whole.length > bytesMax ? `\n… ${sizeBytes ?? whole.length} bytes in total` : "")

@@ -54,14 +54,20 @@ export const More = ({ label, children }: { readonly label: string; readonly chi
     </details>
   ) : null
 
+/** Opens the form that changes the object of a row. */
+export const ChangeButton = ({ onClick }: { readonly onClick: () => void }) =>
+  useMayChange() ? (
+    <button type="button" class="small" onClick={onClick}>
+      Change
+    </button>
+  ) : null
+
 /** A name that leads to the page of what it names. */
 export const NameLink = ({ place, name }: { readonly place: string; readonly name: string }) => (
   <a href={`#/${place}/${encodeURIComponent(name)}`}>
     <Name text={name} />
   </a>
 )
-
-export const Payload = ({ of }: { readonly of: string | Uint8Array | null }) => <pre>{payloadText(of)}</pre>
 
 export const PayloadLine = ({ of }: { readonly of: string | Uint8Array | null }) => <TextLine text={payloadText(of)} />
 
@@ -145,7 +151,7 @@ export const Problem = ({ of }: { readonly of: Pick<Live<unknown>, "error"> | st
   )
 }
 
-/** A form whose fields are read by name when it is sent; emptied where that worked. */
+/** A form whose fields are read by name when it is sent. It is emptied afterwards, unless `send` fails or answers false. */
 export const Form = ({
   label,
   send,
@@ -165,9 +171,9 @@ export const Form = ({
         const form = event.currentTarget
         const data = new FormData(form)
         send((name) => String(data.get(name) ?? "")).then(
-          () => {
+          (result) => {
             setProblem(undefined)
-            form.reset()
+            if (result !== false) form.reset()
           },
           (error: Error) => setProblem(error.message)
         )
@@ -204,11 +210,14 @@ export const ChoiceField = (field: {
   readonly label: string
   readonly name: string
   readonly choices: ReadonlyArray<string>
+  readonly chosen?: string | undefined
 }) => (
   <Field label={field.label}>
     <select name={field.name}>
       {field.choices.map((choice) => (
-        <option key={choice}>{choice}</option>
+        <option key={choice} {...(choice === field.chosen && { defaultSelected: true })}>
+          {choice}
+        </option>
       ))}
     </select>
   </Field>

@@ -40,7 +40,7 @@ export const clusterRoutes = expand(`
 export const tenantRoutes = expand(`
   GET /users /roles /acl /bans /password-policy /sealed
   GET|PUT|DELETE /users/:name /roles/:name
-  POST /users/import /devices /acl/rules /acl/try /acl/try/rule /routing/try /rules/try
+  POST /users/import /devices /acl/rules /acl/rules/:id/move /acl/try /acl/try/rule /routing/try /rules/try
   PUT|DELETE /roles/:name/grants/:kind/:grantee /acl/rules/:id /bans/:kind/:value /sealed/:target/:name
   PUT /acl/default
   GET|POST /access-keys
@@ -50,6 +50,7 @@ export const tenantRoutes = expand(`
   GET|DELETE /sessions/:clientId /groups/:group /rocketmq-groups/:group
   PUT /rocketmq-groups/:group
   POST /sessions/:clientId/kick /sessions/:clientId/clear /groups/:group/reset /rocketmq-groups/:group/reset
+  POST /groups/:group/reset/preview /rocketmq-groups/:group/reset/preview
   GET /amqp/queues /amqp/queues/:name /amqp/exchanges /amqp/bindings /amqp/policies /amqp/operator-policies /amqp/routing
   GET /amqp/details/queue-range /amqp/details/queues /amqp/details/queues/:name /amqp/details/exchanges /amqp/details/exchanges/:name /amqp-connections
   GET /amqp/details/queues/:name/history /connectors/:name/history /mirrors/:name/history /topic-details /amqp-unroutable

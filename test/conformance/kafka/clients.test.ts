@@ -5,6 +5,7 @@
 import { connectAsync } from "mqtt"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
+import { adminOf, producerAt } from "../../support/Pipelines.js"
 import { type Certificates, makeCertificates } from "../../support/Certificates.js"
 import { isFull } from "../../support/Full.js"
 import { needs } from "../../support/Tool.js"
@@ -129,6 +130,39 @@ describe("Kafka clients", () => {
     expect(await kafkajsClient.consume(access, "bills", "billing", 2)).toEqual(["b", "c"])
     await group("delete", "billing")
     expect(await group("list")).not.toContain("billing")
+  })
+
+  it("effectmq group reset previews, and shifts the offset of one partition", async () => {
+    await adminOf(broker).put("topics/invoices", { partitions: 2 })
+    const producer = await producerAt(broker.kafkaPort)
+    await producer.send({ topic: "invoices", messages: [0, 0, 0, 1, 1].map((partition) => ({ partition, value: "x" })) })
+    await producer.disconnect()
+    const reset = (options: string) => broker.command("group", "reset", "ledger", ...options.split(" "))
+    const { ask, call } = adminOf(broker)
+    const offsets = async () => (await call("GET", "groups/ledger")).partitions.map(({ offset }: { offset: number }) => offset)
+    const post = (body: object) => ask("POST", "groups/ledger/reset", { topic: "invoices", ...body })
+
+    await post({ partitions: [0], to: "earliest" })
+    expect(await offsets()).toEqual([0])
+    expect((await post({ partitions: [1], shift: 1 })).text).toContain("no offset to shift")
+    expect((await reset("--to latest --dry-run")).stdout).toMatch(
+      /invoices +0 +0 +3 +3 +3 +0.*skips 5 unread records in 1 topic/s
+    )
+    expect(await offsets()).toEqual([0])
+    await post({ to: 1 })
+    await reset("--topic invoices --partition 0 --partition 0 --shift 1")
+    expect(await offsets()).toEqual([2, 1])
+    expect(await reset("--shift -2")).toMatchObject({ code: 0 })
+    expect(await offsets()).toEqual([0, 0])
+    await post({ shift: Number.MAX_SAFE_INTEGER })
+    expect(await offsets()).toEqual([3, 2])
+
+    const invalid = [{}, { to: 0, shift: 1 }, { to: 0, partitions: [] }, { to: 0, partitions: [0], topic: undefined }]
+    for (const body of invalid) expect((await post(body)).status).toBe(400)
+    expect((await post({ to: 0, partitions: [0, 2] })).text).toContain("no partition 2")
+    expect(await offsets()).toEqual([3, 2])
+    expect(await call("GET", "groups?topic=invoices")).toMatchObject([{ group: "ledger" }])
+    expect(await call("GET", "groups?topic=other")).toEqual([])
   })
 
   describe.each(clients.map((client) => [client.name, client] as const))("%s", (name, client) => {

@@ -1,7 +1,7 @@
 /**
  * `/acl`: rules and default.
  */
-import { sameRole } from "@effectmq/metadata/core/preconditions"
+import { sameRole, sameRule } from "@effectmq/metadata/core/preconditions"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import type { AclView } from "@effectmq/schemas/admin/Acl"
 import type { PutAclBody } from "@effectmq/schemas/admin/Acl"
@@ -22,12 +22,24 @@ import { limits } from "@effectmq/metadata/core/limits"
 import { patternSizeProblem } from "@effectmq/security/Pattern"
 import * as Effect from "effect/Effect"
 import { handle } from "../http/handle.js"
+import { placeRule } from "./internal/placeRule.js"
 import { noSuchRole } from "./RolesResource.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { ServedProtocols } from "../Protocol.js"
 import { connectedTo } from "../clients/ConnectionsResource.js"
 import { judge, type RuleTrial, rulesForAction, shutOutConnections, trialIn } from "./AclTrial.js"
-import { audited, badRequest, created, done, ofMetadata, ok, okWithLists, readThenWrite, tenant } from "../http/AdminRequest.js"
+import {
+  audited,
+  badRequest,
+  created,
+  done,
+  notFound,
+  ofMetadata,
+  ok,
+  okWithLists,
+  readThenWrite,
+  tenant
+} from "../http/AdminRequest.js"
 
 const show = (tenantId: string) =>
   Effect.gen(function* () {
@@ -91,6 +103,28 @@ const replaceRule = handle(coreRoutes, "PUT /acl/rules/:id", function* (request)
   return ok(yield* putRule(yield* tenant, request.params.id, yield* request.body()))
 })
 
+const moveRule = handle(coreRoutes, "POST /acl/rules/:id/move", function* (request) {
+  const tenantId = yield* tenant
+  const { id } = request.params
+  const beside = yield* request.body()
+  const attempt = Effect.gen(function* () {
+    const image = (yield* Metadata).image()
+    const known = aclOf(image, tenantId).get(id)
+    if (known === undefined) return yield* notFound(`there is no rule ${id}`)
+    const { position, shifted } = yield* placeRule(aclRulesOf(image, tenantId), id, beside)
+    const moved = { ...known, position }
+    for (const rule of [...shifted, moved]) {
+      // A rule that is changed or deleted meanwhile must not be written back.
+      const preconditions = [sameRule(image, tenantId, rule.id)]
+      yield* (yield* Controller).submit({ _tag: "PutAcl", ...(yield* stamp), ...rule, preconditions })
+    }
+    return moved
+  })
+  const moved = yield* readThenWrite(attempt)
+  yield* audited(tenantId, "acl-put", id, `${wordsOf(moved)}, at position ${moved.position}`)
+  return ok(moved)
+})
+
 const deleteRule = handle(coreRoutes, "DELETE /acl/rules/:id", function* (request) {
   const command = { _tag: "DeleteAcl", ...(yield* stamp), tenant: yield* tenant, id: request.params.id } as const
   yield* Effect.mapError((yield* Controller).submit(command), ofMetadata)
@@ -125,18 +159,21 @@ const tryAction = handle(coreRoutes, "POST /acl/try", function* (request) {
 
 const tryRule = handle(coreRoutes, "POST /acl/try/rule", function* (request) {
   const tenantId = yield* tenant
-  const { id, position, ...wished } = yield* request.body()
+  const { after, before, id, position, ...wished } = yield* request.body()
   const { default: defaultEffect } = yield* show(tenantId)
   const image = (yield* Metadata).image()
-  const acl = aclOf(image, tenantId)
-  const rule: AclRule = { tenant: tenantId, id: id ?? "tried", position: position ?? positionIn(acl, id, "last"), ...wished }
+  const place =
+    (before ?? after) === undefined
+      ? { position: position ?? positionIn(aclOf(image, tenantId), id, "last"), shifted: [] }
+      : yield* placeRule(aclRulesOf(image, tenantId), id, { before, after })
+  const rule: AclRule = { tenant: tenantId, id: id ?? "tried", position: place.position, ...wished }
   yield* checkPatternSizes(rule)
   const refused = ruleError(image, rule)
   if (refused !== undefined) return yield* Effect.fail(ofMetadata(refused))
   const isSuperuser = (name: string) => userOf(image, tenantId, name)?.superuser === true
   const clock = new ValidityClock(Date.now())
   const trial: RuleTrial = {
-    ...trialIn({ acl, clock, defaultEffect }, rule, isSuperuser),
+    ...trialIn({ acl: aclOf(image, tenantId), clock, defaultEffect }, rule, isSuperuser, place.shifted),
     rolesOf: ({ external, user }) => rolesOf(image, { tenant: tenantId, user, external }, clock)
   }
   const virtualHost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
@@ -146,4 +183,4 @@ const tryRule = handle(coreRoutes, "POST /acl/try/rule", function* (request) {
   return ok({ clients: all.flatMap(({ clients }) => clients), more: all.some(({ more }) => more) })
 })
 
-export const router = HttpRouter.concatAll(showAcl, addRule, replaceRule, deleteRule, setDefault, tryAction, tryRule)
+export const router = HttpRouter.concatAll(showAcl, addRule, replaceRule, moveRule, deleteRule, setDefault, tryAction, tryRule)

@@ -143,10 +143,15 @@ class IndexedRules extends AclRules {
 export const trialIn = (
   { acl, clock, defaultEffect }: { readonly acl: TenantAcl; readonly clock: ValidityClock; readonly defaultEffect: AclEffect },
   rule: AclRule,
-  isSuperuser: RuleTrial["isSuperuser"]
+  isSuperuser: RuleTrial["isSuperuser"],
+  /** Rules that get other positions to make room for it. */
+  shifted: ReadonlyArray<AclRule> = []
 ): RuleTrial => ({
   before: new IndexedRules(acl, ({ validity }) => clock.holds(validity)),
-  after: new IndexedRules(acl.put(rule), (one) => one === rule || clock.holds(one.validity)),
+  after: new IndexedRules(
+    [...shifted, rule].reduce((changed, one) => changed.put(one), acl),
+    (one) => one === rule || clock.holds(one.validity)
+  ),
   isAllowed: defaultEffect === "allow",
   isSuperuser
 })

@@ -40,10 +40,13 @@ const peek = handle(amqpRoutes, "GET /amqp/queues/:name/messages", function* (re
   ).pipe(Timeouts.timeoutTo({ duration: peekMsMax, onSuccess: (messages) => messages, onTimeout: () => undefined }))
   if (peeked === undefined) return yield* unavailable(`the queue ${queue.name} does not answer: try again later`)
   const { ready } = queue.counts()
+  const [skipped, bytesMax] = wished.whole === undefined ? [0, shownBytesMax] : [wished.limit - 1, Number.POSITIVE_INFINITY]
   return ok(
-    peeked.map(({ isRedelivered: redelivered, message }, at) =>
-      viewOf({ message, redelivered, left: Math.max(0, ready - at - 1) }, shownBytesMax)
-    )
+    peeked
+      .slice(skipped)
+      .map(({ isRedelivered: redelivered, message }, at) =>
+        viewOf({ message, redelivered, left: Math.max(0, ready - skipped - at - 1) }, bytesMax)
+      )
   )
 })
 

@@ -8,6 +8,7 @@ import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "
 import type { Group } from "../groups/GroupCoordinator.js"
 import { overviewOf } from "../internal/groups/GroupOverview.js"
 import type { GroupSummary, GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
+import { resetProblem } from "@effectmq/schemas/admin/offsetReset"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import {
@@ -83,7 +84,8 @@ const listGroups = handle(kafkaRoutes, "GET /groups", function* (request) {
   const wished = yield* request.query()
   const tenantId = yield* knownTenant(wished.tenant)
   const operations = yield* groupsOf(tenantId)
-  const groups = yield* namesOf(operations.coordinator.groups(), ({ classic }) => classic.groupId, wished)
+  const isWanted = ({ offsets }: Group) => wished.topic === undefined || offsets.topics().has(wished.topic)
+  const groups = yield* namesOf(operations.coordinator.groups(), ({ classic }) => classic.groupId, wished, isWanted)
   const summaries: Array<GroupSummary> = []
   yield* operations.lagReader().forEach(groups, (group, lags) => summaries.push(summaryOf(tenantId, group, lags)))
   return yield* okList(summaries.sort((a, b) => (a.group < b.group ? -1 : 1)))
@@ -101,22 +103,32 @@ const showGroup = handle(kafkaRoutes, "GET /groups/:group", function* (request) 
   return yield* view(tenantId, yield* groupsOf(tenantId), request.params.group)
 })
 
-const targetOf = ({ timeMs, to }: ResetGroupBody): ResetTarget | undefined => {
-  if (to === undefined) return timeMs === undefined ? undefined : { to: "time", timeMs }
-  if (timeMs !== undefined) return undefined
-  return typeof to === "number" ? { to: "offset", offset: to } : { to }
+const targetOf = (wished: ResetGroupBody): Effect.Effect<ResetTarget, AdminError> => {
+  const problem = resetProblem(wished)
+  if (problem !== undefined) return Effect.fail(badRequest(problem))
+  const { shift = 0, timeMs, to } = wished
+  if (to !== undefined) return Effect.succeed(typeof to === "number" ? { to: "offset", offset: to } : { to })
+  return Effect.succeed(timeMs === undefined ? { to: "shift", shift } : { to: "time", timeMs })
 }
 
 const resetGroup = handle(kafkaRoutes, "POST /groups/:group/reset", function* (request) {
   const tenantId = yield* tenant
   const groupId = request.params.group
   const wished = yield* request.body()
-  const target = targetOf(wished)
-  if (target === undefined) return yield* Effect.fail(badRequest("expected either to or timeMs"))
+  const target = yield* targetOf(wished)
   const operations = yield* groupsOf(tenantId)
-  yield* Effect.mapError(operations.reset(groupId, wished.topic, target), refused)
+  yield* Effect.mapError(operations.reset(groupId, wished.topic, target, wished.partitions), refused)
   yield* audited(tenantId, "group-reset", groupId)
   return yield* view(tenantId, operations, groupId)
+})
+
+const previewReset = handle(kafkaRoutes, "POST /groups/:group/reset/preview", function* (request) {
+  const tenantId = yield* tenant
+  const wished = yield* request.body()
+  const target = yield* targetOf(wished)
+  const operations = yield* groupsOf(tenantId)
+  const changes = operations.previewReset(request.params.group, wished.topic, target, wished.partitions)
+  return yield* okList(yield* Effect.mapError(changes, refused))
 })
 
 const deleteGroup = handle(kafkaRoutes, "DELETE /groups/:group", function* (request) {
@@ -128,4 +140,4 @@ const deleteGroup = handle(kafkaRoutes, "DELETE /groups/:group", function* (requ
   return done
 })
 
-export const router = HttpRouter.concatAll(listGroups, showGroup, resetGroup, deleteGroup)
+export const router = HttpRouter.concatAll(listGroups, showGroup, resetGroup, previewReset, deleteGroup)

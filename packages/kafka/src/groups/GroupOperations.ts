@@ -2,7 +2,8 @@
  * What an operator sees of the groups of a tenant, and does with them, beside the protocol.
  */
 import type { Coordinators } from "../internal/Coordinators.js"
-import type { GroupMember, UnavailablePartition } from "@effectmq/schemas/admin/Groups"
+import type { GroupMember, OffsetChange, UnavailablePartition } from "@effectmq/schemas/admin/Groups"
+import { offsetAfterReset } from "@effectmq/schemas/admin/offsetReset"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { finishAtOnce, makePause } from "@effectmq/schemas/Ticks"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
@@ -41,11 +42,12 @@ export interface GroupProgress {
   readonly unavailable: ReadonlyArray<UnavailablePartition>
 }
 
-/** Where a group is to go on: an offset, or the first record that is not older than a time. */
+/** Where a group continues: at an offset, at the first record that is not older than a time, or at a distance from its committed offset. */
 export type ResetTarget =
   | { readonly to: "earliest" | "latest" }
   | { readonly to: "offset"; readonly offset: number }
   | { readonly to: "time"; readonly timeMs: number }
+  | { readonly to: "shift"; readonly shift: number }
 
 /** Finds the offsets that open transactions have committed for a group, if there are any. */
 export type PendingLookup = (groupId: string) => PendingOffsets | "loading" | undefined
@@ -63,6 +65,8 @@ const unavailable = (error: StorageError | OffsetOutOfRange) =>
 
 const unknownGroup = (groupId: string) =>
   new GroupRefused({ reason: "unknownGroup", message: `there is no consumer group ${groupId}` })
+
+const unknownTopic = (message: string) => new GroupRefused({ reason: "unknownTopic", message })
 
 const inUse = (groupId: string) =>
   new GroupRefused({ reason: "inUse", message: `the group ${groupId} has active consumers: stop them first` })
@@ -149,31 +153,25 @@ export class GroupOperations {
     )
   }
 
-  /** Lets a group that nobody is in go on elsewhere: in one topic, which it may not have read yet, or in all that it has read. */
-  reset(groupId: string, topicName: string | undefined, target: ResetTarget): Effect.Effect<void, GroupRefused> {
+  /** The offsets that `reset` would set now. It fails where `reset` would. */
+  previewReset(
+    groupId: string,
+    topicName: string | undefined,
+    target: ResetTarget,
+    partitions?: ReadonlyArray<number>
+  ): Effect.Effect<ReadonlyArray<OffsetChange>, GroupRefused> {
+    return Effect.map(this.planReset(groupId, topicName, target, partitions), ({ changes }) => changes)
+  }
+
+  /** Moves the offsets of a group without members: in one topic, which it may not have read yet, or in all that it has read. */
+  reset(
+    groupId: string,
+    topicName: string | undefined,
+    target: ResetTarget,
+    partitions?: ReadonlyArray<number>
+  ): Effect.Effect<void, GroupRefused> {
     return Effect.gen(this, function* () {
-      const group = this.coordinator.group(groupId)
-      if (group === undefined && topicName === undefined) yield* this.find(groupId)
-      if (group?.classic.isDeserted === false || (group?.modern?.size ?? 0) > 0) return yield* Effect.fail(inUse(groupId))
-      const names = topicName === undefined ? [...(group?.offsets.topics().keys() ?? [])] : [topicName]
-      const commits: Array<OffsetCommit> = []
-      const pause = makePause("kafka.group-operations")
-      for (const name of names) {
-        const topic = this.topics.get(name)
-        if (topic === undefined) {
-          return yield* Effect.fail(new GroupRefused({ reason: "unknownTopic", message: `there is no topic ${name}` }))
-        }
-        if (this.elsewhere(groupId) !== undefined) break
-        for (let partition = 0; partition < topic.partitions; partition++) {
-          yield* pause
-          const offset = yield* this.locate(topic, partition, target, pause)
-          const committed = { offset, leaderEpoch: -1, metadata: "", ...commitStamp(topic, agreedNowMs()) }
-          commits.push({ topic: name, partition, committed })
-        }
-      }
-      // The admin API takes a group that is not known here to the other nodes.
-      const message = this.elsewhere(groupId)
-      if (message !== undefined) return yield* Effect.fail(new GroupRefused({ reason: "unknownGroup", message }))
+      const { commits } = yield* this.planReset(groupId, topicName, target, partitions)
       yield* Effect.async<void, GroupRefused>((resume) => {
         const done = (error: StorageError | undefined) =>
           resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
@@ -214,25 +212,60 @@ export class GroupOperations {
       : `node ${nodeId} coordinates the consumer group ${groupId}, not this one`
   }
 
+  private planReset(groupId: string, topicName: string | undefined, target: ResetTarget, partitions?: ReadonlyArray<number>) {
+    return Effect.gen(this, function* () {
+      const group = this.coordinator.group(groupId)
+      if (group === undefined && (topicName === undefined || target.to === "shift")) yield* this.find(groupId)
+      if (group?.classic.isDeserted === false || (group?.modern?.size ?? 0) > 0) return yield* Effect.fail(inUse(groupId))
+      const names = topicName === undefined ? [...(group?.offsets.topics().keys() ?? [])] : [topicName]
+      const changes: Array<OffsetChange> = []
+      const commits: Array<OffsetCommit> = []
+      const pause = makePause("kafka.group-operations")
+      for (const name of names) {
+        const topic = this.topics.get(name)
+        if (topic === undefined) return yield* unknownTopic(`there is no topic ${name}`)
+        if (this.elsewhere(groupId) !== undefined) break
+        for (const partition of new Set(partitions ?? Array(topic.partitions).keys())) {
+          yield* pause
+          if (partition >= topic.partitions) return yield* unknownTopic(`the topic ${name} has no partition ${partition}`)
+          const offset = group?.offsets.get(name, partition)?.offset ?? -1
+          if (target.to === "shift" && offset < 0) continue
+          const change = yield* this.locate(topic, partition, offset < 0 ? null : offset, target, pause)
+          const committed = { offset: change.newOffset, leaderEpoch: -1, metadata: "", ...commitStamp(topic, agreedNowMs()) }
+          changes.push(change)
+          commits.push({ topic: name, partition, committed })
+        }
+      }
+      // The admin API takes a group that is not known here to the other nodes.
+      const message = this.elsewhere(groupId)
+      if (message !== undefined) return yield* Effect.fail(new GroupRefused({ reason: "unknownGroup", message }))
+      if (target.to === "shift" && changes.length === 0)
+        return yield* unknownTopic(`the group ${groupId} has no offset to shift there`)
+      return { changes, commits }
+    })
+  }
+
   private locate(
     topic: Topic,
     partition: number,
+    offset: number | null,
     target: ResetTarget,
     pause: Effect.Effect<void>
-  ): Effect.Effect<number, GroupRefused> {
+  ): Effect.Effect<OffsetChange, GroupRefused> {
     return Effect.gen(this, function* () {
       const shard = yield* this.topics.look(topic, partition)
+      const found = target.to === "time" ? yield* new TimestampSearch().firstSince(shard, target.timeMs, pause) : undefined
+      const position = { offset, startOffset: shard.startOffset(), endOffset: shard.committedOffset() }
+      const changeTo = (newOffset: number): OffsetChange => ({ topic: topic.name, partition, newOffset, ...position })
       switch (target.to) {
-        case "earliest":
-          return shard.startOffset()
-        case "latest":
-          return shard.committedOffset()
+        case "time":
+          return changeTo(found?.offset ?? position.endOffset)
         case "offset":
-          return Math.min(Math.max(target.offset, shard.startOffset()), shard.committedOffset())
-        case "time": {
-          const found = yield* new TimestampSearch().firstSince(shard, target.timeMs, pause)
-          return found?.offset ?? shard.committedOffset()
-        }
+          return changeTo(offsetAfterReset({ to: target.offset }, position))
+        case "shift":
+          return changeTo(offsetAfterReset({ shift: target.shift }, position))
+        default:
+          return changeTo(offsetAfterReset(target, position))
       }
     }).pipe(Effect.mapError(unavailable))
   }

@@ -165,6 +165,11 @@ export const coreRoutes = {
   "GET /acl": viewer("The rules in their order, and the default", { query, answer: Acl.AclView }),
   "POST /acl/rules": administrator("Adds a rule", { query, body: Acl.PutAclBody, answer: AclRule }),
   "PUT /acl/rules/:id": administrator("Creates or replaces a rule", { query, body: Acl.PutAclBody, answer: AclRule }),
+  "POST /acl/rules/:id/move": administrator("Moves a rule before or after another", {
+    query,
+    body: Acl.MoveAclBody,
+    answer: AclRule
+  }),
   "DELETE /acl/rules/:id": administrator("Deletes a rule", { query }),
   "PUT /acl/default": administrator("Sets the default for when no rule matches", {
     query,

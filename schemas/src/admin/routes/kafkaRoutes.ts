@@ -8,12 +8,17 @@ import { operator, viewer } from "../Route.js"
 const query = Queries.TenantQuery
 
 export const kafkaRoutes = {
-  "GET /groups": viewer("Consumer groups with their lag", { query: Queries.NamesQuery, answer: Groups.GroupList }),
+  "GET /groups": viewer("Consumer groups with their lag", { query: Queries.TopicGroupsQuery, answer: Groups.GroupList }),
   "GET /groups/:group": viewer("One group with its members and offsets", { query, answer: Groups.GroupView }),
   "POST /groups/:group/reset": operator("Resets the offsets of an empty group", {
     query,
     body: Groups.ResetGroupBody,
     answer: Groups.GroupView
+  }),
+  "POST /groups/:group/reset/preview": viewer("The offsets that a reset would set; changes nothing", {
+    query,
+    body: Groups.ResetGroupBody,
+    answer: Groups.OffsetChangeList
   }),
   "DELETE /groups/:group": operator("Deletes an empty group", { query })
 }

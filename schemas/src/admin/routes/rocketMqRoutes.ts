@@ -1,8 +1,7 @@
 /**
  * The routes of RocketMQ's consumer groups and access keys.
  */
-import * as Schema from "effect/Schema"
-import { ResetGroupBody } from "../Groups.js"
+import { OffsetChangeList, ResetGroupBody } from "../Groups.js"
 import * as Queries from "../Queries.js"
 import * as RocketMq from "../RocketMq.js"
 import { administrator, operator, viewer } from "../Route.js"
@@ -11,11 +10,9 @@ const query = Queries.TenantQuery
 
 const answer = RocketMq.RocketMqGroupView
 
-const GroupsQuery = Schema.Struct({ ...Queries.NamesQuery.fields, topic: Schema.optional(Schema.String) })
-
 export const rocketMqRoutes = {
   "GET /rocketmq-groups": viewer("RocketMQ's consumer groups with their lag", {
-    query: GroupsQuery,
+    query: Queries.TopicGroupsQuery,
     answer: RocketMq.RocketMqGroupList
   }),
   "GET /rocketmq-groups/:group": viewer("One group: members, offsets and lag", { query, answer }),
@@ -28,6 +25,11 @@ export const rocketMqRoutes = {
     query,
     body: ResetGroupBody,
     answer
+  }),
+  "POST /rocketmq-groups/:group/reset/preview": viewer("The offsets that a reset would set; changes nothing", {
+    query,
+    body: ResetGroupBody,
+    answer: OffsetChangeList
   }),
   "DELETE /rocketmq-groups/:group": operator("Deletes a group without members", { query }),
   "GET /access-keys": administrator("Access keys, without their secrets", { query, answer: RocketMq.AccessKeyList }),

@@ -103,6 +103,22 @@ const listRules = Command.make("list", adminOptions, (options) =>
   })
 ).pipe(Command.withDescription("list rules in evaluation order"))
 
+const moveRule = Command.make(
+  "move",
+  {
+    id: Flags.argument("id", "id of the rule, from effectmq acl list"),
+    before: Flags.optionalText("before", "id of the rule that it will precede; default: none, use --after"),
+    after: Flags.optionalText("after", "id of the rule that it will follow; default: none, use --before"),
+    ...adminOptions
+  },
+  (options) =>
+    Effect.gen(function* () {
+      const body = { before: Option.getOrUndefined(options.before), after: Option.getOrUndefined(options.after) }
+      const rule = yield* call(options, "POST /acl/rules/:id/move", { params: { id: options.id }, body })
+      yield* done(options.json, `Moved rule ${rule.id} to position ${rule.position}.`, rule)
+    })
+).pipe(Command.withDescription("move a rule before or after another"))
+
 const deleteRule = Command.make(
   "delete",
   { id: Flags.argument("id", "id of the rule, from effectmq acl list"), ...adminOptions },
@@ -126,5 +142,5 @@ const setDefault = Command.make(
 
 export const acl = Command.make("acl").pipe(
   Command.withDescription("manage ACL rules"),
-  Command.withSubcommands([add, listRules, deleteRule, setDefault, tryAcl])
+  Command.withSubcommands([add, listRules, moveRule, deleteRule, setDefault, tryAcl])
 )

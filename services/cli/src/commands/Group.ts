@@ -5,15 +5,13 @@ import { assignmentText } from "@effectmq/schemas/admin/groupPartitions"
 import type { GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
 import * as Command from "@effect/cli/Command"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
-import { usage } from "../CliFailure.js"
-import { confirmLoss, yes } from "../internal/confirmation.js"
+import { yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { performConfirmed } from "../internal/perform.js"
+import { resetOffsets, resetOptions } from "../internal/resetOffsets.js"
 import { nameOptions, namesQuery } from "../NameOptions.js"
 import { date, json, line, list, record, table } from "../Output.js"
-import { time } from "../UnitOptions.js"
 
 const name = Flags.argument("group", "id of the group")
 
@@ -69,36 +67,14 @@ const showGroup = Command.make("show", { name, ...adminOptions }, (options) =>
   Effect.flatMap(call(options, "GET /groups/:group", { params: { group: options.name } }), (group) => show(options.json, group))
 ).pipe(Command.withDescription("show a group's members, their assignments, and its offsets"))
 
-const targets = "earliest, latest, an offset, or a time such as 2026-01-31T12:00Z or 2h (ago)"
-
-export const toOption = Flags.text("to", targets)
-
-export const targetOf = (to: string) => {
-  if (to === "earliest" || to === "latest") return Effect.succeed({ to } as const)
-  if (/^\d{1,15}$/.test(to)) return Effect.succeed({ to: Number(to) })
-  const timeMs = time.parse(to)
-  return timeMs === undefined ? Effect.fail(usage(`--to ${to}: expected ${targets}`)) : Effect.succeed({ timeMs })
-}
-
-const reset = Command.make(
-  "reset",
-  {
-    name,
-    to: toOption,
-    topic: Flags.optionalText("topic", "only this topic, even if the group has not read it; default: all its topics"),
-    yes,
-    ...adminOptions
-  },
-  (options) =>
-    Effect.gen(function* () {
-      const body = { topic: Option.getOrUndefined(options.topic), ...(yield* targetOf(options.to)) }
-      yield* confirmLoss(
-        options,
-        `This replaces the offsets of the group ${options.name}, so its consumers skip or repeat messages.`
-      )
-      yield* show(options.json, yield* call(options, "POST /groups/:group/reset", { params: { group: options.name }, body }))
-    })
-).pipe(Command.withDescription("reset a group's offsets; its consumers must be stopped"))
+const reset = Command.make("reset", { name, ...resetOptions, ...adminOptions }, (options) => {
+  const params = { group: options.name }
+  return resetOffsets(options, {
+    preview: (body) => call(options, "POST /groups/:group/reset/preview", { params, body }),
+    reset: (body) =>
+      Effect.flatMap(call(options, "POST /groups/:group/reset", { params, body }), (group) => show(options.json, group))
+  })
+}).pipe(Command.withDescription("reset or shift a group's offsets; its consumers must be stopped"))
 
 const deleteGroup = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
   performConfirmed(

@@ -6,11 +6,11 @@ import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
-import { confirmLoss, yes } from "../internal/confirmation.js"
+import { yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { perform, performConfirmed } from "../internal/perform.js"
+import { resetOffsets, resetOptions } from "../internal/resetOffsets.js"
 import { date, json, line, list, record, table } from "../Output.js"
-import { targetOf, toOption } from "./Group.js"
 
 const lagOf = ({ lag, queues }: RocketMqGroupView) => (queues.some((queue) => queue.lag === null) ? `${lag} or more` : lag)
 
@@ -66,27 +66,13 @@ const setGroup = Command.make(
   }
 ).pipe(Command.withDescription("set the order and retries of a group"))
 
-const resetGroup = Command.make(
-  "reset",
-  {
-    name,
-    to: toOption,
-    topic: Flags.optionalText("topic", "only in this topic; default: all that it has read"),
-    yes,
-    ...adminOptions
-  },
-  (options) =>
-    Effect.gen(function* () {
-      const body = { topic: Option.getOrUndefined(options.topic), ...(yield* targetOf(options.to)) }
-      yield* confirmLoss(
-        options,
-        `This replaces the offsets of the group ${options.name}, so its consumers skip or repeat messages.`
-      )
-      yield* show(options.json)(
-        yield* call(options, "POST /rocketmq-groups/:group/reset", { params: { group: options.name }, body })
-      )
-    })
-).pipe(Command.withDescription("reset the offsets of a group; its consumers must have stopped"))
+const resetGroup = Command.make("reset", { name, ...resetOptions, ...adminOptions }, (options) => {
+  const params = { group: options.name }
+  return resetOffsets(options, {
+    preview: (body) => call(options, "POST /rocketmq-groups/:group/reset/preview", { params, body }),
+    reset: (body) => Effect.flatMap(call(options, "POST /rocketmq-groups/:group/reset", { params, body }), show(options.json))
+  })
+}).pipe(Command.withDescription("reset or shift the offsets of a group; its consumers must have stopped"))
 
 const deleteGroup = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
   performConfirmed(

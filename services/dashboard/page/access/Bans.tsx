@@ -4,7 +4,7 @@
 import type { Ban } from "@effectmq/schemas/metadata/Ban"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Delete } from "../ask.js"
+import { ask, Delete } from "../ask.js"
 import { date, short } from "../text.js"
 import { actionsColumn, Field, Form, InputField, More, Name, Problem, Table } from "../ui.js"
 
@@ -41,8 +41,15 @@ export const Bans = () => {
           send={async (field) => {
             const hours = Number(field("hours"))
             const until = hours > 0 ? { untilMs: Math.round(Date.now() + hours * hourMs) } : {}
-            await call(["bans", field("kind"), field("value")], { method: "PUT", body: { reason: field("reason"), ...until } })
-            bans.reload()
+            const sessions =
+              hours > 0 ? "Their MQTT sessions are kept." : "Their MQTT sessions end, and their queued messages are deleted."
+            const body = { reason: field("reason"), ...until }
+            return ask({
+              label: "Ban",
+              question: `Ban ${short(field("value"))}? All matching clients are disconnected. ${sessions}`,
+              act: () => call(["bans", field("kind"), field("value")], { method: "PUT", body }),
+              done: bans.reload
+            })
           }}
         >
           <Field label="Type">

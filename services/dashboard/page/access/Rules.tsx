@@ -1,54 +1,37 @@
 /**
- * Rules, and what they say before anybody does it: a rule that would shut out clients that are there is asked about first.
+ * The ACL rules in their order, followed by the default, and a form that checks an action against them.
  */
-import type { AclVerdict, AclView, ShutOut, ShutOutClient } from "@effectmq/schemas/admin/Acl"
+import type { AclVerdict, AclView } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { ask, Delete } from "../ask.js"
+import { Delete } from "../ask.js"
+import { useMayChange } from "../rights.js"
 import { short } from "../text.js"
-import { actionsColumn, ChoiceField, Form, InputField, More, Name, Problem, Table } from "../ui.js"
-import { ValidityFields, validityOf } from "./ValidityFields.js"
+import {
+  actionsColumn,
+  ChangeButton,
+  ChoiceField,
+  InputField,
+  More,
+  Name,
+  pageOf,
+  Pages,
+  Problem,
+  SearchField,
+  Table,
+  useSearch
+} from "../ui.js"
+import { changeRules } from "./changeRules.js"
+import { bodyOf, RuleForm } from "./RuleForm.js"
 
 const whomOf = ({ who }: AclRule) =>
   [who.user, who.clientId, who.address, who.role && `role ${who.role}`].filter(Boolean).join(", ")
 
 const whatOf = (rule: AclRule) => `${rule.effect === "allow" ? "allows" : "denies"} ${rule.action} ${short(aclTarget(rule))}`
-
-const Lost = ({ shutOut }: { readonly shutOut: ShutOut }) => (
-  <Table<ShutOutClient>
-    label="Affected clients"
-    items={shutOut.clients}
-    id={(each) => each.clientId}
-    none=""
-    columns={[
-      { head: "Client id", cell: (each) => <Name text={each.clientId} /> },
-      {
-        head: "Loses",
-        cell: (each) => (
-          <>
-            {each.subscriptions.map((filter) => (
-              <div key={filter}>
-                subscription <Name text={filter} />
-              </div>
-            ))}
-            {each.subscriptionCount > each.subscriptions.length ? (
-              <div>and {each.subscriptionCount - each.subscriptions.length} more</div>
-            ) : null}
-            {each.publishes === null ? null : (
-              <div>
-                publishing to <Name text={each.publishes} />
-              </div>
-            )}
-          </>
-        )
-      }
-    ]}
-  />
-)
 
 const Verdict = ({ of }: { readonly of: AclVerdict }) => (
   <p role="status" class={of.allowed ? "well" : "problem"}>
@@ -94,70 +77,129 @@ const Try = () => {
   )
 }
 
+/** The default acts like a last rule for everything, so that rule shows whom a default of deny would affect. */
+const changeDefault = (effect: AclView["default"], done: () => void) =>
+  changeRules({
+    label: `Set the default to ${effect}`,
+    question: effect === "deny" ? "Deny everything that no rule allows?" : "Allow every client everything that no rule denies?",
+    alwaysAsks: true,
+    tried: effect === "deny" ? { effect, action: "all", filter: "#", who: {} } : undefined,
+    act: () => call(["acl", "default"], { method: "PUT", body: { effect } }),
+    done
+  })
+
+const reveal = (card: HTMLElement | null) => card?.scrollIntoView({ block: "nearest" })
+
+type Row = readonly [at: number, rule: AclRule]
+
 export const Rules = () => {
   const acl = useLive<AclView>(["acl"])
+  const search = useSearch()
+  const mayChange = useMayChange()
+  const [edited, setEdited] = useState<Row>()
+  const [problem, setProblem] = useState<string>()
+  const rules = acl.data?.rules ?? []
+  const words = search.query.contains.toLowerCase()
+  const rows = [...rules.entries()]
+    .slice(Number(search.query.after ?? -1) + 1)
+    .filter(([, rule]) => words === "" || `${whomOf(rule)} ${aclTarget(rule)}`.toLowerCase().includes(words))
+  const report = (change: Promise<unknown>) =>
+    change.then(
+      () => setProblem(undefined),
+      (error: Error) => setProblem(error.message)
+    )
+  const moveButton = ([at, rule]: Row, step: -1 | 1) => {
+    const neighbour = rules[at + step]?.id
+    const body = step < 0 ? { before: neighbour } : { after: neighbour }
+    const move = () =>
+      changeRules({
+        label: "Move rule",
+        question: "Move the rule?",
+        tried: { ...bodyOf(rule), id: rule.id, ...body },
+        act: () => call(["acl", "rules", rule.id, "move"], { method: "POST", body }),
+        done: acl.reload
+      })
+    return (
+      <button
+        type="button"
+        class="small"
+        aria-label={step < 0 ? "Move up" : "Move down"}
+        disabled={neighbour === undefined}
+        onClick={() => report(move())}
+      >
+        {step < 0 ? "↑" : "↓"}
+      </button>
+    )
+  }
+  const otherDefault = acl.data?.default === "allow" ? "deny" : "allow"
+  const closeForm = () => {
+    setEdited(undefined)
+    acl.reload()
+  }
   return (
     <section aria-labelledby="rules">
       <h2 id="rules">ACL rules</h2>
-      <p class="quiet">The first matching rule applies. Default: {acl.data?.default ?? "…"}.</p>
+      <p class="quiet">The rules are tried from the top, and the first that matches decides.</p>
       <Try />
-      <Problem of={acl} />
-      <Table<AclRule>
+      {rules.length > 10 || search.text !== "" ? (
+        <div class="row">
+          <SearchField label="Rule contains" search={search} />
+        </div>
+      ) : null}
+      <Problem of={problem ?? acl} />
+      {edited && (
+        <section class="card edited" aria-label={`Rule ${edited[0] + 1}`} ref={reveal}>
+          <h2>Change rule {edited[0] + 1}</h2>
+          <RuleForm key={edited[1].id} edited={edited[1]} done={closeForm} />
+        </section>
+      )}
+      <Table<Row>
         label="Rules"
-        items={acl.data?.rules}
-        id={(each) => each.id}
+        items={acl.data && pageOf(rows)}
+        id={([, rule]) => rule.id}
         none="No rules."
         columns={[
-          { head: "Effect", cell: (each) => each.effect },
-          { head: "Action", cell: (each) => each.action },
-          { head: "Filter", cell: (each) => <Name text={aclTarget(each)} /> },
-          { head: "Who", cell: (each) => <Name text={whomOf(each) || "everyone"} /> },
-          { head: "When", cell: (each) => validityText(each.validity) },
-          actionsColumn((each) => (
-            <Delete path={["acl", "rules", each.id]} question={`Delete the rule that ${whatOf(each)}?`} done={acl.reload} />
-          ))
+          { head: "Order", cell: ([at]) => at + 1 },
+          { head: "Effect", cell: ([, rule]) => rule.effect },
+          {
+            head: "Action",
+            cell: ([, { action, retain }]) => `${action}${retain === undefined ? "" : retain ? ", retained" : ", not retained"}`
+          },
+          { head: "Filter", cell: ([, rule]) => <Name text={aclTarget(rule)} /> },
+          { head: "Who", cell: ([, rule]) => <Name text={whomOf(rule) || "everyone"} /> },
+          { head: "When", cell: ([, rule]) => validityText(rule.validity) },
+          actionsColumn((row) =>
+            mayChange ? (
+              <div class="acts">
+                {moveButton(row, -1)}
+                {moveButton(row, 1)}
+                <ChangeButton onClick={() => setEdited(row)} />
+                <Delete
+                  path={["acl", "rules", row[1].id]}
+                  question={`Delete the rule that ${whatOf(row[1])}?`}
+                  done={acl.reload}
+                />
+              </div>
+            ) : null
+          )
         ]}
       />
+      <Pages search={search} items={rows} nameOf={([at]) => String(at)} />
+      {acl.data && (
+        <div class="row default">
+          <span>
+            If no rule matches: <strong>{acl.data.default}</strong>{" "}
+            {acl.data.defaultFrom === "configuration" ? <span class="quiet">(from the setting auth.defaultAcl)</span> : null}
+          </span>
+          {mayChange ? (
+            <button type="button" class="small" onClick={() => report(changeDefault(otherDefault, acl.reload))}>
+              Change to {otherDefault}
+            </button>
+          ) : null}
+        </div>
+      )}
       <More label="Add a rule">
-        <Form
-          label="Add rule"
-          send={async (field) => {
-            const [user, clientId] = [field("user"), field("clientId")]
-            const body = {
-              effect: field("effect"),
-              action: field("action"),
-              filter: field("filter"),
-              who: {
-                ...(user === "" ? {} : { user }),
-                ...(clientId === "" ? {} : { clientId }),
-                role: field("role") || undefined
-              },
-              validity: validityOf(field)
-            }
-            const add = () => call(["acl", "rules"], { method: "POST", body })
-            const shutOut = await call<ShutOut>(["acl", "try", "rule"], { method: "POST", body })
-            if (shutOut.clients.length === 0) {
-              await add()
-              acl.reload()
-              return
-            }
-            ask({
-              label: "Add rule",
-              question: `${shutOut.clients.length}${shutOut.more ? " or more" : ""} clients or sessions would lose access. Add the rule?`,
-              details: <Lost shutOut={shutOut} />,
-              act: add,
-              done: acl.reload
-            })
-          }}
-        >
-          <ChoiceField label="Effect" name="effect" choices={["allow", "deny"]} />
-          <ChoiceField label="Action" name="action" choices={["publish", "subscribe", "all"]} />
-          <InputField label="Topic filter" name="filter" required placeholder="devices/%c/#" />
-          <InputField label="User" name="user" placeholder="everyone" autocomplete="off" />
-          <InputField label="Client id" name="clientId" placeholder="any" autocomplete="off" />
-          <InputField label="Role" name="role" placeholder="any" autocomplete="off" />
-          <ValidityFields />
-        </Form>
+        <RuleForm firstPosition={rules[0] && rules[0].position - 10} done={acl.reload} />
       </More>
     </section>
   )

@@ -4,20 +4,33 @@
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { InputField } from "../ui.js"
 
-export const ValidityFields = () => (
+const localTime = (ms: number | undefined): string =>
+  ms === undefined ? "" : new Date(ms).toLocaleString("sv").replace(" ", "T").slice(0, 16)
+
+export const ValidityFields = ({ now }: { readonly now?: Validity | undefined }) => (
   <>
-    <InputField label="Starts" name="starts" type="datetime-local" />
-    <InputField label="Ends" name="ends" type="datetime-local" />
-    <InputField label="Weekly hours" name="hours" placeholder="Mon-Fri 08:00-18:00" autocomplete="off" />
+    <InputField label="Starts" name="starts" type="datetime-local" defaultValue={localTime(now?.fromMs)} />
+    <InputField label="Ends" name="ends" type="datetime-local" defaultValue={localTime(now?.untilMs)} />
+    <InputField
+      label={now?.hours === undefined ? "Weekly hours" : `Weekly hours (${now.timeZone ?? "UTC"})`}
+      name="hours"
+      placeholder="Mon-Fri 08:00-18:00"
+      autocomplete="off"
+      defaultValue={now?.hours ?? ""}
+    />
   </>
 )
 
-export const validityOf = (field: (name: string) => string): Validity | undefined => {
+/** `before` is what the fields were filled with. An unchanged time keeps its seconds, and weekly hours keep their time zone. */
+export const validityOf = (field: (name: string) => string, before?: Validity): Validity | undefined => {
   const [starts, ends, hours] = [field("starts"), field("ends"), field("hours")]
   if (starts + ends + hours === "") return undefined
+  const timeOf = (text: string, beforeMs: number | undefined) =>
+    text === localTime(beforeMs) ? beforeMs : text === "" ? undefined : new Date(text).getTime()
+  const timeZone = before?.hours === undefined ? Intl.DateTimeFormat().resolvedOptions().timeZone : before.timeZone
   return {
-    ...(starts === "" ? {} : { fromMs: new Date(starts).getTime() }),
-    ...(ends === "" ? {} : { untilMs: new Date(ends).getTime() }),
-    ...(hours === "" ? {} : { hours, timeZone: Intl.DateTimeFormat().resolvedOptions().timeZone })
+    fromMs: timeOf(starts, before?.fromMs),
+    untilMs: timeOf(ends, before?.untilMs),
+    ...(hours === "" ? {} : { hours, timeZone })
   }
 }

@@ -8,6 +8,7 @@ import { useLive } from "../live.js"
 import { Act } from "../ask.js"
 import { short } from "../text.js"
 import { actionsColumn, ChoiceField, Form, InputField, More, Name, NameLink, Problem, Table } from "../ui.js"
+import { tableOf } from "./table.js"
 
 const limit = 1000
 
@@ -54,13 +55,17 @@ export const Bindings = (end: { readonly source: string } | { readonly destinati
             const ends = isSource
               ? { source: end.source, destination: other, destinationKind: field("kind") }
               : { source: other, destination: end.destination }
-            await call(["amqp", "bindings"], { method: "POST", body: { ...ends, routingKey: field("routingKey") } })
+            await call(["amqp", "bindings"], {
+              method: "POST",
+              body: { ...ends, routingKey: field("routingKey"), arguments: tableOf(field("arguments")) }
+            })
             bindings.reload()
           }}
         >
           {isSource ? <ChoiceField label="To" name="kind" choices={["queue", "exchange"]} /> : null}
           <InputField label={isSource ? "Name" : "Exchange"} name="other" required autocomplete="off" />
           <InputField label="Routing key" name="routingKey" autocomplete="off" />
+          <InputField label="Arguments (JSON)" name="arguments" placeholder='{"x-match":"all"}' autocomplete="off" />
         </Form>
       </More>
     </section>

@@ -5,9 +5,11 @@ import type { AmqpMessageView, AmqpQueueDetails, AmqpSentBack } from "@effectmq/
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { Act } from "../ask.js"
+import { Content } from "../content/Content.js"
+import { bytesOf } from "../content/formats.js"
 import { Headers, pairsOf } from "../details.js"
-import { count, payloadText, short } from "../text.js"
-import { Name, NameLink, Problem, Table, TextLine } from "../ui.js"
+import { count, short } from "../text.js"
+import { Name, NameLink, Problem, Table } from "../ui.js"
 
 const peekedMax = 50
 const sentBackMax = 10_000
@@ -27,6 +29,14 @@ const propertiesOf = ({ properties: { headers = {}, ...properties } }: AmqpMessa
   ...pairsOf(properties),
   ...pairsOf(headers)
 ]
+
+/** A message has no id, so it is found again by its position, size and beginning. */
+const wholePayload = async (path: ReadonlyArray<string>, { payload, payloadBytes, position }: Peeked): Promise<Uint8Array> => {
+  const [found] = await call<ReadonlyArray<AmqpMessageView>>([...path, "messages"], { query: { limit: position, whole: "true" } })
+  const whole = bytesOf(found?.payload ?? "")
+  if (whole.length === payloadBytes && bytesOf(payload).every((byte, at) => byte === whole[at])) return whole
+  throw new Error("the message has moved or left the queue: peek again")
+}
 
 const reportOf = ({ kept, left, sent }: AmqpSentBack): string =>
   [
@@ -87,7 +97,13 @@ export const QueueMessages = ({ queue, changed }: { readonly queue: AmqpQueueDet
               head: "Payload",
               cell: (each) => (
                 <>
-                  <TextLine text={payloadText(each.payload, each.payloadBytes)} />
+                  <Content
+                    key={each.payload}
+                    bytes={bytesOf(each.payload)}
+                    sizeBytes={each.payloadBytes}
+                    loadWhole={() => wholePayload(path, each)}
+                    fileName={`message-${each.position}`}
+                  />
                   <Death of={each} />
                 </>
               )

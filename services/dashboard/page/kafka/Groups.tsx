@@ -9,7 +9,20 @@ import { useLive } from "../live.js"
 import { Delete } from "../ask.js"
 import { Figures } from "../details.js"
 import { number, short, shortList } from "../text.js"
-import { actionsColumn, Ago, ItemHead, Name, NameLink, pageOf, Problem, SearchTable, Table, TextLine, useSearch } from "../ui.js"
+import {
+  actionsColumn,
+  Ago,
+  ItemHead,
+  Name,
+  NameLink,
+  pageOf,
+  pageSize,
+  Problem,
+  SearchTable,
+  Table,
+  TextLine,
+  useSearch
+} from "../ui.js"
 
 const lagOf = ({ lag, unavailable }: GroupSummary): string => `${number(lag)}${unavailable ? " or more" : ""}`
 
@@ -66,7 +79,14 @@ const One = ({ name }: { readonly name: string }) => {
           { head: "Assigned partitions", cell: (each) => <TextLine text={assignmentText(each)} /> }
         ]}
       />
-      {group.data?.members === 0 ? <ResetOffsets group={["groups", name]} done={group.reload} /> : null}
+      {group.data && (
+        <ResetOffsets
+          group={["groups", name]}
+          topics={group.data.partitions.map(({ topic }) => topic)}
+          hasMembers={group.data.members > 0}
+          done={group.reload}
+        />
+      )}
     </>
   )
 }
@@ -102,6 +122,26 @@ const List = () => {
         rows={pageOf(groups.data)?.map((each) => [each.group, each.state, each.members, each.unavailable ? "" : each.lag])}
       />
     </SearchTable>
+  )
+}
+
+/** The groups that have committed offsets in a topic. */
+export const GroupsOfTopic = ({ topic }: { readonly topic: string }) => {
+  const groups = useLive<ReadonlyArray<GroupSummary>>(["groups"], { topic, limit: pageSize })
+  if (groups.error !== undefined) return <Problem of={groups} />
+  return (
+    <Table<GroupSummary>
+      label="Consumer groups"
+      items={groups.data}
+      id={(each) => each.group}
+      none="No Kafka consumer group has offsets in this topic."
+      columns={[
+        { head: "Group", cell: (each) => <NameLink place="groups" name={each.group} /> },
+        { head: "State", cell: (each) => each.state },
+        { head: "Members", cell: (each) => each.members, right: true },
+        { head: "Lag in all its topics", cell: lagOf, right: true }
+      ]}
+    />
   )
 }
 

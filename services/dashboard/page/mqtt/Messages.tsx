@@ -5,8 +5,10 @@ import type { DelayedSummary, DelayedView, RetainedSummary, RetainedView } from 
 import { useState } from "preact/hooks"
 import { useLive } from "../live.js"
 import { Delete } from "../ask.js"
+import { Content } from "../content/Content.js"
+import { bytesOf } from "../content/formats.js"
 import { bytes, date, short } from "../text.js"
-import { actionsColumn, InputField, Name, Payload, Problem, Table, useSettled } from "../ui.js"
+import { actionsColumn, InputField, Name, Problem, Table, useSettled } from "../ui.js"
 
 interface Listed<A> {
   readonly messages: ReadonlyArray<A>
@@ -28,7 +30,7 @@ const Opened = ({ path }: { readonly path: ReadonlyArray<string> }) => {
   ]
   return (
     <>
-      <Payload of={payloadBase64} />
+      {payloadBase64 === null ? null : <Content key={payloadBase64} bytes={bytesOf(payloadBase64)} fileName="message" />}
       {said.map(({ name, value }, at) => (
         <div class="quiet" key={at}>
           <Name text={`${name}: ${value}`} />
@@ -39,7 +41,7 @@ const Opened = ({ path }: { readonly path: ReadonlyArray<string> }) => {
 }
 
 /** Opens when it is asked for: payloads may be large. */
-const Content = ({ path, size }: { readonly path: ReadonlyArray<string>; readonly size: number }) => {
+const Message = ({ path, size }: { readonly path: ReadonlyArray<string>; readonly size: number }) => {
   const [isOpen, setOpen] = useState(false)
   return isOpen ? (
     <Opened path={path} />
@@ -68,7 +70,7 @@ export const Messages = () => {
         none="No retained messages found."
         columns={[
           { head: "Topic", cell: (each) => <Name text={each.topic} /> },
-          { head: "Message", cell: (each) => <Content path={["retained", each.topic]} size={each.payloadBytes} /> },
+          { head: "Message", cell: (each) => <Message path={["retained", each.topic]} size={each.payloadBytes} /> },
           { head: "Published", cell: (each) => date(each.publishedAtMs) },
           { head: "Expires", cell: (each) => date(each.expiresAtMs) },
           actionsColumn((each) => (
@@ -91,7 +93,7 @@ export const Messages = () => {
         columns={[
           { head: "Due", cell: (each) => date(each.dueMs) },
           { head: "Topic", cell: (each) => <Name text={each.topic} /> },
-          { head: "Message", cell: (each) => <Content path={["delayed", each.id]} size={each.payloadBytes} /> },
+          { head: "Message", cell: (each) => <Message path={["delayed", each.id]} size={each.payloadBytes} /> },
           actionsColumn((each) => (
             <Delete
               path={["delayed", each.id]}

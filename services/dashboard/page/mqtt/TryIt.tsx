@@ -4,8 +4,9 @@
 import type { ConfigEntry } from "@effectmq/schemas/admin/Config"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import { useEffect, useRef, useState } from "preact/hooks"
+import { askIfNeeded } from "../ask.js"
 import { useLive } from "../live.js"
-import { payloadText } from "../text.js"
+import { payloadText, short } from "../text.js"
 import { Form, InputField, Name, Table, TextLine } from "../ui.js"
 import { MqttClient } from "./MqttClient.js"
 
@@ -68,7 +69,15 @@ export const TryIt = () => {
           </Form>
           <Form
             label="Publish"
-            send={async (field) => client.current?.publish(field("topic"), field("payload"), field("retain") === "on")}
+            send={(field) => {
+              const [topic, payload, retain] = [field("topic"), field("payload"), field("retain") === "on"]
+              const deletion = `Publish an empty retained message? This deletes the retained message of ${short(topic)}.`
+              return askIfNeeded({
+                label: "Publish",
+                question: retain && payload === "" ? deletion : undefined,
+                act: async () => client.current?.publish(topic, payload, retain)
+              })
+            }}
           >
             <InputField label="Topic" name="topic" required placeholder="hello/world" />
             <InputField label="Message" name="payload" />

@@ -5,8 +5,9 @@ import type { ConfigEntry } from "@effectmq/schemas/admin/Config"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"
-import { Act } from "../ask.js"
+import { Act, ask } from "../ask.js"
 import { useMayChange } from "../rights.js"
+import { short } from "../text.js"
 import { actionsColumn, Form, InputField, Name, Problem, Table, useSettled } from "../ui.js"
 
 const shown = (value: unknown): string => (value === null ? "" : typeof value === "string" ? value : JSON.stringify(value))
@@ -23,11 +24,21 @@ const read = (text: string): unknown => {
 const Edit = ({ entry, done }: { readonly entry: ConfigEntry; readonly done: () => void }) => (
   <Form
     label="Save"
-    send={async (field) => {
+    send={(field) => {
       const given = field("value")
       const value = typeof entry.value === "string" ? given : read(given)
-      await call(["config", entry.key], { method: "PUT", body: { value } })
-      done()
+      // Some settings delete data when they are lowered, and the description says which.
+      return ask({
+        label: "Change setting",
+        question: `Change ${entry.key} from ${short(shown(entry.value)) || "none"} to ${short(given) || "none"} on all nodes?`,
+        details: (
+          <p class="quiet">
+            <Doc text={entry.doc} />
+          </p>
+        ),
+        act: () => call(["config", entry.key], { method: "PUT", body: { value } }),
+        done
+      })
     }}
   >
     <input name="value" aria-label={entry.key} defaultValue={shown(entry.value)} />

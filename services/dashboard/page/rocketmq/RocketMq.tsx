@@ -41,7 +41,14 @@ const One = ({ name }: { readonly name: string }) => {
           { head: "Address", cell: (each) => each.address }
         ]}
       />
-      {group.data?.members.length === 0 ? <ResetOffsets group={[place, name]} done={group.reload} /> : null}
+      {group.data && (
+        <ResetOffsets
+          group={[place, name]}
+          topics={group.data.queues.map(({ topic }) => topic)}
+          hasMembers={group.data.members.length > 0}
+          done={group.reload}
+        />
+      )}
     </>
   )
 }

@@ -5,6 +5,7 @@ import type { RuleTrial, RuleView } from "@effectmq/schemas/admin/Rules"
 import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
+import { ask } from "../ask.js"
 import { useLive } from "../live.js"
 import { Needs } from "../rights.js"
 import { visibleLines } from "../text.js"
@@ -92,6 +93,28 @@ const Add = ({ done }: { readonly done: () => void }) => (
   </More>
 )
 
+const ChangeSql = ({ rule, done }: { readonly rule: RuleView; readonly done: () => void }) => {
+  const { name, status: _, ...fields } = rule
+  return (
+    <More label="Change the SQL">
+      <Form
+        key={rule.sql}
+        label="Save"
+        send={(field) =>
+          ask({
+            label: "Change rule",
+            question: `Change the SQL of ${name}? The new SQL also applies to the messages that the rule has not read yet.`,
+            act: () => call(["rules", name], { method: "PUT", body: { ...fields, sql: field("sql") } }),
+            done
+          })
+        }
+      >
+        <TextField label="SQL" name="sql" required rows={3} cols={70} defaultValue={rule.sql} spellcheck={false} />
+      </Form>
+    </More>
+  )
+}
+
 export const Rules = ({ item }: { readonly item: string }) => {
   const rules = useLive<ReadonlyArray<RuleView>>(["rules"])
   const shown = rules.data?.filter(({ name }) => item === "" || name === item)
@@ -127,6 +150,7 @@ export const Rules = ({ item }: { readonly item: string }) => {
       {one === undefined ? null : (
         <>
           <pre>{visibleLines(one.sql)}</pre>
+          <ChangeSql rule={one} done={rules.reload} />
           <Trial rule={one.name} />
           <Errors status={one.status} />
         </>

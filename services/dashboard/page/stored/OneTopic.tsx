@@ -2,40 +2,47 @@
  * One topic: its size, records and partitions; producing to it, and its retention.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { lossByChange } from "@effectmq/schemas/admin/topicLoss"
 import type { TopicPartition } from "@effectmq/schemas/admin/Topics"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
-import { ask } from "../ask.js"
+import { askIfNeeded, Delete } from "../ask.js"
 import { ContentFields, Figures, RepeatForm, RouteLink, textHeadersOf } from "../details.js"
+import { GroupsOfTopic } from "../kafka/Groups.js"
 import { useLive } from "../live.js"
-import { bytes, duration, number } from "../text.js"
-import { Form, InputField, ItemHead, More, Name, Problem, Table } from "../ui.js"
+import { bytes, count, duration, number, short } from "../text.js"
+import { ChoiceField, Form, InputField, ItemHead, More, Name, Problem, Table } from "../ui.js"
 import { Records } from "./Records.js"
 
-const dayMs = 86_400_000
+export const dayMs = 86_400_000
 
-const isLower = (wanted: number | null, now = Number.POSITIVE_INFINITY): boolean => wanted !== null && wanted < now
+export const CleanupField = ({ chosen }: { readonly chosen?: Topic["cleanup"] }) => (
+  <ChoiceField label="Cleanup" name="cleanup" choices={["delete", "compact", "compact,delete"]} chosen={chosen} />
+)
 
 /** An empty field takes the limit away. */
 const Retention = ({ topic, reload }: { readonly topic: Topic; readonly reload: () => void }) => (
   <Form
     label="Change"
-    send={async (field) => {
+    send={(field) => {
       const [days, size] = [field("days"), field("bytes")]
       const body = {
         retentionMs: days === "" ? null : Math.round(Number(days) * dayMs),
         retentionBytes: size === "" ? null : Number(size),
+        cleanup: field("cleanup") as Topic["cleanup"],
         partitions: Number(field("partitions"))
       }
-      const act = () => call(["topics", topic.name], { method: "PATCH", body })
-      if (isLower(body.retentionMs, topic.retentionMs) || isLower(body.retentionBytes, topic.retentionBytes)) {
-        const question = `Reduce the retention of ${topic.name}? Its oldest records are deleted until it is within the new limit.`
-        return ask({ label: "Change", question, act, done: reload })
-      }
-      await act()
-      reload()
+      const growth = "New records of a key may go to another partition than its old ones, and partitions cannot be removed again."
+      const effects = [lossByChange(topic, body), body.partitions > topic.partitions && growth].filter(Boolean)
+      return askIfNeeded({
+        label: "Change",
+        question: effects.length === 0 ? undefined : `Change the topic? ${effects.join(" ")}`,
+        act: () => call(["topics", topic.name], { method: "PATCH", body }),
+        done: reload
+      })
     }}
   >
+    <CleanupField chosen={topic.cleanup} />
     <InputField
       label="Retention (days)"
       name="days"
@@ -76,12 +83,15 @@ const Produce = ({ topic, done }: { readonly topic: string; readonly done: () =>
     label="Produce"
     send={async (field) => {
       const content = field("tombstone") === "on" ? {} : { payload: field("payload"), subject: field("subject") || undefined }
-      await call(["records", topic], {
-        method: "POST",
-        body: { key: field("key") || undefined, headers: textHeadersOf(field), ...content }
+      const body = { key: field("key") || undefined, headers: textHeadersOf(field), ...content }
+      const deletion = `Produce a tombstone for the key ${short(field("key"))}? Compaction and consumers take it as the deletion of that key.`
+      const isStored = await askIfNeeded({
+        label: "Produce",
+        question: field("tombstone") === "on" ? deletion : undefined,
+        act: () => call(["records", topic], { method: "POST", body }),
+        done
       })
-      done()
-      return "Record stored."
+      return isStored ? "Record stored." : undefined
     }}
   >
     <InputField label="Key" name="key" placeholder="none" autocomplete="off" />
@@ -97,8 +107,10 @@ export const OneTopic = ({ name }: { readonly name: string }) => {
   const asked = useLive<Topic>(["topics", name])
   const partitions = useLive<ReadonlyArray<TopicPartition>>(["topics", name, "partitions"])
   const [revision, setRevision] = useState(0)
+  const [showsGroups, setShowsGroups] = useState(false)
   const topic = asked.data
   const sum = (of: (partition: TopicPartition) => number) => partitions.data?.reduce((total, one) => total + of(one), 0) ?? 0
+  const records = partitions.data && sum((one) => one.endOffset - one.startOffset)
   const refresh = () => {
     setRevision((before) => before + 1)
     partitions.reload()
@@ -110,13 +122,20 @@ export const OneTopic = ({ name }: { readonly name: string }) => {
         <button type="button" class="small" onClick={refresh}>
           Refresh
         </button>
+        <Delete
+          path={["topics", name]}
+          question={`Delete the topic ${short(name)} and ${records === undefined ? "all its records" : `its ${count(records, "record")}`}?`}
+          done={() => {
+            location.hash = "#/topics"
+          }}
+        />
       </ItemHead>
       <Problem of={partitions} />
       {topic === undefined ? null : (
         <>
           <Figures
             of={[
-              ["Records", partitions.data === undefined ? "–" : number(sum((one) => one.endOffset - one.startOffset))],
+              ["Records", number(records)],
               ["Size", partitions.data === undefined ? "–" : bytes(sum((one) => one.sizeBytes))],
               ["Partitions", topic.partitions],
               ["Retention", topic.cleanup === "compact" ? "compacted" : limitsOf(topic)],
@@ -131,6 +150,10 @@ export const OneTopic = ({ name }: { readonly name: string }) => {
             <More label="Change retention or partitions">
               <Retention topic={topic} reload={asked.reload} key={JSON.stringify(topic)} />
             </More>
+            <details class="more" onToggle={(event) => setShowsGroups(event.currentTarget.open)}>
+              <summary>Consumer groups</summary>
+              {showsGroups ? <GroupsOfTopic topic={name} /> : null}
+            </details>
             <details class="more">
               <summary>Offsets by partition</summary>
               <Table<TopicPartition>

@@ -5,9 +5,10 @@ import type { BrowsedRecord, RecordPage } from "@effectmq/schemas/admin/Records"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { useEffect, useState } from "preact/hooks"
 import { call, type Query } from "../api.js"
-import { Headers } from "../details.js"
-import { count, instant, payloadText, utf8Of } from "../text.js"
-import { Field, InputField, Name, Problem, Table, TextLine, useSettled } from "../ui.js"
+import { type Format, formats, keyQuery } from "../content/formats.js"
+import { count, instant } from "../text.js"
+import { Field, InputField, Problem, Table, useSettled } from "../ui.js"
+import { RecordHeaders, RecordPart, saveRecords } from "./RecordParts.js"
 
 const tailMs = 1000
 const tailRowsMax = 200
@@ -21,17 +22,14 @@ interface Shown {
   readonly hasSkipped?: boolean
 }
 
-const Value = ({ of: { decoded, valueBase64, valueBytes } }: { readonly of: BrowsedRecord }) => (
-  <>
-    <TextLine text={decoded?.json === undefined ? payloadText(valueBase64, valueBytes) : payloadText(utf8Of(decoded.json))} />
-    {decoded === undefined ? null : (
-      <div class={decoded.error === undefined ? "pair quiet" : "pair problem"}>
-        <Name
-          text={decoded.error === undefined ? `schema ${decoded.schema}` : `Invalid for ${decoded.schema}: ${decoded.error}`}
-        />
-      </div>
-    )}
-  </>
+const FormatField = (field: { readonly label: string; readonly format: Format; readonly set: (format: Format) => void }) => (
+  <Field label={field.label}>
+    <select value={field.format} onChange={(event) => field.set(event.currentTarget.value as Format)}>
+      {formats.map((format) => (
+        <option key={format}>{format}</option>
+      ))}
+    </select>
+  </Field>
 )
 
 /** The newest of both, which `next` follows. */
@@ -87,14 +85,24 @@ export const Records = ({ topic, revision }: { readonly topic: Topic; readonly r
   const [start, setStart] = useState<Start>("newest")
   const [value, setValue] = useState("")
   const [text, setText] = useState("")
+  const [key, setKey] = useState("")
+  const [keyFormat, setKeyFormat] = useState<Format>("auto")
+  const [valueFormat, setValueFormat] = useState<Format>("auto")
+  const [saveProblem, setSaveProblem] = useState<string>()
   const [isLive, setLive] = useState(false)
   const [turned, setTurned] = useState<{ readonly of: string; readonly query: Query }>()
-  const filter = { partition: partition || undefined, contains: useSettled(text) || undefined }
+  const soughtKey = useSettled(key)
+  const filter = { partition: partition || undefined, contains: useSettled(text) || undefined, ...keyQuery(soughtKey, keyFormat) }
   const first = startQuery(start, useSettled(value))
   const chosen = JSON.stringify([filter, first, isLive, revision])
   const query = { ...filter, ...(isLive ? {} : turned?.of === chosen ? turned.query : first) }
   const { error, hasSkipped, page } = usePage(topic.name, query, isLive, isLive ? 0 : revision)
-  const isSearch = filter.contains !== undefined
+  const isSearch = filter.contains !== undefined || soughtKey !== ""
+  const save = () =>
+    saveRecords(topic.name, page?.records ?? []).then(
+      () => setSaveProblem(undefined),
+      (problem: Error) => setSaveProblem(problem.message)
+    )
   const turn = (to: Query) => () => setTurned({ of: chosen, query: to })
   return (
     <section aria-labelledby="records">
@@ -140,6 +148,20 @@ export const Records = ({ topic, revision }: { readonly topic: Topic; readonly r
           value={text}
           onInput={(event) => setText(event.currentTarget.value)}
         />
+        <InputField
+          label="Key equals"
+          type="search"
+          placeholder="text or number"
+          value={key}
+          onInput={(event) => setKey(event.currentTarget.value)}
+        />
+      </div>
+      <div class="row">
+        <FormatField label="Keys as" format={keyFormat} set={setKeyFormat} />
+        <FormatField label="Values as" format={valueFormat} set={setValueFormat} />
+        <button type="button" disabled={(page?.records.length ?? 0) === 0} onClick={save}>
+          Save as JSON
+        </button>
         <button type="button" aria-pressed={isLive} onClick={() => setLive(!isLive)}>
           Live tail
         </button>
@@ -154,7 +176,7 @@ export const Records = ({ topic, revision }: { readonly topic: Topic; readonly r
           </nav>
         )}
       </div>
-      <Problem of={error} />
+      <Problem of={error ?? saveProblem} />
       <Problem
         of={page?.unavailable.map((one) => `Partition ${one.partition} is unavailable: ${one.reason}.`).join(" ") || undefined}
       />
@@ -179,9 +201,13 @@ export const Records = ({ topic, revision }: { readonly topic: Topic; readonly r
             { head: "Time", cell: (each) => <time>{instant(each.timestampMs)}</time> },
             { head: "Partition", cell: (each) => each.partition, right: true },
             { head: "Offset", cell: (each) => each.offset, right: true },
-            { head: "Key", cell: (each) => <Name text={each.key} /> },
-            { head: "Value", cell: (each) => <Value of={each} />, wide: true },
-            { head: "Headers", cell: (each) => <Headers of={each.headers} /> }
+            { head: "Key", cell: (each) => <RecordPart topic={topic.name} record={each} part="key" format={keyFormat} /> },
+            {
+              head: "Value",
+              cell: (each) => <RecordPart topic={topic.name} record={each} part="value" format={valueFormat} />,
+              wide: true
+            },
+            { head: "Headers", cell: (each) => <RecordHeaders record={each} /> }
           ]}
         />
       )}

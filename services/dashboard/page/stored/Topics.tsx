@@ -8,7 +8,7 @@ import { useLive } from "../live.js"
 import { Delete } from "../ask.js"
 import { bytes, rate, short } from "../text.js"
 import { actionsColumn, Field, Form, InputField, More, Name, NameLink, pageSize, SearchTable, useSearch } from "../ui.js"
-import { OneTopic } from "./OneTopic.js"
+import { CleanupField, dayMs, OneTopic } from "./OneTopic.js"
 
 const TopicName = ({ mirror, topic }: TopicDetails) => (
   <span>
@@ -69,14 +69,20 @@ const List = () => {
         <Form
           label="Create topic"
           send={async (field) => {
-            const filter = field("mqttFilter")
-            const body = { partitions: Number(field("partitions")), ...(filter === "" ? {} : { mqttFilter: filter }) }
+            const body = {
+              partitions: Number(field("partitions")),
+              cleanup: field("cleanup"),
+              retentionMs: field("days") === "" ? undefined : Math.round(Number(field("days")) * dayMs),
+              mqttFilter: field("mqttFilter") || undefined
+            }
             await call(["topics", field("name")], { method: "PUT", body })
             topics.reload()
           }}
         >
           <InputField label="Name" name="name" required maxLength={249} />
           <InputField label="Partitions" name="partitions" type="number" min="1" defaultValue="1" required />
+          <CleanupField />
+          <InputField label="Retention (days)" name="days" type="number" min="0" step="any" placeholder="forever" />
           <InputField label="MQTT filter" name="mqttFilter" placeholder="sensors/#" />
         </Form>
       </More>

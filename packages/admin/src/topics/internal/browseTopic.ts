@@ -8,14 +8,13 @@
  */
 import type { BrowseQuery } from "@effectmq/schemas/admin/Queries"
 import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
-import { type BrowsedRecord, type DecodedValue, type RecordPage, shownBytesMax } from "@effectmq/schemas/admin/Records"
+import type { BrowsedRecord, RecordPage } from "@effectmq/schemas/admin/Records"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import { makePause, nextTurnOf, pauseOf, Steps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
-import { finds } from "../../http/NamePages.js"
 import type { RecordCodecs } from "../../Protocol.js"
-import { shownHeaders } from "../TopicShards.js"
+import { keyMatcherOf, textMatcherOf, viewOf } from "./browsedRecord.js"
 
 type Wanted = typeof BrowseQuery.Type
 type Decoder = ReturnType<NonNullable<RecordCodecs["yieldingDecoder"]>>
@@ -27,43 +26,11 @@ const readBytesMax = 128 * 1024
 /** Reading backwards goes by windows of offsets that hold about so many bytes. */
 const windowBytes = 512 * 1024
 const windowRecordsMax = 2000
-const headersShownMax = 32
-/** Further headers of a record are neither shown nor searched. */
-const headersSearchedMax = 1000
 
 const decoderOf = (topic: Topic, codecs: RecordCodecs | undefined): Decoder | undefined => {
   if (codecs?.yieldingDecoder !== undefined) return codecs.yieldingDecoder(topic)
   const decode = codecs?.decoder(topic)
   return decode && ((value, headers) => Effect.sync(() => decode(value, headers)))
-}
-
-const viewOf = (
-  { headers, key, offset, partition, timestampMs, value }: TopicRecord,
-  decoded: DecodedValue | undefined
-): BrowsedRecord => {
-  const cut = (text: string) => text.slice(0, shownBytesMax / headersShownMax)
-  return {
-    partition,
-    offset,
-    timestampMs,
-    key: key?.toString("utf8", 0, shownBytesMax) ?? null,
-    headers: shownHeaders(headers.slice(0, headersSearchedMax))
-      .slice(0, headersShownMax)
-      .map((header) => ({ name: cut(header.name), value: cut(header.value) })),
-    valueBase64: value?.toString("base64", 0, shownBytesMax) ?? null,
-    valueBytes: value?.length ?? 0,
-    ...(decoded && { decoded: { ...decoded, json: decoded.json?.slice(0, shownBytesMax) } })
-  }
-}
-
-const matcherOf = (contains: string): ((record: TopicRecord, decoded: DecodedValue | undefined) => boolean) => {
-  if (contains === "") return () => true
-  const has = finds(contains)
-  return ({ headers, key, value }, decoded) =>
-    has(key?.toString() ?? "") ||
-    has(value?.toString() ?? "") ||
-    shownHeaders(headers.slice(0, headersSearchedMax)).some((header) => has(`${header.name}: ${header.value}`)) ||
-    has(decoded?.json ?? "")
 }
 
 /** What is covered of one partition. */
@@ -101,18 +68,20 @@ const offsetsIn = (cursor: string | undefined, { partitions }: Topic): ReadonlyA
 export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs | undefined) =>
   Effect.gen(function* () {
     const decode = decoderOf(topic, codecs)
+    const decodeKey = codecs?.keyDecoder?.(topic)
     const all = Array.from({ length: topic.partitions }, (_, partition) => partition)
     const partitions = wanted.partition === undefined ? all : [wanted.partition]
     const find = yield* shardFinder(topic, partitions)
     const [fromOffsets, toOffsets] = [offsetsIn(wanted.from, topic), offsetsIn(wanted.to, topic)]
     const isBackwards = wanted.end === "newest"
-    const matches = matcherOf(wanted.contains ?? "")
+    const [hasKey, hasText] = [keyMatcherOf(wanted), textMatcherOf(wanted)]
+    const isWhole = wanted.whole !== undefined
     const untilMs = performance.now() + budget.ms
     const steps = new Steps("admin.browse-topic")
     const ranges = new Map<number, Range>()
     /** By partition: the first record, in the order of reading, for which the page has no room. */
     const firstEvicted = new Map<number, number>()
-    const page = new Page(wanted.limit, ({ offset, partition }) => firstEvicted.set(partition, offset))
+    const page = new Page(isWhole ? 1 : wanted.limit, ({ offset, partition }) => firstEvicted.set(partition, offset))
     const unavailable: Array<RecordPage["unavailable"][number]> = []
 
     const scan = (partition: number) =>
@@ -139,12 +108,14 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
             for (const record of records) {
               rank = Math.max(rank, isBackwards ? -record.timestampMs : record.timestampMs)
               if (!hasRoom()) return false
-              const decoded = record.value && decode && (yield* decode(record.value, record.headers))
+              const key = record.key && decodeKey && (yield* decodeKey(record.key))
+              const isCandidate = hasKey(record, key)
+              const value = isCandidate && record.value && decode ? yield* decode(record.value, record.headers) : undefined
               // Other partitions may have filled the page meanwhile.
               if (!hasRoom()) return false
               page.scanned++
               left.records--
-              if (matches(record, decoded)) page.add(rank, viewOf(record, decoded))
+              if (isCandidate && hasText(record, { key, value })) page.add(rank, viewOf(record, { key, value }, isWhole))
               if (isBackwards) range.from = record.offset
               else range.to = record.offset + 1
               if (!steps.isTimeOver()) continue

@@ -4,6 +4,7 @@
 import { namesOf, type PageWanted } from "@effectmq/admin/http/NamePages"
 import { endsOnly, placeOf } from "../../consumers/ConsumerPorts.js"
 import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
+import { offsetAfterReset } from "@effectmq/schemas/admin/offsetReset"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
@@ -60,20 +61,34 @@ export const localPage = (broker: Broker, tenant: string, wanted: PageWanted & {
     )
   })
 
-export const reset = ({ consumers }: Broker, tenant: string, group: string, topics: ReadonlyArray<Topic>, wish: ResetGroupBody) =>
+/** How each queue's offset would move, and the cursors that move them. */
+export const planReset = (
+  { consumers }: Broker,
+  tenant: string,
+  group: string,
+  topics: ReadonlyArray<Topic>,
+  wish: ResetGroupBody
+) =>
   Effect.gen(function* () {
-    const places = topics.flatMap((topic) =>
-      Array.from({ length: topic.partitions }, (_, partition) => placeOf(topic, partition))
+    const { cursors } = yield* consumers.Describe({ tenant, group })
+    const offsetsByQueue = new Map(cursors.map(({ offset, partition, topicId }) => [`${partition} ${topicId}`, offset]))
+    const queues = topics.flatMap((topic) =>
+      Array.from(new Set(wish.partitions ?? Array(topic.partitions).keys()), (partition) => {
+        const place = placeOf(topic, partition)
+        return { place, offset: offsetsByQueue.get(`${partition} ${place.topicId}`) ?? null }
+      })
     )
-    const locate = (place: (typeof places)[number]) =>
-      wish.timeMs !== undefined
-        ? consumers.OffsetAt({ ...place, timeMs: wish.timeMs })
-        : Effect.map(consumers.Read({ ...place, ...endsOnly }), ({ endOffset, startOffset }) => {
-            if (typeof wish.to === "number") return Math.min(endOffset, Math.max(startOffset, wish.to))
-            return wish.to === "latest" ? endOffset : startOffset
-          })
-    const cursors = yield* Effect.forEach(places, (place) => Effect.map(locate(place), (offset) => ({ ...place, offset })), {
-      concurrency
-    })
-    yield* consumers.Reset({ tenant, group, cursors })
+    const locate = ({ offset, place }: (typeof queues)[number]) =>
+      Effect.gen(function* () {
+        const { endOffset, startOffset } = yield* consumers.Read({ ...place, ...endsOnly })
+        const position = { offset, startOffset, endOffset }
+        const { timeMs } = wish
+        const newOffset =
+          timeMs === undefined ? offsetAfterReset(wish, position) : yield* consumers.OffsetAt({ ...place, timeMs })
+        const change = { topic: place.topic, partition: place.partition, newOffset, ...position }
+        return { change, cursor: { ...place, offset: newOffset } }
+      })
+    const moved = queues.filter(({ offset }) => wish.shift === undefined || offset !== null)
+    const steps = yield* Effect.forEach(moved, locate, { concurrency })
+    return { changes: steps.map(({ change }) => change), cursors: steps.map(({ cursor }) => cursor) }
   })

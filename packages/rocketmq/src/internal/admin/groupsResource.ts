@@ -18,13 +18,15 @@ import { handle } from "@effectmq/admin/http/handle"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
+import { resetProblem } from "@effectmq/schemas/admin/offsetReset"
 import { rocketMqRoutes } from "@effectmq/schemas/admin/routes/rocketMqRoutes"
 import { defaultGroupSettings, rocketMqGroups } from "@effectmq/schemas/metadata/RocketMqGroup"
 import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
 import type { Broker } from "../Broker.js"
 import { checkGroup } from "../core/names.js"
-import { localPage, reset, viewOf } from "./Groups.js"
+import { localPage, planReset, viewOf } from "./Groups.js"
 
 const ofConsumers = ({ message, reason }: ConsumerRefused) =>
   new AdminError(
@@ -68,19 +70,33 @@ export const groupsResource = (broker: Broker) => {
     return ok(yield* view(tenantId, group))
   })
 
-  const resetGroup = handle(rocketMqRoutes, "POST /rocketmq-groups/:group/reset", function* (request) {
+  const planOf = Effect.fnUntraced(function* (wished: ResetGroupBody) {
     const [tenantId, group] = yield* named
-    const wished = yield* request.body()
-    if ((wished.to === undefined) === (wished.timeMs === undefined))
-      return yield* Effect.fail(badRequest("give one of to and timeMs"))
+    const problem = resetProblem(wished)
+    if (problem !== undefined) return yield* badRequest(problem)
     const names =
       wished.topic === undefined ? (yield* existing).queues.map(({ topic }) => topic) : [wished.topic.replaceAll("%", ".")]
     const image = (yield* Metadata).image()
     const topics = [...new Set(names)].flatMap((name) => topicOf(image, tenantId, name) ?? [])
-    if (wished.topic !== undefined && topics.length === 0) return yield* Effect.fail(notFound(`topic ${wished.topic} not found`))
-    yield* Effect.mapError(reset(broker, tenantId, group, topics, wished), ofConsumers)
+    if (wished.topic !== undefined && topics.length === 0) return yield* notFound(`topic ${wished.topic} not found`)
+    const missing = wished.partitions?.find((partition) => partition >= topics[0].partitions)
+    if (missing !== undefined) return yield* notFound(`the topic ${wished.topic} has no queue ${missing}`)
+    const plan = yield* Effect.mapError(planReset(broker, tenantId, group, topics, wished), ofConsumers)
+    if (wished.shift !== undefined && plan.changes.length === 0)
+      return yield* notFound(`the group ${group} has no offset to shift there`)
+    return plan
+  })
+
+  const resetGroup = handle(rocketMqRoutes, "POST /rocketmq-groups/:group/reset", function* (request) {
+    const [tenantId, group] = yield* named
+    const { cursors } = yield* planOf(yield* request.body())
+    yield* Effect.mapError(broker.consumers.Reset({ tenant: tenantId, group, cursors }), ofConsumers)
     yield* audited(tenantId, "rocketmq-group-reset", group)
     return ok(yield* view(tenantId, group))
+  })
+
+  const previewReset = handle(rocketMqRoutes, "POST /rocketmq-groups/:group/reset/preview", function* (request) {
+    return ok((yield* planOf(yield* request.body())).changes)
   })
 
   const remove = handle(rocketMqRoutes, "DELETE /rocketmq-groups/:group", function* () {
@@ -96,6 +112,7 @@ export const groupsResource = (broker: Broker) => {
     handle(rocketMqRoutes, "GET /rocketmq-groups/:group", () => Effect.map(existing, ok)),
     put,
     resetGroup,
+    previewReset,
     remove
   )
 }
