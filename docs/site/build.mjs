@@ -1,5 +1,6 @@
 /**
- * `npm run docs:site` builds the manual as a static site in dist/html, and fails on a dead link. `--serve` then serves it on loopback.
+ * `npm run docs:site` builds the manual as a static site in dist/html, and fails on a dead link or a wrong first hit of its search.
+ * `--serve` then serves it on loopback, and `--check-layout` looks in Chromium for content that is out of sight.
  * The generator is installed in this folder on first use, so that the broker's own installation does not pay for it.
  */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -7,6 +8,8 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { npm, run } from "../../.ci/dependencies.mjs"
 import { deadLinksIn } from "./deadLinks.mjs"
+import { hiddenContentIn } from "./hiddenContent.mjs"
+import { wrongHitsIn } from "./search.mjs"
 import { stagePages } from "./stagePages.mjs"
 
 const here = fileURLToPath(new URL(".", import.meta.url))
@@ -17,8 +20,8 @@ const fail = (message) => {
   process.exit(1)
 }
 
-const refuse = (deadLinks) => {
-  if (deadLinks.length > 0) fail(`Dead links:\n${deadLinks.join("\n")}`)
+const refuse = (title, problems) => {
+  if (problems.length > 0) fail(`${title}:\n${problems.join("\n")}`)
 }
 
 const install = () => {
@@ -29,18 +32,23 @@ const install = () => {
   writeFileSync(stamp, lock)
 }
 
-if (process.argv.slice(2).some((word) => word !== "--serve")) fail("Usage: npm run docs:site [-- --serve]")
+const flags = process.argv.slice(2)
+if (flags.some((flag) => flag !== "--serve" && flag !== "--check-layout"))
+  fail("Usage: npm run docs:site [-- --serve | --check-layout]")
 
 rmSync(dist, { recursive: true, force: true })
-refuse(stagePages(join(dist, "pages")))
+refuse("Dead links", stagePages(join(dist, "pages")))
 install()
 await (await import("vitepress")).build(here)
-refuse(deadLinksIn(html))
+refuse("Dead links", deadLinksIn(html))
+refuse("Wrong first hits", await wrongHitsIn(html))
 console.log(`The site is in ${html}.`)
 
-if (process.argv.includes("--serve")) {
+if (flags.length > 0) {
   // VitePress's own server listens on all interfaces.
   const { preview } = await import("vite")
   const server = await preview({ root: here, appType: "mpa", build: { outDir: html }, preview: { host: "127.0.0.1" } })
-  server.printUrls()
+  if (flags.includes("--check-layout")) refuse("Out of sight", await hiddenContentIn(html, server.resolvedUrls.local[0]))
+  if (flags.includes("--serve")) server.printUrls()
+  else await server.close()
 }

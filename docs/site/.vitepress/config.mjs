@@ -2,6 +2,7 @@
  * The pages are plain Markdown, as GitHub renders it. The sidebar follows the map in docs/README.md.
  */
 import { posix } from "node:path"
+import { miniSearch } from "../search.mjs"
 import { read, titleOf } from "../stagePages.mjs"
 
 const sidebarOf = (map) => {
@@ -13,7 +14,7 @@ const sidebarOf = (map) => {
       group?.items.push({ text: page.endsWith("/") ? label : titleOf(page), link: `/${page}` })
       continue
     }
-    group = { text: heading, collapsed: true, items: [] }
+    group = { text: heading, collapsed: !/^(How-to guides|The first week)$/.test(heading), items: [] }
     const siblings = marks === "##" ? sections : sections.at(-1).items
     siblings.push(group)
   }
@@ -28,14 +29,31 @@ const slugify = (heading) =>
     .replace(/[^\p{L}\p{N} _-]/gu, "")
     .replaceAll(" ", "-")
 
-const addRules = ({ renderer: { rules }, utils: { escapeHtml } }) => {
+/** Gives each cell its column's heading, and each table its number of columns. The styles use them to stack a table that has no room. */
+const labelTables = ({ tokens }) => {
+  let [table, heads, column] = [undefined, [], 0]
+  for (const [at, token] of tokens.entries()) {
+    if (token.type === "table_open") [table, heads] = [token, []]
+    if (token.type === "tr_open") column = 0
+    if (token.type === "th_open") heads.push(tokens[at + 1].children.map(({ content }) => content).join(""))
+    if (token.type === "td_open") token.attrSet("data-head", heads[column++])
+    if (token.type === "table_close")
+      table.attrSet("class", heads.length >= 5 ? "many-columns" : heads.length >= 3 ? "some-columns" : "")
+  }
+}
+
+const addRules = ({ core, renderer: { rules }, utils: { escapeHtml } }) => {
+  core.ruler.push("label-tables", labelTables)
+  rules.table_open = (tokens, at, options, _, renderer) => renderer.renderToken(tokens, at, options)
   const { fence } = rules
   rules.fence = (tokens, at, ...rest) =>
     tokens[at].info === "mermaid" ? `<Diagram text="${encodeURIComponent(tokens[at].content)}" />` : fence(tokens, at, ...rest)
   // Vue would read a placeholder in angle brackets as an element, and double braces as an expression.
   rules.html_inline = (tokens, at) =>
     /^<(br\b|!--)|^&/.test(tokens[at].content) ? tokens[at].content : escapeHtml(tokens[at].content)
-  rules.code_inline = (tokens, at) => `<code v-pre>${escapeHtml(tokens[at].content)}</code>`
+  // A long name may break after its punctuation.
+  const piecesOf = (code) => (code.length > 24 ? code.split(/(?<=\w[._/,=:|])/) : [code])
+  rules.code_inline = (tokens, at) => `<code v-pre>${piecesOf(tokens[at].content).map(escapeHtml).join("<wbr>")}</code>`
 }
 
 export default {
@@ -64,6 +82,6 @@ export default {
     ],
     sidebar: sidebarOf(read("docs/README.md")),
     outline: [2, 3],
-    search: { provider: "local", options: { miniSearch: { searchOptions: { combineWith: "AND" } } } }
+    search: { provider: "local", options: { miniSearch } }
   }
 }
