@@ -1,4 +1,4 @@
-# Three nodes on one machine: see docs/how-to/compose.md.
+# Three nodes on one machine: see docs/how-to/container.md.
 name: effectmq
 
 x-node: &node

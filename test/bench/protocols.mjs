@@ -156,7 +156,12 @@ const reportOf = (part, present, resultsByCase, before) => {
   return {
     table: table(cells),
     summary: `${part.title}, ${against}: ${[extremesOf(rates), ...others].join("; ")}.`,
-    readmeRow: [part.title, part.peers.map((peer) => peers[peer].label).join(", "), ...outcomesOf(rates)],
+    readmeRow: [
+      part.title,
+      part.peers.map((peer) => peers[peer].label).join(", "),
+      ...outcomesOf(rates),
+      mqttPeers.effectmq.version()
+    ],
     hasAllRows: part.rows.every((row) => !Number.isNaN(compared(row).lead))
   }
 }

@@ -299,7 +299,7 @@ describe("a mirror of another broker", { timeout: 60_000 }, () => {
 
 /** Each test continues with the sites as the test before it has left them. */
 describe("two sites that follow the manual", () => {
-  const returnPage = "docs/how-to/restore-site.md"
+  const page = "docs/how-to/second-site.md"
   let a: Broker
   let b: Broker
   let [follow, switchSites, failOver, comeBack, report, copyAgain]: ReturnType<typeof stepsOf> = []
@@ -311,8 +311,7 @@ describe("two sites that follow the manual", () => {
       "site-b.example.com:9092": b.address,
       "/mnt/backups": a.process.dataDir
     }
-    const pages = ["docs/how-to/second-site.md", "docs/how-to/switch-sites.md", "docs/how-to/fail-over.md", returnPage]
-    const steps = pages.flatMap((page) => stepsOf(page, undefined, { "site A": a, "site B": b }, replacements))
+    const steps = stepsOf(page, undefined, { "site A": a, "site B": b }, replacements)
     expect(steps).toHaveLength(6)
     ;[follow, switchSites, failOver, comeBack, report, copyAgain] = steps
   })
@@ -348,7 +347,7 @@ describe("two sites that follow the manual", () => {
     await b.process.start()
     await comeBack()
     await b.shows("from-a", /"state":"stopped"/)
-    const text = readFileSync(new URL(`../../../${returnPage}`, import.meta.url), "utf8")
+    const text = readFileSync(new URL(`../../../${page}`, import.meta.url), "utf8")
     const [, line = "the page shows no report"] = /```text\n(.*)\n/.exec(text) ?? []
     expect(await report()).toContain(line)
     await expectEqualLogs(a, b, "payments")
