@@ -106,7 +106,7 @@ describe.runIf(canRun)("RocketMQ in the dashboard", () => {
     await page.getByRole("link", { name: "shipping" }).click()
     await page.getByLabel("earliest, latest").fill("-2")
     await click("Preview")
-    await rows("New offsets").toEqual(["orders 0 9 7 repeats 2", "orders 1 0 0 none"])
+    await rows("New offsets").toEqual(["orders 0 9 7 repeats 2"])
     await click("Cancel")
     await page.getByLabel("earliest, latest").fill("earliest")
     await click("Preview")

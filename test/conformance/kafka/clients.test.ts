@@ -134,7 +134,7 @@ describe("Kafka clients", () => {
 
   it("effectmq group reset previews, and shifts the offset of one partition", async () => {
     await adminOf(broker).put("topics/invoices", { partitions: 2 })
-    const producer = await producerAt(broker.kafkaPort)
+    const producer = await producerAt(access.port)
     await producer.send({ topic: "invoices", messages: [0, 0, 0, 1, 1].map((partition) => ({ partition, value: "x" })) })
     await producer.disconnect()
     const reset = (options: string) => broker.command("group", "reset", "ledger", ...options.split(" "))
@@ -142,7 +142,7 @@ describe("Kafka clients", () => {
     const offsets = async () => (await call("GET", "groups/ledger")).partitions.map(({ offset }: { offset: number }) => offset)
     const post = (body: object) => ask("POST", "groups/ledger/reset", { topic: "invoices", ...body })
 
-    await post({ partitions: [0], to: "earliest" })
+    await post({ partitions: [0, 0], to: "earliest" })
     expect(await offsets()).toEqual([0])
     expect((await post({ partitions: [1], shift: 1 })).text).toContain("no offset to shift")
     expect((await reset("--to latest --dry-run")).stdout).toMatch(
@@ -150,7 +150,7 @@ describe("Kafka clients", () => {
     )
     expect(await offsets()).toEqual([0])
     await post({ to: 1 })
-    await reset("--topic invoices --partition 0 --partition 0 --shift 1")
+    await reset("--topic invoices --partition 0 --shift 1")
     expect(await offsets()).toEqual([2, 1])
     expect(await reset("--shift -2")).toMatchObject({ code: 0 })
     expect(await offsets()).toEqual([0, 0])

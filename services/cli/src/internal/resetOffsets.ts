@@ -3,7 +3,6 @@
  */
 import type { OffsetChange, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import { resetSummary, skippedBy } from "@effectmq/schemas/admin/offsetReset"
-import * as Options from "@effect/cli/Options"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { type CliFailure, usage } from "../CliFailure.js"
@@ -25,7 +24,7 @@ export const resetOptions = {
   to: Flags.optionalText("to", `${targets}; default: none, use --shift`),
   shift: Flags.optionalInteger("shift", "records to skip, or to read again if negative; default: none, use --to"),
   topic: Flags.optionalText("topic", "only this topic, even if the group has not read it; default: all its topics"),
-  partitions: Options.repeated(Flags.integer("partition", "only this partition of --topic; default: all")),
+  partitions: Flags.repeatedText("partition", "only this partition of --topic; default: all"),
   dryRun: Flags.flag("dry-run", "only show how the offsets would move"),
   yes
 }
@@ -35,7 +34,7 @@ interface ResetOptions {
   readonly to: Option.Option<string>
   readonly shift: Option.Option<number>
   readonly topic: Option.Option<string>
-  readonly partitions: ReadonlyArray<number>
+  readonly partitions: ReadonlyArray<string>
   readonly dryRun: boolean
   readonly yes: boolean
   readonly json: boolean
@@ -45,9 +44,11 @@ const bodyOf = ({ partitions, shift, to, topic }: ResetOptions): Effect.Effect<R
   Effect.gen(function* () {
     if (Option.isSome(to) === Option.isSome(shift)) return yield* Effect.fail(usage("give either --to or --shift"))
     if (partitions.length > 0 && Option.isNone(topic)) return yield* Effect.fail(usage("--partition needs --topic"))
+    const invalid = partitions.find((partition) => !/^\d{1,9}$/.test(partition))
+    if (invalid !== undefined) return yield* Effect.fail(usage(`--partition ${invalid}: expected the number of a partition`))
     return {
       topic: Option.getOrUndefined(topic),
-      partitions: partitions.length === 0 ? undefined : partitions,
+      partitions: partitions.length === 0 ? undefined : partitions.map(Number),
       ...(Option.isSome(to) ? yield* targetOf(to.value) : { shift: Option.getOrUndefined(shift) })
     }
   })
