@@ -19,8 +19,8 @@ it.each([week, 5000])(
   (firstMs) => {
     const inherited = fieldsOf(new Map(), withDefault(firstMs))
     expect(shown(inherited, 1000)).toMatchObject({ value: String(firstMs), configSource: source.default })
-    const explicit = fieldsOf(new Map([["retention.ms", "1000"]]), withDefault(firstMs))
-    expect(shown(explicit, 1000)).toMatchObject({ value: "1000", configSource: source.topic })
+    const explicit = fieldsOf(new Map([["retention.ms", String(week)]]), withDefault(firstMs))
+    expect(shown(explicit, 1000)).toMatchObject({ value: String(week), configSource: source.topic })
   }
 )
 

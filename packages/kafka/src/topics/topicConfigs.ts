@@ -353,7 +353,7 @@ export const fieldsOf = (
     // Tools write back all that they were shown, and this default is also shown for topics that cannot follow it.
     if (name === topicSettingName.tier && value === "true" && options.isTierUsual === true && !canTier) continue
     if (isSetting) settings.push({ key: name, value })
-    else if (inheritableNames.has(name) || value === fallback(options) || value !== read(fields))
+    else if (value === fallback(options) || value !== read(fields) || value === builtInDefaultOf(definition, options))
       settings.push({ key: givenPrefix + name, value })
   }
   return { ...fields, durability: settings.reduce(durabilityFor, fields.durability), settings }
