@@ -78,7 +78,8 @@ export const capacities = (): void => {
       onTestFinished(() => {
         for (const client of clients) client.destroy()
       })
-      for (const client of clients) client.send(client.connectPacket({ username: "anna", password: Buffer.from("wrong") }))
+      for (const [at, client] of clients.entries())
+        client.send(client.connectPacket({ username: "anna", password: Buffer.from(`wrong-${at}`) }))
       await logs("auth.waitingLoginsMax")
     })
 

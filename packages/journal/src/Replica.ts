@@ -8,6 +8,7 @@
  * - A damaged journal may have the only copy of some entries. It is kept until the group has opened without it, or the operator gives it up.
  * - A write that fails is tried again: an entry is never skipped.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { Checkpoint } from "@effectmq/schemas/journal/JournalState"
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
 import type { LogEnd, Position, ShardState } from "@effectmq/schemas/journal/JournalMessage"
@@ -412,7 +413,7 @@ export class Replica {
 
   private forget(): void {
     const { applied, floor, tail } = this
-    const { tailBytesMax = 64 * mebibyte } = this.options
+    const { tailBytesMax = processMemory.isShort ? roundBytesMax : processMemory.capped(64 * mebibyte, 1 / 8) } = this.options
     while (tail.base < applied && (tail.base < floor || tail.bytesBetween(tail.base, applied) > tailBytesMax)) tail.forgetOldest()
   }
 

@@ -9,15 +9,18 @@ import process from "node:process"
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8"
 import { measureMemory } from "node:vm"
 import { cachePeriodMs, emptyCaches, expireCaches } from "@effectmq/schemas/limits/ProcessCaches"
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import * as Context from "effect/Context"
 
 export interface HeapUse {
   readonly liveBytes: number
   readonly limitBytes: number
+  /** The figures are those of the process's memory budget, which also counts the buffers outside the heap. */
+  readonly isBudget?: boolean
 }
 
 export interface HeapWatchService {
-  /** undefined unless the heap is nearly full. */
+  /** undefined unless the heap or the process's memory budget is nearly full. */
   nearlyFull(): HeapUse | undefined
   /** Calls back when the heap becomes nearly full. Returns how to stop that. */
   onNearlyFull(listener: (use: HeapUse) => void): () => void
@@ -69,8 +72,12 @@ const mebibyte = 1024 * 1024
 export const memoryHigh = "memory-high"
 
 /** The message of that alarm. */
-export const heapProblem = ({ limitBytes, liveBytes }: HeapUse): string =>
-  `the heap holds ${Math.round(liveBytes / mebibyte)} MiB, ${Math.round((100 * liveBytes) / limitBytes)} % of its limit: raise it with NODE_OPTIONS=--max-old-space-size`
+export const heapProblem = ({ isBudget, limitBytes, liveBytes }: HeapUse): string => {
+  const held = `holds ${Math.round(liveBytes / mebibyte)} MiB, ${Math.round((100 * liveBytes) / limitBytes)} % of its`
+  return isBudget === true
+    ? `the process ${held} memory budget: give it more memory, or delete what it stores in memory`
+    : `the heap ${held} limit: raise it with NODE_OPTIONS=--max-old-space-size`
+}
 
 /** The value of the last `--max-old-space-size`, if there is one. */
 const givenLimitBytes = (): number | undefined => {
@@ -114,6 +121,10 @@ const watchProcess = (): HeapWatchService => {
   }).observe({ entryTypes: ["gc"] })
   return {
     ...watch,
+    nearlyFull: () =>
+      processMemory.refusesState
+        ? { liveBytes: processMemory.usedBytes, limitBytes: processMemory.limitBytes, isBudget: true }
+        : watch.nearlyFull(),
     relieve,
     expireCaches: () => {
       if (performance.now() - expiredAtMs < cachePeriodMs) return

@@ -148,6 +148,10 @@ export interface ConnectionHandler {
   onIdle?(): void
   /** The memory budget ran out and this connection held the most: log it and tell the peer. The connection is closed afterwards. */
   onEvicted?(): void
+  /** The bytes of messages that the protocol holds in memory for this client, apart from the connection's unsent output. */
+  evictableBytes?(): number
+  /** Names the client in the log. */
+  evictionName?(): string
   /** The last call. */
   onClose(reason: CloseReason): void
   /** The node is stopping: say goodbye in the protocol's way and close. */

@@ -4,6 +4,7 @@
  * A place is taken at accept, before any byte of the client is read, and given back when its socket is gone. Refusal reasons
  * are a bounded set, so that they can be labels of `effectmq_connections_refused_total`.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { type Counter, Meters, type MetersService } from "@effectmq/metrics/Meters"
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
 import * as Context from "effect/Context"
@@ -31,7 +32,7 @@ export type RefusalReason = (typeof refusalReasons)[number]
 export interface ConnectionLimitsOptions {
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
-  /** The size of the `MemoryBudget` of all connections. Default 256 MiB. */
+  /** The size of the `MemoryBudget` of all connections. Default 256 MiB. The process's budget may lower it. */
   readonly memoryBytesMax?: number
 }
 
@@ -78,7 +79,7 @@ export const layerCountsOnly = (
   )
 
 const makeMemory = (options: Live<ConnectionLimitsOptions>, meters: MetersService): MemoryBudget => {
-  const memory = new MemoryBudget(() => options.current.memoryBytesMax ?? defaultMemoryBytesMax)
+  const memory = new MemoryBudget(() => processMemory.capped(options.current.memoryBytesMax ?? defaultMemoryBytesMax, 1 / 2))
   meters.gauge(
     "effectmq_connections_memory_bytes",
     "Memory used by incomplete requests, decompression and unsent responses",

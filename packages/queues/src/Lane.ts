@@ -101,7 +101,7 @@ export class Lane implements LaneStoreOwner {
     // The message causes a dead letter. Its connection pays for that, and so publishes less in this tick.
     if (deadLetterExchange !== undefined && lengthMax !== undefined && this.length >= lengthMax) work.units += workUnits.rewrite
     const fits = this.storedCount === 0 && (store === undefined || this.budget.allows(this.windowBytes))
-    const staysInMemory = fits && !mustStore && this.budget.unstored?.isMoving !== true
+    const staysInMemory = fits && !mustStore && this.budget.allowsUnstored
     if (staysInMemory) this.setUnstored(true)
     else if (this.hasUnstored && this.storedCount === 0) this.storeUnstored()
     let entry: Entry | undefined

@@ -289,7 +289,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     if (entry.offset !== -1) entry.message = undefined
     else {
       entry.message = this.laneWith(entry).keep(entry.message as QueueMessage)
-      this.heldBytes += entry.bodySize
+      this.heldBytes += this.budget.hold(entry.bodySize)
     }
   }
 
@@ -424,7 +424,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   /** Whoever held the entry no longer does; false where nobody did. */
   private takeBack(entry: Entry): boolean {
     if (this.isRemoved || !this.claims.takeBack(entry)) return false
-    if (entry.message !== undefined) this.heldBytes -= entry.bodySize
+    if (entry.message !== undefined) this.heldBytes += this.budget.hold(-entry.bodySize)
     if (entry.holder !== undefined) entry.holder.unsettled--
     this.wake()
     return true
@@ -478,6 +478,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   remove(): { readonly ready: number; readonly done: Effect.Effect<void, StorageError> } {
     const ready = this.readyCount
     this.isRemoved = true
+    this.heldBytes += this.budget.hold(-this.heldBytes)
     this.receipts.release("deleted", this.turns)
     this.timer.stop()
     for (const lane of this.lanes) lane.clear(() => {})

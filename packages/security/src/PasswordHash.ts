@@ -249,6 +249,10 @@ const atCost = (
     return missing <= 0 ? Effect.void : Effect.asVoid(bounded(compute(password, { ...nobody, parallelism: missing }, hashBytes)))
   }
 
+  /** A right password is cached even if its client has given up meanwhile, so that the client's next attempt needs no hashing. */
+  const checkInTurn = (password: Uint8Array, text: string, matches: Effect.Effect<boolean>) =>
+    bounded(Effect.tap(matches, (right) => right && remembered.remember(password, text)))
+
   /** Against a hash of another broker; undefined where it is none. */
   const verifyImported = (password: Uint8Array, text: string): Effect.Effect<boolean, PasswordHashBusy> | undefined => {
     const isOfRabbit = verifyRabbitHash(password, text)
@@ -259,8 +263,10 @@ const atCost = (
     if (iterations === 0) return Effect.succeed(verifySha512(password, stored))
     return iterations <= iterationsAtOnceMax
       ? Effect.succeed(timingSafeEqual(pbkdf2Sync(password, salt, iterations, hash.length, "sha512"), hash))
-      : Effect.map(bounded(Effect.promise(() => pbkdf2Async(password, salt, iterations, hash.length, "sha512"))), (made) =>
-          timingSafeEqual(made, hash)
+      : checkInTurn(
+          password,
+          text,
+          Effect.promise(async () => timingSafeEqual(await pbkdf2Async(password, salt, iterations, hash.length, "sha512"), hash))
         )
   }
 
@@ -289,11 +295,10 @@ const atCost = (
       }
       const stored = parseScrypt(text)
       if (stored === undefined) return verifyNobody(password)
-      return Effect.flatMap(bounded(compute(password, stored, stored.hash.length)), (hash) => {
-        const right = timingSafeEqual(hash, stored.hash)
-        if (right) remembered.remember(password, text)
-        return right ? Effect.succeed(true) : Effect.as(payTheRest(password, stored), false)
-      })
+      const matches = Effect.map(compute(password, stored, stored.hash.length), (hash) => timingSafeEqual(hash, stored.hash))
+      return Effect.flatMap(checkInTurn(password, text, matches), (right) =>
+        right ? Effect.succeed(true) : Effect.as(payTheRest(password, stored), false)
+      )
     })
 
   return {

@@ -45,7 +45,8 @@ import { withImmediateCheck } from "./ImmediateCheck.js"
 import { loginCounts } from "./internal/LoginCounts.js"
 import { ScramIterations } from "./internal/ScramIterations.js"
 import { renewsSecrets } from "./internal/renewsSecrets.js"
-import { PasswordHash } from "./PasswordHash.js"
+import { SharedChecks } from "./internal/SharedChecks.js"
+import { PasswordHash, type PasswordHashBusy } from "./PasswordHash.js"
 import type { RightsChange } from "./Rights.js"
 import { passwordsOf } from "./TenantPasswords.js"
 
@@ -188,16 +189,22 @@ const make = (options: Live<UsersAuthenticatorOptions>) =>
       return proven({ tenant, user: certificateCommonName, superuser }, certificateProof)
     }
 
+    const checks = new SharedChecks<boolean, PasswordHashBusy>()
+
     const byPassword = (tenant: string, name: string, password: Uint8Array, explain: Explain | undefined) =>
       Effect.gen(function* () {
         const user = userOf(metadata.image(), tenant, name)
         const scram = user?.scram ?? user?.scram512
         const hashing = passwordsOf(passwords, metadata.image(), tenant)
-        const right = yield* user?.passwordHash !== undefined && !isDeviceHash(user.passwordHash)
-          ? hashing.verify(password, user.passwordHash)
-          : scram !== undefined
-            ? Effect.zipRight(hashing.verifyNobody(password), hashing.verifyScram(password, scram))
-            : hashing.verifyNobody(password)
+        const check =
+          user?.passwordHash !== undefined && !isDeviceHash(user.passwordHash)
+            ? hashing.verify(password, user.passwordHash)
+            : scram !== undefined
+              ? Effect.zipRight(hashing.verifyNobody(password), hashing.verifyScram(password, scram))
+              : hashing.verifyNobody(password)
+        // Checks are shared for unknown users too, or the time of an answer would reveal which users exist.
+        const account = JSON.stringify([tenant, name, user?.passwordHash, scram?.storedKey])
+        const right = yield* checks.run(createHmac("sha256", salting).update(account).update(password).digest("base64"), check)
         // Read again: the user may have gone while the password was checked.
         const now = userOf(metadata.image(), tenant, name)
         if (!right || user === undefined || now === undefined || !samePassword(user, now)) {

@@ -217,14 +217,15 @@ describe("UsersAuthenticator", () => {
     ])
   )
 
-  it.live("says that it is busy when too many log in", () =>
+  /** The outcomes of simultaneous logins, if only one password can be hashed and none may wait. */
+  const together = (logins: ReadonlyArray<readonly [string, string]>) =>
     Effect.gen(function* () {
       const busy = PasswordHash.make({ costLog2: 8, concurrencyMax: 1, waitingMax: 0 })
       const metadata = new TestMetadata()
       yield* addUser(metadata, "anna", "right")
-      const results = yield* Effect.gen(function* () {
+      return yield* Effect.gen(function* () {
         const authenticator = yield* Authenticator
-        const attempts = Array.from({ length: 5 }, () => outcome(authenticator.authenticate(credentials("anna", "right"))))
+        const attempts = logins.map(([name, password]) => outcome(authenticator.authenticate(credentials(name, password))))
         return yield* Effect.all(attempts, { concurrency: "unbounded" })
       }).pipe(
         Effect.provide(
@@ -234,7 +235,28 @@ describe("UsersAuthenticator", () => {
           )
         )
       )
-      expect(results.filter((result) => result === "unavailable")).toHaveLength(4)
+    })
+
+  it.live("says that it is busy when too many log in", () =>
+    Effect.gen(function* () {
+      const results = yield* together([
+        ["anna", "right"],
+        ["anna", "wrong"],
+        ["bert", "right"],
+        ["carl", "right"]
+      ])
+      expect(results.filter((result) => result === "unavailable")).toHaveLength(3)
+    })
+  )
+
+  it.live("hashes equal credentials once, whether they are right, wrong or of an unknown user", () =>
+    Effect.gen(function* () {
+      for (const login of [
+        ["anna", "right"],
+        ["anna", "wrong"],
+        ["bert", "right"]
+      ] as const)
+        expect(yield* together([login, login, login])).not.toContain("unavailable")
     })
   )
 })

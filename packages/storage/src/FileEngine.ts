@@ -4,6 +4,7 @@
  * All shards share one write-ahead log with group commit; segments per shard are written behind. What was acknowledged survives a
  * crash of the process and, with durability `fsync`, of the machine. See docs/adr/0004-local-log.md.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { Meters } from "@effectmq/metrics/Meters"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { countPartitionMemory } from "@effectmq/schemas/limits/HeldMessages"
@@ -99,11 +100,17 @@ const service = (
   backup: Effect.flatMap(prepareFileBackup(log, reports), captureAlone)
 })
 
+/** A file of the log is in memory until its checkpoint, and again at the next start. The smallest of these sizes still holds the largest batch. */
+const walFileBytesForMemory = (usualBytes: number): number => {
+  const bytesMax = processMemory.capped(usualBytes, 1 / 10)
+  return [usualBytes, usualBytes / 2].find((bytes) => bytes <= bytesMax) ?? fileLogDefaults.batchBytesMax + walFileBytesMin
+}
+
 /** A small disk gets a small log: its files take an eighth of the room each. */
 const walFileBytesFor = (disk: DiskService, directory: string): number => {
   const usual = fileLogDefaults.walFileBytes
   const free = disk.freeBytes?.(directory)
-  if (free === undefined || free >= usual * 8) return usual
+  if (free === undefined || free >= usual * 8) return walFileBytesForMemory(usual)
   const walDirectory = join(directory, "wal")
   const sizes: Array<number> = []
   try {

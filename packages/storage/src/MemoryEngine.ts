@@ -5,6 +5,7 @@
  * `full`, and nothing else is dropped.
  * By default a tenant leaves a part of the free space to the others.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { countPartitionMemory } from "@effectmq/schemas/limits/HeldMessages"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -94,6 +95,7 @@ class MemoryLog implements MemoryHost {
   shortage(tenant: string, sizeBytes: number): string | undefined {
     const freeBytes = this.bytesMax - this.#bytesOf(this.#usage) - sizeBytes - this.#overheadBytes
     if (freeBytes < 0) return `the memory engine holds at most ${this.bytesMax} bytes: see storage.memory.bytesMax`
+    if (processMemory.refusesState) return "the node is short of memory: see node.memoryBytes"
     const heldBytes = this.#bytesOf(this.#usageByTenant.get(tenant))
     if (!this.#hasFairShares || heldBytes <= heldPerFreeMax * freeBytes) return undefined
     return `tenant ${tenant} holds its share of the memory engine: ${heldBytes} of ${this.bytesMax} bytes; see storage.memory.bytesMax`

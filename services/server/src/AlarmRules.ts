@@ -9,13 +9,12 @@
  * | `storage-tier-away` | the storage tier takes nothing, and topics grow on the disk |
  * | `storage-slow` | a sync of the write-ahead log takes long |
  * | `event-loop-slow` | the process is too busy to answer in time |
- * | `memory-high` | resident memory is a large share of the machine's, or the heap is nearly full |
+ * | `memory-high` | the memory budget or the heap is nearly full |
  * | `connections-near-limit` | connections come near `limits.connectionsMax` |
  * | `sessions-near-limit` | a tenant's persistent sessions come near `mqtt.session.persistentMax` |
  * | `retained-near-limit`, `delayed-near-limit` | a tenant's retained or delayed messages come near their limit in number |
  * | `retained-bytes-near-limit`, `delayed-bytes-near-limit` | the same in bytes |
  */
-import { totalmem } from "node:os"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { type AlarmRule, Alarms, thresholdRule } from "@effectmq/metrics/Alarms"
@@ -25,6 +24,7 @@ import { longestJobStep } from "@effectmq/metrics/ProcessMeters"
 import { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { JobStep } from "@effectmq/schemas/Ticks"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -32,6 +32,9 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import { ServedProtocols } from "@effectmq/admin/Protocol"
+import { reliefMarkBytes } from "./internal/memory/memoryBudget.js"
+import { markPercent } from "./internal/memory/MemoryPressure.js"
+import { machineBytes } from "./internal/memory/processProbe.js"
 
 /** Where the rules read; all of it is in memory. */
 export interface AlarmSources {
@@ -49,6 +52,8 @@ export interface AlarmSources {
   delayedBytes(): number
   residentBytes(): number
   readonly machineBytes: number
+  /** Whether a memory budget is in force. From its mark on, the alarm is raised only as the last stage of the relief. */
+  readonly hasBudget?: boolean
   /** undefined unless the heap is nearly full. */
   fullHeap?(): HeapUse | undefined
   /** Frees what memory it can, and returns an estimate of the bytes. */
@@ -90,6 +95,7 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
     )
   const isShort = makeShortageCheck(() => sources.relieveMemory?.() ?? 0)
   const residentProblem = (raised: boolean): string | undefined => {
+    if (sources.hasBudget === true && setting("alarms.memoryPercent") >= markPercent) return undefined
     const bytes = sources.residentBytes()
     const highBytes = (setting("alarms.memoryPercent") / 100) * sources.machineBytes
     if (!isShort(bytes, raised ? clearAt * highBytes : highBytes + 1)) return undefined
@@ -170,13 +176,6 @@ type LimitKey =
   | "mqtt.delayed.countMax"
   | "mqtt.delayed.bytesMax"
 
-/** What this process may use: a container's limit where there is one. */
-const machineBytes = (): number => {
-  const limit = process.constrainedMemory?.() ?? 0
-  const total = totalmem()
-  return limit > 0 && limit < total ? limit : total
-}
-
 export const layer = (
   live: Live<Settings>
 ): Layer.Layer<never, never, Alarms | ConnectionLimits | Messaging | Meters | ServedProtocols | ShardEngines> =>
@@ -200,6 +199,8 @@ export const layer = (
       // The rest of the heap can fill up before the next periodic check.
       const stopWatching = heap.onNearlyFull((use) => run(alarms.raise(memoryHigh, heapProblem(use))))
       yield* Effect.addFinalizer(() => Effect.sync(stopWatching))
+      const hasBudget = processMemory.limitBytes !== Number.POSITIVE_INFINITY
+      const limitBytes = hasBudget ? processMemory.limitBytes : machineBytes()
       const rules = alarmRules(live, {
         storageError: () => faultOf(false),
         sharedStoreError: () => faultOf(true),
@@ -213,16 +214,17 @@ export const layer = (
         retainedBytes: () => largest((space) => space.retained.bytes),
         delayedMessages: () => largest((space) => space.delayed.count),
         delayedBytes: () => largest((space) => space.delayed.bytes),
-        residentBytes: () => process.memoryUsage.rss(),
-        machineBytes: machineBytes(),
+        residentBytes: () => (hasBudget ? processMemory.usedBytes : process.memoryUsage.rss()),
+        machineBytes: limitBytes,
+        hasBudget,
         fullHeap: () => heap.nearlyFull(),
         relieveMemory: () => heap.relieve?.() ?? 0,
         eventLoopDelaySeconds: () => meters.value("effectmq_event_loop_delay_seconds", { statistic: "p99" }),
         longestJobStep: () => longestJobStep(meters),
         walSyncs: () => meters.summary("effectmq_wal_sync_seconds") ?? noSyncs
       })
-      meters.gauge("effectmq_memory_alarm_threshold_bytes", "Resident memory at which the alarm memory-high is raised", () =>
-        Math.floor((live.current["alarms.memoryPercent"] / 100) * machineBytes())
+      meters.gauge("effectmq_memory_alarm_threshold_bytes", "Used memory at which the alarm memory-high is raised", () =>
+        Math.floor(Math.min((live.current["alarms.memoryPercent"] / 100) * limitBytes, reliefMarkBytes() ?? limitBytes))
       )
       yield* Effect.forEach(rules, (rule) => alarms.watch(rule), { discard: true })
     })

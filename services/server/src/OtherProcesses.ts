@@ -10,6 +10,8 @@ import * as Layer from "effect/Layer"
 import { NodeState } from "@effectmq/admin/NodeState"
 
 export interface OtherProcessesService {
+  /** The number of processes that share the memory of the node, including this one. Default 1. */
+  readonly count?: number
   /** Says that this process has started, and waits until all have. */
   readonly restored: Effect.Effect<void>
   /** Whether no other program listens at the address. Absent if Node cannot share a port with `SO_REUSEPORT`. */

@@ -7,6 +7,7 @@ import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import * as NameReuse from "@effectmq/cluster/NameReuse"
 import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
 import * as Groups from "./Groups.js"
+import * as MemoryBudget from "./internal/memory/memoryBudget.js"
 import * as MemoryMeters from "./internal/MemoryMeters.js"
 import * as Mirrors from "./internal/Mirrors.js"
 import { resolve } from "node:path"
@@ -48,6 +49,7 @@ import * as Encryption from "./Encryption.js"
 import { afterTurn } from "./internal/afterTurn.js"
 import { diskReserve, watchDiskReserve } from "./internal/diskReserve.js"
 import { healStores } from "./internal/healStores.js"
+import { watchOpenFiles } from "./internal/watchOpenFiles.js"
 import * as ClockFile from "./internal/ClockFile.js"
 import * as Machine from "./Machine.js"
 import { messagingOptions } from "./MessagingSettings.js"
@@ -228,6 +230,7 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
     Layer.provideMerge(SchemaAdmin.layer),
     Layer.provideMerge(afterTurn(roles(serverSettings, replaced, protocols))),
     Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),
+    Layer.provide([MemoryBudget.layer(serverSettings.live), watchOpenFiles]),
     Layer.provideMerge(afterTurn(common(serverSettings))),
     // Before the first port is bound: a second start on the same data is told so, and not that a port is taken.
     Layer.provideMerge(

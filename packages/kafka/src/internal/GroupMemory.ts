@@ -3,6 +3,7 @@
  *
  * Only growth is refused: at the limit, members still rejoin and commit the partitions that they have committed before.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { ClassicGroup } from "../groups/core/ClassicGroup.js"
 import { memberBytes } from "../groups/core/groupBytes.js"
 import type { JoinRequest, SyncRequest } from "../groups/core/GroupMessages.js"
@@ -43,6 +44,10 @@ export class GroupMemory {
     return this.options.bytesPerGroupMax ?? limits.groupBytesMax
   }
 
+  private get bytesMax(): number {
+    return processMemory.stateLimit(this.options.bytesMax ?? usualBytesMax)
+  }
+
   get isFull(): boolean {
     return !this.allows(0, 1)
   }
@@ -59,7 +64,7 @@ export class GroupMemory {
 
   /** What the members of a group may still grow by. */
   roomBytesOf({ memberBytes }: CountedGroup): number {
-    return Math.min(this.bytesPerGroupMax - memberBytes, (this.options.bytesMax ?? usualBytesMax) - this.bytes)
+    return Math.min(this.bytesPerGroupMax - memberBytes, this.bytesMax - this.bytes)
   }
 
   allowsJoin(group: CountedGroup, { clientId, instanceId, memberId, newMemberId, protocols }: JoinRequest): boolean {
@@ -96,8 +101,6 @@ export class GroupMemory {
   }
 
   private allows(ownBytes: number, more: number): boolean {
-    return (
-      more <= 0 || (ownBytes + more <= this.bytesPerGroupMax && this.bytes + more <= (this.options.bytesMax ?? usualBytesMax))
-    )
+    return more <= 0 || (ownBytes + more <= this.bytesPerGroupMax && this.bytes + more <= this.bytesMax)
   }
 }

@@ -7,6 +7,7 @@
  * - In a cluster, a due record is appended only after a proof of ownership that began after the record was due. A former owner would
  *   otherwise append the records that the new owner has delivered or recalled.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { type Ownership, requireOwnership, soleOwnership } from "@effectmq/cluster/Ownership"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
@@ -88,7 +89,7 @@ const answerBytesMax = 2 * 1024 * 1024
 
 const limitsOf = ({ rules }: HeldPorts) => ({
   countMax: rules.heldCountMax?.() ?? defaultCountMax,
-  bytesMax: rules.heldBytesMax(),
+  bytesMax: processMemory.stateLimit(rules.heldBytesMax()),
   countsOverhead: rules.countsOverhead?.() ?? false
 })
 

@@ -7,6 +7,7 @@
  * - A message of QoS 1 or 2 is dropped only if it expires, and the queue is worked off only in slices. So `deliver` accepts such a message
  *   even if the queue is full, and its source must bound it: by asking `hasNoRoomFor` first, or by a window of unacknowledged messages.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { Fifo } from "@effectmq/queues/core/Fifo"
 import { LargeMap } from "@effectmq/schemas/LargeMap"
 import { isForPublisherItself, isLogged } from "../core/Match.js"
@@ -80,7 +81,7 @@ export class LiveDeliveries {
     if (memberCount === 0) return outsiderCount
     const { bytesMax, qos0BytesMax } = this.limits()
     // A flood of QoS 0 must not keep the queue full.
-    if (message.qos === 0 && this.sizeBytes >= Math.min(qos0BytesMax, bytesMax / 2)) this.drop()
+    if (message.qos === 0 && this.sizeBytes >= processMemory.stateLimit(Math.min(qos0BytesMax, bytesMax / 2))) this.drop()
     else this.enqueue(message, this.snapshots.limit(message.topic, crowd), isForAll)
     return memberCount + outsiderCount
   }

@@ -12,6 +12,7 @@
  *   `crowdedBytes`. What does not fit is read from the log later.
  * - `safePosition(source)` is never past an entry that the reader has not accepted, save for those that `offlineMax` drops.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
 import type { LogEntry, Subscriber } from "../Subscriber.js"
@@ -39,6 +40,10 @@ export class FeedQueues {
   overheadBytes = 0
 
   constructor(readonly bytesMax = 128 * 1024 * 1024) {}
+
+  get isCrowded(): boolean {
+    return this.bytes + this.overheadBytes >= processMemory.capped(this.bytesMax, processMemory.isShort ? 1 / 32 : 1 / 4)
+  }
 }
 
 const crowdedBytes = 64 * 1024
@@ -80,7 +85,7 @@ export class LogFeed<M> implements ReplayRider {
   isAboard = false
   private queue: Array<Queued<M>> = none
   private head = 0
-  private queuedBytes = 0
+  queuedBytes = 0
   private readonly positions: Array<number>
   /** By source, one past the newest entry that may be for the reader and that the feed has not seen, or `live`. */
   private readonly missedEnds: Array<number>
@@ -353,9 +358,8 @@ export class LogFeed<M> implements ReplayRider {
 
   private get bytesMax(): number {
     const { queueBytesMax, queues } = this.limits
-    return queues === undefined || queues.bytes + queues.overheadBytes < queues.bytesMax
-      ? queueBytesMax
-      : Math.min(queueBytesMax, crowdedBytes)
+    if (queues?.isCrowded !== true) return queueBytesMax
+    return processMemory.isShort ? 1 : Math.min(queueBytesMax, crowdedBytes)
   }
 
   // --- what was missed

@@ -8,6 +8,7 @@ import { yieldUntil } from "@effectmq/network/ConnectionBudget"
 import type { ControlPacket } from "../codec/Packets.js"
 import type { ParsedPublish } from "../codec/ParsedPublish.js"
 import { encodePingresp } from "../codec/Ping.js"
+import { ReasonCode } from "../codec/ReasonCode.js"
 import { noteUnread } from "../internal/handover/noteUnread.js"
 import { resumeParser } from "../internal/resumeParser.js"
 import { reviewRights } from "./ClientRights.js"
@@ -79,6 +80,22 @@ export class ClientConnection extends ConnectionMachine {
     const { node, publisher, subscriber } = deferredBytesMax
     const ownMax = this.session?.subscriptionCount === 0 ? publisher : subscriber
     if (deferredBytes > ownMax || this.context.packetLimits.deferredBytes > node) this.connection.pause(pauseFor.move)
+  }
+
+  /** A persistent session keeps its messages in flight when its client is disconnected, so they do not count. */
+  evictableBytes(): number {
+    if (this.session === undefined) return 0
+    const { feed, inflight, queue } = this.session.outbound
+    return (queue?.sizeBytes ?? 0) + (feed?.queuedBytes ?? 0) + (this.session.durable ? 0 : (inflight?.bytes ?? 0))
+  }
+
+  evictionName(): string {
+    return `MQTT client ${JSON.stringify(this.clientId)}`
+  }
+
+  override onEvicted(): void {
+    if (this.evictableBytes() === 0 && !this.connection.saturated) super.onEvicted()
+    else this.end(ReasonCode.quotaExceeded, "the server is short of memory, and too many messages wait for this client")
   }
 
   override onClose(reason: CloseReason): void {

@@ -9,7 +9,7 @@ import type { AllWaiting, DeliveryTotals, SessionOptions } from "./SessionPorts.
 
 export class DeliveryQueue {
   private deliveries = new Fifo<Delivery>()
-  private sizeBytes = 0
+  sizeBytes = 0
   private readonly overheadBytes: number
   private readonly totals: DeliveryTotals
 

@@ -3,6 +3,7 @@
  *
  * Invariant: `AllWaiting.bytes` is the sum over the tables of connected clients, and the live queues of all.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { Delivery } from "./Delivery.js"
 import { PacketTable } from "./PacketTable.js"
 import type { AllWaiting, DeliveryContext, DeliveryTotals, SessionOptions } from "./SessionPorts.js"
@@ -24,7 +25,7 @@ export const overheadBytesOf = (owner: DeliveryOwner | undefined): number =>
   owner?.options.countsOverhead === true ? deliveryBytes : 0
 
 export class Inflight extends PacketTable<Delivery> {
-  private bytes = 0
+  bytes = 0
   private readonly overheadBytes: number
   private readonly totals: DeliveryTotals
 
@@ -39,7 +40,10 @@ export class Inflight extends PacketTable<Delivery> {
   }
 
   isFull(options: SessionOptions): boolean {
-    return this.bytes >= allowedBytes(options.inflightBytesMax, this.all, options)
+    if (this.bytes >= allowedBytes(options.inflightBytesMax, this.all, options)) return true
+    if (this.bytes < crowdedBytes) return false
+    // A persistent session keeps these messages when its client has gone, so disconnecting the client would not free them.
+    return processMemory.isShort || this.all.bytes + (this.all.offlineBytes ?? 0) >= processMemory.workingBytes / 4
   }
 
   override allocate(delivery: Delivery): number {
@@ -69,12 +73,15 @@ export class Inflight extends PacketTable<Delivery> {
   /** Its client has come or gone. */
   connected(isConnected: boolean): void {
     if (isConnected === this.isConnected) return
+    const { bytes } = this
+    if (bytes !== 0) this.add(-bytes)
     this.isConnected = isConnected
-    this.all.bytes += isConnected ? this.bytes : -this.bytes
+    if (bytes !== 0) this.add(bytes)
   }
 
   private add(bytes: number): void {
     this.bytes += bytes
     if (this.isConnected) this.all.bytes += bytes
+    else this.all.offlineBytes = (this.all.offlineBytes ?? 0) + bytes
   }
 }

@@ -45,9 +45,9 @@ export class Outbound implements SlicedWork {
   /** PUBLISH packets out on this connection. */
   private counted = 0
   private sequence = 0
-  private inflight: Inflight | undefined
+  inflight: Inflight | undefined
   private resends: Fifo<Delivery> | undefined
-  private queue: DeliveryQueue | undefined
+  queue: DeliveryQueue | undefined
   private replays: Fifo<Replay> | undefined
   private pumping = false
 

@@ -113,6 +113,8 @@ export interface SessionOptions {
 /** Of a node: bytes that its clients have not acknowledged. */
 export interface AllWaiting {
   bytes: number
+  /** In flight to sessions whose clients have gone. */
+  offlineBytes?: number
 }
 
 /** What the way of messages to a client needs. */

@@ -11,6 +11,8 @@ import type { RefusalLog } from "./RefusalLog.js"
 import type { PeerAddress } from "./Carrier.js"
 import { fromNextScan } from "./ConnectionState.js"
 
+const queuedMsMax = 60_000
+
 const arrivalOf = Symbol("arrival")
 
 /** A TCP socket, or the stream of a QUIC connection. */
@@ -29,6 +31,8 @@ export class Arrival implements PeerAddress {
   /** What the client proved by TLS. */
   certificate: PeerCertificate | undefined = undefined
   sinceMs: number = fromNextScan
+  /** It waits for the node, and not the node for it. */
+  isQueued = false
 
   constructor(
     readonly gate: AcceptGate,
@@ -142,6 +146,12 @@ export class AcceptGate {
     }
   }
 
+  /** The time in the node's own queue does not count towards the handshake timeout. */
+  setQueued(arrival: Arrival, isQueued: boolean): void {
+    arrival.isQueued = isQueued
+    arrival.sinceMs = fromNextScan
+  }
+
   /** The protocol gets it now. */
   arrived(arrival: Arrival): void {
     arrival.arriving = false
@@ -172,7 +182,8 @@ export class AcceptGate {
   scan(nowMs: number): void {
     for (const arrival of this.arriving) {
       if (arrival.sinceMs === fromNextScan) arrival.sinceMs = nowMs
-      else if (nowMs - arrival.sinceMs >= this.handshakeTimeoutMs) this.refuse(arrival, "handshake-timeout")
+      else if (nowMs - arrival.sinceMs >= (arrival.isQueued ? queuedMsMax : this.handshakeTimeoutMs))
+        this.refuse(arrival, "handshake-timeout")
     }
   }
 

@@ -1,6 +1,7 @@
 /**
  * Whether one more connection may come in: what is asked before anything is read from it.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { ConnectionLimitsService, RefusalReason } from "../ConnectionLimits.js"
 import type { ConnectionRate } from "../ListenOptions.js"
 import { TokenBucket } from "../core/TokenBucket.js"
@@ -23,6 +24,7 @@ export class Admission {
   enter(nowMs: number): RefusalReason | undefined {
     if (this.closed) return "shutting-down"
     if (this.rate !== undefined && !this.rate.take(nowMs)) return "rate-limit"
+    if (processMemory.isExhausted && this.limits.memory !== undefined) return "total-limit"
     return this.limits.acquire() ? undefined : "total-limit"
   }
 

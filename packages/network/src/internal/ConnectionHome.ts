@@ -3,6 +3,7 @@
  *
  * One timer serves all connections: it calls `scan` every `scanIntervalMs`.
  */
+import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { Counter, MetersService } from "@effectmq/metrics/Meters"
 import {
   type AnyTransportKind,
@@ -19,6 +20,7 @@ import type { Carrier, PeerAddress } from "./Carrier.js"
 import { ConnectionDeadlines } from "./ConnectionDeadlines.js"
 import { ConnectionSet } from "./ConnectionSet.js"
 import { endInSteps } from "./endInSteps.js"
+import { intakeLine } from "./IntakeLine.js"
 import { InputLine } from "./InputLine.js"
 import { NewcomerTurns, waitsInLine } from "./NewcomerTurns.js"
 import { closing, open } from "./ConnectionState.js"
@@ -46,6 +48,8 @@ const answerTimeoutMs = 60_000
 
 const crowdedConnectionsMin = 512
 
+const slowedOutputBytes = 64 * 1024
+
 const expire = (connection: StreamConnection): void => {
   if (connection.state >= closing) connection.destroy(connection.reasonGiven())
   else if (!connection.isEstablished) connection.close("connect-timeout")
@@ -60,8 +64,6 @@ const dismiss = (connection: StreamConnection): void => {
 
 export class ConnectionHome {
   readonly transport: TransportKind
-  readonly highWaterMarkBytes: number
-  readonly lowWaterMarkBytes: number
   outputBytesMax: number
   private connectTimeoutMs: number
   readonly receivedBytes: Counter
@@ -99,8 +101,6 @@ export class ConnectionHome {
   ) {
     this.transport = transportKindOf(kind)
     this.memoryBudgets = memory === undefined ? [] : [memory]
-    this.highWaterMarkBytes = options.highWaterMarkBytes
-    this.lowWaterMarkBytes = options.lowWaterMarkBytes
     this.outputBytesMax = options.outputBytesMax
     this.connectTimeoutMs = options.connectTimeoutMs
     const transport = { transport: kind }
@@ -109,6 +109,36 @@ export class ConnectionHome {
     this.sentBytes = meters.counter("effectmq_network_sent_bytes_total", "Bytes sent", transport)
     for (const reason of closeReasons)
       this.closedByReason.set(reason, meters.counter("effectmq_connections_closed_total", "Closed connections", { reason }))
+  }
+
+  get highWaterMarkBytes(): number {
+    return this.options.highWaterMarkBytes
+  }
+
+  /** Unsent output above which a connection is saturated. While memory is short, a client that does not read gets little more. */
+  get saturatedBytes(): number {
+    return this.isSlowed ? Math.min(this.highWaterMarkBytes, slowedOutputBytes) : this.highWaterMarkBytes
+  }
+
+  get lowWaterMarkBytes(): number {
+    return this.isSlowed ? Math.min(this.options.lowWaterMarkBytes, slowedOutputBytes / 4) : this.options.lowWaterMarkBytes
+  }
+
+  /** Links between nodes have no budget, and are never slowed. */
+  private get isSlowed(): boolean {
+    return processMemory.stage >= memoryStage.slowing && this.memoryBudgets.length > 0
+  }
+
+  noteReceived(connection: StreamConnection, bytes: number): void {
+    this.receivedBytes.value += bytes
+    processMemory.allocated(bytes)
+    if (processMemory.intakeBytes !== Number.POSITIVE_INFINITY && this.memoryBudgets.length > 0)
+      intakeLine.received(connection, bytes)
+  }
+
+  /** The clients that may be shed to free memory. */
+  *[Symbol.iterator](): Generator<MemoryConsumer> {
+    for (const connection of this.connections) if (connection.state === open) yield connection.budget
   }
 
   /** Only a crowded listener postpones input and output, so the links between nodes do not wait behind a fleet of clients. */
@@ -124,6 +154,7 @@ export class ConnectionHome {
   /** Makes the connection and its protocol's handler. Nothing may be received before this returns. */
   accept(carrier: Carrier, socket: unknown, peer: PeerAddress, certificate: PeerCertificate | undefined): StreamConnection {
     const connection = new StreamConnection(carrier, socket, this, peer, certificate)
+    if (this.connections.size === 0 && this.memoryBudgets.length > 0) processMemory.consumers.add(this)
     this.connections.add(connection)
     this.newestId = connection.id
     this.deadlines.watch(connection)
@@ -142,7 +173,10 @@ export class ConnectionHome {
     this.deadlines.forget(connection)
     const counter = this.closedByReason.get(reason)
     if (counter !== undefined) counter.value += 1
-    if (this.connections.size === 0) this.whenEmpty?.()
+    if (connection.pauseBits !== 0) intakeLine.forget(connection)
+    if (this.connections.size > 0) return
+    processMemory.consumers.delete(this)
+    this.whenEmpty?.()
   }
 
   /** @param nowMs whole milliseconds of a clock that does not jump */

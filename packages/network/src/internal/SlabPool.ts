@@ -5,6 +5,7 @@
  * a big one for each; who writes more is moved to a large one. An idle connection holds none. Free slabs are kept up to a bound.
  */
 import { Buffer } from "node:buffer"
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 
 export const smallSlabBytes = 4 * 1024
 export const largeSlabBytes = 64 * 1024
@@ -21,9 +22,14 @@ export const noSlab: Buffer = Buffer.alloc(0)
 /** Where writes to a closed connection go: written by many, read by nobody. */
 export const scrapSlab: Buffer = Buffer.allocUnsafeSlow(largeSlabBytes)
 
-export const takeSmallSlab = (): Buffer => freeSmall.pop() ?? Buffer.allocUnsafeSlow(smallSlabBytes)
+export const newSlab = (bytes: number): Buffer => {
+  processMemory.allocated(bytes)
+  return Buffer.allocUnsafeSlow(bytes)
+}
 
-export const takeLargeSlab = (): Buffer => freeLarge.pop() ?? Buffer.allocUnsafeSlow(largeSlabBytes)
+export const takeSmallSlab = (): Buffer => freeSmall.pop() ?? newSlab(smallSlabBytes)
+
+export const takeLargeSlab = (): Buffer => freeLarge.pop() ?? newSlab(largeSlabBytes)
 
 /** Gives a buffer back. One of another size than the two was made for a single big message and is left to the collector. */
 export const releaseSlab = (slab: Buffer): void => {

@@ -4,12 +4,18 @@
  * Invariant: input that arrives while the protocol has yielded (chunks, the peer's end) is replayed in order after it has resumed. A client that
  * sends and hangs up loses nothing by a yield.
  */
+import type { MemoryConsumer } from "@effectmq/schemas/limits/ProcessMemory"
+import type { ConnectionHandler } from "../Connection.js"
 import { type ConnectionBudget, indirectWork } from "../ConnectionBudget.js"
 import { MemoryAccount, type MemoryBudget, type MemoryHolder } from "../MemoryBudget.js"
 import type { HeldBack } from "./LargeTurns.js"
 import type { WorkTurns } from "./WorkTurns.js"
 
 interface BudgetedConnection extends HeldBack {
+  readonly handler: ConnectionHandler
+  readonly remoteAddress: string
+  readonly remotePort: number
+  readonly localPort: number
   bufferedBytes(): number
   /** Runs protocol code as `onData` is run. */
   runHandler(task: () => void): void
@@ -37,7 +43,7 @@ const budgetsWithin = (limit: MemoryBudget, outer: Budgets): Budgets => {
   return all
 }
 
-export class StreamBudget implements ConnectionBudget, MemoryHolder {
+export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsumer {
   tenant = ""
   /** Calls of `yield` and `holdInput` that have not been resumed. */
   yields = 0
@@ -158,6 +164,22 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder {
     if (sentBytes <= 0) return
     this.unsentBytes -= sentBytes
     this.memory.give(sentBytes)
+  }
+
+  heldBytes(): number {
+    const { connection } = this
+    const ownBytes = this.memory.bytes - this.unsentBytes + (this.limited?.bytes ?? 0) + connection.bufferedBytes()
+    return ownBytes + (connection.handler.evictableBytes?.() ?? 0)
+  }
+
+  describe(): string {
+    const { handler, localPort, remoteAddress, remotePort } = this.connection
+    const tenant = this.tenant === "" ? "" : ` of tenant ${this.tenant}`
+    return `${handler.evictionName?.() ?? "a client"}${tenant} from ${remoteAddress}:${remotePort} on port ${localPort}`
+  }
+
+  shed(): void {
+    this.evicted()
   }
 
   evicted(): void {

@@ -14,7 +14,7 @@ import type { Carrier, PeerAddress } from "./Carrier.js"
 import type { DeadlineSlot } from "./ConnectionDeadlines.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { closed, closing, ending, fromNextScan, open } from "./ConnectionState.js"
-import { largeSlabBytes, noSlab, releaseSlab, smallSlabBytes, takeLargeSlab, takeSmallSlab } from "./SlabPool.js"
+import { largeSlabBytes, newSlab, noSlab, releaseSlab, smallSlabBytes, takeLargeSlab, takeSmallSlab } from "./SlabPool.js"
 import { SlabWriter } from "./SlabWriter.js"
 import { StreamBudget } from "./StreamBudget.js"
 
@@ -244,7 +244,7 @@ export class StreamConnection extends SlabWriter implements Connection {
   /** Called by the carrier with each chunk. */
   onReceived(chunk: Buffer): void {
     this.hear()
-    this.home.receivedBytes.value += chunk.length
+    this.home.noteReceived(this, chunk.length)
     this.receivedBytes += chunk.length
     if (this.pauseBits === 0) this.hasEarlyChunk = false
     const { input, isCrowded } = this.home
@@ -414,8 +414,7 @@ export class StreamConnection extends SlabWriter implements Connection {
       if (size <= this.capacity) return
     }
     this.dropSlab()
-    this.buffer =
-      size > largeSlabBytes ? Buffer.allocUnsafeSlow(size) : wasFull || size > smallSlabBytes ? takeLargeSlab() : takeSmallSlab()
+    this.buffer = size > largeSlabBytes ? newSlab(size) : wasFull || size > smallSlabBytes ? takeLargeSlab() : takeSmallSlab()
     this.capacity = this.buffer.length
     if (!this.dirty) this.home.flush.mark(this)
   }
@@ -485,7 +484,7 @@ export class StreamConnection extends SlabWriter implements Connection {
   }
 
   private noteSaturation(): void {
-    if (!this.saturated && this.waitingBytes + this.length > this.home.highWaterMarkBytes) this.saturated = true
+    if (!this.saturated && this.waitingBytes + this.length > this.home.saturatedBytes) this.saturated = true
   }
 
   private endIfSent(): void {

@@ -12,6 +12,7 @@ import type { PeerCertificate } from "../Connection.js"
 import { TicketSeedKeeper } from "../TicketSeeds.js"
 import type { TlsOptions } from "../TlsOptions.js"
 import { type Arrival, arrivalOfSocket, shareArrival } from "./AcceptGate.js"
+import { HandshakeLine } from "./HandshakeLine.js"
 import type { Stage } from "./ListenerServer.js"
 import { resumptionOptions } from "./resumptionOptions.js"
 
@@ -102,9 +103,13 @@ export class TlsStage {
 
   readonly stage: Stage = (socket, arrival) => {
     arrival.gate.wait(arrival)
+    this.line.enter(socket, arrival)
+  }
+
+  private readonly line = new HandshakeLine((socket) => {
     if (this.seeds.current() !== this.#seed) this.replace(this.#context)
     this.server.emit("connection", socket)
-  }
+  })
 
   /** New handshakes use these from now on. @throws Error of OpenSSL when they cannot be used; the old ones stay then */
   replace(context: SecureContextOptions): void {

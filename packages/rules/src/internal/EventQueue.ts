@@ -3,6 +3,7 @@
  *
  * Invariant: nothing waits for a rule. Events wait in a bounded queue, and those that do not fit are counted as skipped.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { Fifo } from "@effectmq/messaging/core/Fifo"
 import { Steps } from "@effectmq/schemas/Ticks"
 import type { Input } from "../core/Frame.js"
@@ -63,7 +64,7 @@ export class EventQueue {
     const [rule] = this.rulesByEvent.get(name)?.values() ?? []
     if (rule === undefined) return
     if (!this.isWorking) void this.work()
-    const isFull = this.waitingBytes > rule.job.host.currentSettings()[setting]
+    const isFull = this.waitingBytes > processMemory.stateLimit(rule.job.host.currentSettings()[setting])
     if (isFull) return void this.skippedByEvent.set(name, 1 + (this.skippedByEvent.get(name) ?? 0))
     const event = make()
     this.waitingBytes += event.sizeBytes + eventOverheadBytes

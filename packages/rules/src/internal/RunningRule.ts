@@ -6,6 +6,7 @@
  * - An output that a destination cannot take now is sent again by itself: for a few seconds while a publisher waits, else until the rule changes.
  * - The outputs for a record of a stored topic have source ids, so stored topics and queues store each of them once.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { backoffMs } from "@effectmq/schemas/limits/Backoff"
 import type { PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { Steps } from "@effectmq/schemas/Ticks"
@@ -59,7 +60,7 @@ const notAccepted = "the destination rejected an output"
 export class RunningRule {
   /** The published messages whose outputs are not stored yet, oldest first. Times are those of the monotonic clock. */
   readonly openTakes = new Set<{ readonly sinceMs: number }>()
-  private readonly room = new OutputRoom(() => this.job.host.currentSettings()[outputSetting])
+  private readonly room = new OutputRoom(() => processMemory.stateLimit(this.job.host.currentSettings()[outputSetting]))
   /** Includes the messages that are admitted and have not continued yet, so that no later message overtakes them. */
   private waitingCount = 0
   /** Messages pass through jq in their order. */

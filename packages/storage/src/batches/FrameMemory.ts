@@ -5,6 +5,7 @@
  * A frame is free when its request has let go of it (`leaveFrame`) and every batch that was lent has come back. If a batch does not come
  * back, the frame is left to the garbage collector.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { registerCache } from "@effectmq/schemas/limits/ProcessCaches"
 import { lend } from "./LentBatch.js"
 import type { Shard } from "../Shard.js"
@@ -93,7 +94,7 @@ export const asLent = (batch: Buffer, shard?: Pick<Shard, "copiesBatches">): Buf
 
 const release = (frame: Frame): void => {
   const { length } = frame.memory
-  if (pool.bytes + length > freeBytesMax) return
+  if (pool.bytes + length > processMemory.capped(freeBytesMax, 1 / 4)) return
   const free = freeBySize.get(length)
   if (free === undefined) freeBySize.set(length, [frame])
   else free.push(frame)

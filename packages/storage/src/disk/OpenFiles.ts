@@ -1,7 +1,8 @@
 /**
  * How many files and sockets this process may have open.
  */
-import { readFileSync } from "node:fs"
+import { closeSync, openSync, readFileSync } from "node:fs"
+import { devNull } from "node:os"
 
 /** undefined where the system does not say, or sets no limit. Node has raised it as far as it may by itself. */
 export const openFilesMax = (limitsFile = "/proc/self/limits"): number | undefined => {
@@ -10,5 +11,15 @@ export const openFilesMax = (limitsFile = "/proc/self/limits"): number | undefin
     return soft === undefined ? undefined : Number(soft)
   } catch {
     return undefined
+  }
+}
+
+/** Whether the process or the system has no descriptor left for another file or socket. */
+export const isOutOfFiles = (): boolean => {
+  try {
+    closeSync(openSync(devNull, "r"))
+    return false
+  } catch (error) {
+    return ["EMFILE", "ENFILE"].includes((error as NodeJS.ErrnoException).code ?? "")
   }
 }

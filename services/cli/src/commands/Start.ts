@@ -61,6 +61,7 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
     })
     const { OtherProcesses } = yield* Effect.promise(() => import("@effectmq/server/OtherProcesses"))
     return yield* Effect.provideService(running, OtherProcesses, {
+      count: 1 + (part.reservedPorts?.length ?? 0),
       restored: allRestored,
       claimPort: canReusePorts() ? claimPort : undefined
     })

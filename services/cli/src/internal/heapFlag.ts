@@ -44,3 +44,16 @@ export const sharedExecArgv = (
   const options = [nodeOptions, ...given].join(" ")
   return [...given, heapFlag(options, processes, memoryBytes), youngFlag(options, memoryBytes)].filter((flag) => flag !== "")
 }
+
+/**
+ * Variables that make the GNU C library give freed memory back to the system. By default it keeps up to 64 MiB for each thread once it has
+ * seen a large buffer, such as that of a password hash. Reusing that memory saves page faults, so a process with ample memory keeps the default.
+ */
+export const allocatorVariables = (
+  environment: NodeJS.ProcessEnv,
+  memoryBytes = availableMemoryBytes()
+): Record<string, string> => {
+  const isChosen = Object.keys(environment).some((name) => name.startsWith("MALLOC_") && name.endsWith("_THRESHOLD_"))
+  if (isChosen || process.platform !== "linux" || memoryBytes > 2 * gibibyte) return {}
+  return { MALLOC_MMAP_THRESHOLD_: String(128 * 1024), MALLOC_TRIM_THRESHOLD_: String(4 * mebibyte) }
+}

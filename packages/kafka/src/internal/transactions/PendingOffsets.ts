@@ -4,6 +4,7 @@
  *
  * Invariant: an offset is pending from before its write is answered until the group has it durably, or it is durably dropped.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { OffsetPlace } from "../../groups/core/GroupOffsets.js"
 import type { TransactionOptions } from "../../TransactionOptions.js"
@@ -73,7 +74,7 @@ export class PendingOffsets {
     const kept = keptOf(groupId, commit, value)
     const totalBytes = this.sizeBytes + kept.sizeBytes - (before?.sizeBytes ?? 0)
     const { bytesMax = limits.transactionsBytesMax } = this.options()
-    if (kept.sizeBytes > limits.commitBytesMax || totalBytes > bytesMax) return false
+    if (kept.sizeBytes > limits.commitBytesMax || totalBytes > processMemory.stateLimit(bytesMax)) return false
     this.set(groupId, producerId, kept)
     this.log.write([[encodeKey({ kind: "pending", groupId, producerId }), value]], done)
     return true

@@ -7,6 +7,7 @@
  * - Only a durable outcome is delivered, and it is delivered until every participant has it, also after a restart.
  * - A command that finds the previous transaction still ending waits for that, since clients would back off for far longer.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { Ownership } from "@effectmq/cluster/Ownership"
 import type { Time } from "@effectmq/messaging/Time"
 import { runInSteps } from "@effectmq/schemas/Ticks"
@@ -176,7 +177,7 @@ export class TransactionCoordinator {
     if (newest.state === undefined ? this.entriesById.size >= idsMax : kind !== "add") return newest.state !== undefined
     if (kind === "add" && !isLive(newest.state) && this.live.size >= openMax) return false
     const totalBytes = this.sizeBytes + next.sizeBytes - newest.sizeBytes
-    return next.sizeBytes <= limits.transactionBytesMax && totalBytes <= bytesMax
+    return next.sizeBytes <= limits.transactionBytesMax && totalBytes <= processMemory.stateLimit(bytesMax)
   }
 
   private setNewest(entry: Entry, stored: Stored): void {

@@ -3,6 +3,7 @@
  *
  * Invariant: the gate is open only for a short lease that each tick renews, so a process that stood still finds it closed.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { Ownership, OwnershipWaiter } from "@effectmq/cluster/Ownership"
 import { Steps } from "@effectmq/schemas/Ticks"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
@@ -81,7 +82,11 @@ export class PublishGate implements OwnershipWaiter {
     const isOwnWill = acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true
     const { heldBytesMax, heldWillBytesMax } = this.parts.limits?.() ?? defaultForwardingLimits
     // A refused will of QoS 1 or 2 would stay in memory too, and its retry could come after the keeper's report is forgotten.
-    const bytesMax = !isOwnWill ? heldBytesMax : message.qos === 0 ? heldWillBytesMax : Number.POSITIVE_INFINITY
+    const bytesMax = !isOwnWill
+      ? processMemory.stateLimit(heldBytesMax)
+      : message.qos === 0
+        ? heldWillBytesMax
+        : Number.POSITIVE_INFINITY
     if (fault !== undefined || this.heldBytes > bytesMax) {
       const setting = isOwnWill ? "mqtt.forwarding.heldWillBytesMax" : "mqtt.forwarding.heldBytesMax"
       if (fault === undefined) space.counters.reachedLimits.note(setting)

@@ -1,6 +1,7 @@
 /**
  * SUBSCRIBE and SUBACK [MQTT5 3.8, 3.9]: one answer per filter, in order; retained messages follow.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { encodeSuback } from "../../codec/Suback.js"
 import type { SubscribeEntry, SubscribePacket } from "../../codec/Packets.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
@@ -74,6 +75,7 @@ const subscribe = (
   const { subscriptionsMax } = tenant.quota()
   if (isNew && subscriptionsMax !== undefined && tenant.space.routes.subscriptionCount >= subscriptionsMax)
     return refuseAtLimit(machine, session, "the tenant has too many subscriptions: see its quota subscriptionsMax")
+  if (isNew && processMemory.isExhausted) return refuseAtLimit(machine, session, "the memory budget is used up")
   // Somebody else has it to himself.
   if (session.exclusivelyTaken(target)) return ReasonCode.quotaExceeded
   const qos = Math.min(entry.qos, machine.options.maximumQos) as QoS

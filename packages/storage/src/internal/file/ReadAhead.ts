@@ -7,6 +7,7 @@
  * Invariant: the results that wait for their readers take at most `heldBytesMax`. A read returns at least one whole batch, so its size is only
  * an estimate until it ends. A result that then does not fit is dropped.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { ReadBuffers } from "./ReadBuffers.js"
 import { RecentReads, sizeOf } from "./RecentReads.js"
@@ -15,7 +16,7 @@ import type { SegmentReader } from "./SegmentReader.js"
 
 /** Who asks for less is not in a hurry. */
 const readBytesMin = 256 * 1024
-const heldBytesMax = 32 * 1024 * 1024
+const heldBytesMax = (): number => (processMemory.isShort ? 0 : processMemory.capped(32 * 1024 * 1024, 1 / 16))
 
 interface Ahead {
   /** Its share of the held bytes. */
@@ -74,7 +75,7 @@ export class ReadAhead {
 
   #begin(segment: Segment, offset: number, options: LargeRead, expectedBytes: number): void {
     const key = keyOf(segment, offset, options.bytesMax)
-    if (this.#heldBytes + expectedBytes > heldBytesMax || this.#aheadByKey.has(key)) return
+    if (this.#heldBytes + expectedBytes > heldBytesMax() || this.#aheadByKey.has(key)) return
     if (this.#recent.get(segment, key) !== undefined) return
     // The answer at hand is sent first.
     const result = new Promise((resolve) => setImmediate(resolve))
@@ -87,7 +88,7 @@ export class ReadAhead {
       if (this.#aheadByKey.get(key) !== ahead) return
       this.#heldBytes += sizeOf(read) - ahead.sizeBytes
       ahead.sizeBytes = sizeOf(read)
-      if (this.#heldBytes > heldBytesMax) this.#take(key)
+      if (this.#heldBytes > heldBytesMax()) this.#take(key)
     })
   }
 

@@ -4,6 +4,7 @@
  *
  * Invariant: a buffer is either free or has one borrower. A buffer that is never given back is left to the garbage collector.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 
 /** Smaller reads get new memory. Sizes are rounded up to a multiple of this, so that similar reads share their buffers. */
 const stepBytes = 64 * 1024
@@ -27,7 +28,7 @@ export class ReadBuffers {
     if (buffer.length < stepBytes) return
     this.#free.push(buffer)
     this.#freeBytes += buffer.length
-    while (this.#freeBytes > freeBytesMax) this.#remove(0)
+    while (this.#freeBytes > processMemory.capped(freeBytesMax, 1 / 16)) this.#remove(0)
   }
 
   /** Drops the free buffers if none was asked for since the last call. */

@@ -5,6 +5,7 @@
  *
  * Batches are kept only once a read of their segment has been repeated. For a single consumer they would be useless work for the collector.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { isEncryptedBatch } from "../../encryption/Envelope.js"
 import type { ReadResult } from "../../Shard.js"
 import type { Segment } from "./Segment.js"
@@ -43,7 +44,7 @@ export class RecentReads {
     this.#readsByKey.set(key, { segment, result: kept, isOld: false })
     this.#keptBytes += sizeOf(kept)
     for (const oldest of this.#readsByKey.keys()) {
-      if (this.#keptBytes <= keptBytesMax && this.#readsByKey.size <= readsMax) break
+      if (this.#keptBytes <= processMemory.capped(keptBytesMax, 1 / 16) && this.#readsByKey.size <= readsMax) break
       this.#forget(oldest)
     }
     return kept ?? result

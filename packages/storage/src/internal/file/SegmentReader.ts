@@ -4,6 +4,7 @@
  * Invariant: nothing is returned whose checksum and base offset were not checked. The checksum does not cover the base offset, so it is
  * compared with what the index says, or with the batch before.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { Cache } from "@effectmq/schemas/limits/Cache"
 import {
   batchBaseOffset,
@@ -68,6 +69,7 @@ export class SegmentReader {
           : this.#readRun(segment, chunk, details, from, options, allocate)
       const batches = await reading
       if (batches.length > 0) {
+        processMemory.allocated(batches.reduce((sum, { length }) => sum + length, 0))
         const nextOffset = batchEndOffset(batches[batches.length - 1])
         return { batches, nextOffset }
       }

@@ -1,0 +1,104 @@
+/**
+ * Decides which TLS handshake begins next while clients arrive faster than the node can serve them.
+ *
+ * Node accepts one connection in each turn of the event loop. If every turn also computed a handshake, the clients would queue in the kernel,
+ * where their age is unknown, and the node would end up working only for clients that have given up. So connections are accepted first, and wait
+ * here. A client that hangs up leaves the line at no cost. Once the wait is long, the newest client goes first, because it has time to finish.
+ */
+import { Buffer } from "node:buffer"
+import type { Socket } from "node:net"
+import type { Arrival } from "./AcceptGate.js"
+
+/** Up to this wait, clients are served in the order of their arrival. */
+export const orderlyWaitMsMax = 1000
+/** While connections keep arriving, a round of handshakes begins after this much accepting. */
+const acceptingMsMax = 10
+const handshakesPerTurn = 4
+/** A client's first message is far shorter. One that sends more is not read from until its turn. */
+const helloBytesMax = 16 * 1024
+
+interface Waiting {
+  readonly sinceMs: number
+  /** Undefined once the client has left. */
+  begin: (() => void) | undefined
+}
+
+export class HandshakeLine {
+  private waiting: Array<Waiting> = []
+  private leftCount = 0
+  private isScheduled = false
+  private hasNewArrival = false
+  private servedAtMs = 0
+
+  constructor(
+    private readonly begin: (socket: Socket) => void,
+    private readonly schedule: (run: () => void) => void = setImmediate,
+    private readonly nowMs: () => number = () => performance.now()
+  ) {}
+
+  enter(socket: Socket, arrival: Arrival): void {
+    const isBusy = this.isScheduled
+    this.hasNewArrival = true
+    this.plan()
+    if (isBusy) this.park(socket, arrival)
+    else this.begin(socket)
+  }
+
+  /** The socket is read from, so that its end is seen. It joins the line with its first bytes. */
+  private park(socket: Socket, arrival: Arrival): void {
+    let hello: Buffer | undefined
+    let place: Waiting | undefined
+    const begin = () => {
+      socket.off("data", onData).off("end", onEnd).off("close", onClose).pause()
+      socket.unshift(hello)
+      arrival.gate.setQueued(arrival, false)
+      this.begin(socket)
+    }
+    const onData = (chunk: Buffer) => {
+      hello = hello === undefined ? chunk : Buffer.concat([hello, chunk])
+      if (hello.length > helloBytesMax) socket.pause()
+      if (place !== undefined) return
+      place = { sinceMs: this.nowMs(), begin: () => socket.destroyed || begin() }
+      this.waiting.push(place)
+      arrival.gate.setQueued(arrival, true)
+      this.plan()
+    }
+    const onEnd = () => arrival.gate.refuse(arrival, "tls-handshake", "the client left before its handshake began")
+    const onClose = () => this.leave(place)
+    socket.on("data", onData).on("end", onEnd).on("close", onClose).resume()
+  }
+
+  private leave(place: Waiting | undefined): void {
+    if (place?.begin === undefined) return
+    place.begin = undefined
+    if (2 * ++this.leftCount <= this.waiting.length) return
+    this.waiting = this.waiting.filter(({ begin }) => begin !== undefined)
+    this.leftCount = 0
+  }
+
+  private plan(): void {
+    if (!this.isScheduled) this.schedule(this.next)
+    this.isScheduled = true
+  }
+
+  private readonly next = (): void => {
+    const { hasNewArrival } = this
+    this.isScheduled = this.hasNewArrival = false
+    if (!hasNewArrival || this.nowMs() - this.servedAtMs >= acceptingMsMax) this.serve()
+    if (hasNewArrival || this.waiting.length > 0) this.plan()
+  }
+
+  private serve(): void {
+    const { waiting } = this
+    this.servedAtMs = this.nowMs()
+    for (let count = 0; count < handshakesPerTurn && waiting.length > 0; ) {
+      const isOrderly = waiting[0].begin === undefined || this.servedAtMs - waiting[0].sinceMs <= orderlyWaitMsMax
+      const place = (isOrderly ? waiting.shift() : waiting.pop()) as Waiting
+      const { begin } = place
+      place.begin = undefined
+      if (begin === undefined) this.leftCount--
+      else count++
+      begin?.()
+    }
+  }
+}

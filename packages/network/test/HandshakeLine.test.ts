@@ -1,0 +1,45 @@
+import type { Socket } from "node:net"
+import { PassThrough } from "node:stream"
+import { setImmediate as nextTurn } from "node:timers/promises"
+import { expect, it } from "vitest"
+import type { Arrival } from "../src/internal/AcceptGate.js"
+import { HandshakeLine, orderlyWaitMsMax } from "../src/internal/HandshakeLine.js"
+
+/** A line at which clients have arrived in one turn. Each has sent its number as its first message. */
+const lineOf = async (count: number) => {
+  const [begun, tasks, clock] = [[] as Array<string>, [] as Array<() => void>, { nowMs: 0 }]
+  const begin = (socket: Socket) => void begun.push(String(socket.read()))
+  const line = new HandshakeLine(begin, tasks.push.bind(tasks), () => clock.nowMs)
+  const sockets = Array.from({ length: count }, (_, at) => {
+    const socket = new PassThrough()
+    socket.write(String(at))
+    const gate = { setQueued: () => {}, refuse: () => socket.destroy() }
+    line.enter(socket as unknown as Socket, { gate } as unknown as Arrival)
+    return socket
+  })
+  await nextTurn()
+  const finish = () => {
+    while (tasks.length > 0) tasks.shift()?.()
+    return begun.join("")
+  }
+  return { begun, clock, finish, sockets }
+}
+
+it("begins a lone handshake at once, and the others in order with their first bytes", async () => {
+  const { begun, finish } = await lineOf(7)
+  expect(begun).toEqual(["0"])
+  expect(finish()).toBe("0123456")
+})
+
+it("begins no handshake for a client that has left", async () => {
+  const { finish, sockets } = await lineOf(7)
+  for (const at of [1, 2, 3, 5]) sockets[at].end()
+  await nextTurn()
+  expect(finish()).toBe("046")
+})
+
+it("serves the newest clients first once the wait is long", async () => {
+  const { clock, finish } = await lineOf(7)
+  clock.nowMs = orderlyWaitMsMax + 1
+  expect(finish()).toBe("0654321")
+})

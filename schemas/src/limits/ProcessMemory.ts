@@ -1,0 +1,66 @@
+/**
+ * The memory budget of this process, as the parts that hold bytes see it. A server measures the process and keeps these figures current.
+ * Without a server, as in a simulation, the budget is unlimited. docs/reference/memory.md describes the stages.
+ */
+
+/** The stages of relief. Each includes the earlier ones. */
+export const memoryStage = { normal: 0, reclaiming: 1, slowing: 2, shedding: 3, refusing: 4 } as const
+
+export type MemoryStage = (typeof memoryStage)[keyof typeof memoryStage]
+
+/** A client for which the process holds memory. */
+export interface MemoryConsumer {
+  /** An estimate of the bytes that `shed` frees. */
+  heldBytes(): number
+  /** Names the client in the log. */
+  describe(): string
+  /** Disconnects the client in the way of its protocol. */
+  shed(): void
+}
+
+class ProcessMemory {
+  limitBytes = Number.POSITIVE_INFINITY
+  /** The part of the limit that is left for messages and state, after the program itself and the room for garbage. */
+  workingBytes = Number.POSITIVE_INFINITY
+  /** Near the limit, this figure is from the latest garbage collection. */
+  usedBytes = 0
+  stage: MemoryStage = memoryStage.normal
+  /** Refusing new state has not been enough, so new connections and subscriptions are refused too. */
+  isExhausted = false
+  /** The bytes that clients may still send until the next refill. */
+  intakeBytes = Number.POSITIVE_INFINITY
+  /** Called when `intakeBytes` has been refilled. */
+  readonly refillListeners = new Set<() => void>()
+  /** The connections of each listener. */
+  readonly consumers = new Set<Iterable<MemoryConsumer>>()
+  /** A timer alone would be too slow to notice a burst, so `check` is also called after this many bytes. */
+  uncheckedBytesLeft = Number.POSITIVE_INFINITY
+  check: () => void = () => {}
+
+  /** Whether bytes that are also on a disk should be read from there. */
+  get isShort(): boolean {
+    return this.stage >= memoryStage.reclaiming
+  }
+
+  get refusesState(): boolean {
+    return this.stage === memoryStage.refusing
+  }
+
+  /** Lowers the limit of one part to a share of the budget. */
+  capped(bytesMax: number, share: number): number {
+    return Math.min(bytesMax, Math.floor(share * this.workingBytes))
+  }
+
+  /** The limit for one kind of state. While new state is refused, only a kind that holds little may still grow. */
+  stateLimit(bytesMax: number): number {
+    return this.refusesState ? this.capped(bytesMax, 1 / 64) : bytesMax
+  }
+
+  /** Reports new buffers. This may collect garbage and change the stage, but it calls no part of the broker. */
+  allocated(bytes: number): void {
+    this.uncheckedBytesLeft -= bytes
+    if (this.uncheckedBytesLeft <= 0) this.check()
+  }
+}
+
+export const processMemory = new ProcessMemory()

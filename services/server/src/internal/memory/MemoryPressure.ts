@@ -1,0 +1,130 @@
+/**
+ * Decides from measurements when to collect garbage, which stage of relief applies, and how much clients may send.
+ *
+ * | used memory | meaning |
+ * | --- | --- |
+ * | the mark | live data above it starts the relief |
+ * | the ceiling | live data and garbage together stay below it |
+ * | the limit | the rest above the ceiling is for the program's code, the sockets and the allocator's waste |
+ */
+import { type MemoryStage, memoryStage } from "@effectmq/schemas/limits/ProcessMemory"
+
+const mebibyte = 1024 * 1024
+
+/** An idle node uses about this much. */
+const programBytes = 96 * mebibyte
+const reserveBytesMin = 80 * mebibyte
+
+/** The share of the limit at which the relief starts, unless the alarm is set higher. */
+export const markPercent = 80
+
+/** The time that a stage gets to take effect before the next one begins. */
+const patienceMsByStage = [0, 100, 1000, 2000]
+/** Slightly below the mark, the relief ends only after this time, so that the alarm does not flap. */
+const settleMs = 10_000
+/** Clients always make some progress, because their requests may be what frees the memory. */
+const intakeBytesMin = 64 * 1024
+
+export interface Collection {
+  /** The heap and the buffers that the collection has left. */
+  readonly liveBytes: number
+  /** The memory that the system counts. It includes memory that the allocator has not given back, and that of native libraries. */
+  readonly residentBytes: number
+  readonly tookMs: number
+}
+
+export class MemoryPressure {
+  stage: MemoryStage = memoryStage.normal
+  liveBytes = 0
+  readonly workingBytes: number
+  private readonly fullMarkBytes: number
+  /** The distance between the mark and the ceiling. */
+  private readonly gapBytes: number
+  /** By how much the mark is lowered, because resident memory is near the limit. */
+  private lostBytes = 0
+  private stageSinceMs = 0
+  private overAtMs = 0
+  private collectedAtMs = Number.NEGATIVE_INFINITY
+  private collectionMs = 0
+
+  constructor(
+    readonly limitBytes: number,
+    percent = markPercent
+  ) {
+    const wantedBytes = (limitBytes * Math.min(Math.max(percent, markPercent), 95)) / 100
+    this.fullMarkBytes = Math.min(wantedBytes, Math.max(limitBytes - reserveBytesMin, (2 / 3) * limitBytes))
+    this.gapBytes = (limitBytes - this.fullMarkBytes) / 2
+    this.workingBytes = Math.max(this.fullMarkBytes - programBytes, 64 * mebibyte)
+  }
+
+  get markBytes(): number {
+    return this.fullMarkBytes - this.lostBytes
+  }
+
+  private get ceilingBytes(): number {
+    return this.markBytes + this.gapBytes
+  }
+
+  /** The live bytes above the mark. */
+  get excessBytes(): number {
+    return Math.max(0, this.liveBytes - this.markBytes)
+  }
+
+  /** Consumers must be able to connect to a full node, so they are refused only well above the mark. */
+  get isExhausted(): boolean {
+    return this.stage === memoryStage.refusing && this.excessBytes >= 0.75 * this.gapBytes
+  }
+
+  /** Below this figure, V8 alone decides when to collect. */
+  get watchedBytes(): number {
+    return Math.min(this.markBytes, Math.max(this.limitBytes / 2, this.markBytes - 128 * mebibyte))
+  }
+
+  /** `usedBytes` includes garbage. */
+  needsCollection(usedBytes: number, residentBytes: number, nowMs: number): boolean {
+    this.noteResident(residentBytes)
+    this.liveBytes = Math.min(this.liveBytes, usedBytes)
+    const garbageBytesMax = Math.max((this.ceilingBytes - this.liveBytes) / 2, this.gapBytes / 8)
+    if (usedBytes >= this.watchedBytes && usedBytes - this.liveBytes >= garbageBytesMax) return true
+    if (this.stage === memoryStage.normal && usedBytes < this.markBytes) return false
+    // A node that has slowed its clients allocates little, so only a timed collection notices that memory has been freed.
+    const pauseMs = this.stage === memoryStage.refusing ? 2000 : 250
+    return nowMs - this.collectedAtMs >= Math.max(pauseMs, 10 * this.collectionMs)
+  }
+
+  private noteResident(residentBytes: number): void {
+    const share = (residentBytes - this.fullMarkBytes - this.gapBytes) / (this.gapBytes / 2)
+    // The mark stays above an idle node, because the allocator may never give its free memory back.
+    const floorBytes = Math.min(0.75 * this.fullMarkBytes, 2 * programBytes)
+    this.lostBytes = Math.min(Math.max(share, 0), 1) * (this.fullMarkBytes - floorBytes)
+  }
+
+  collected({ liveBytes, residentBytes, tookMs }: Collection, nowMs: number): void {
+    this.noteResident(residentBytes)
+    this.liveBytes = liveBytes
+    this.collectedAtMs = nowMs
+    this.collectionMs = tookMs
+    if (liveBytes < this.markBytes) {
+      if (liveBytes < this.markBytes - this.gapBytes / 4 || nowMs - this.overAtMs >= settleMs) this.stage = memoryStage.normal
+      return
+    }
+    this.overAtMs = nowMs
+    if (this.stage === memoryStage.refusing) return
+    const patienceMs = patienceMsByStage[this.stage] / (liveBytes >= this.ceilingBytes ? 4 : 1)
+    if (nowMs - this.stageSinceMs < patienceMs) return
+    this.stage++
+    this.stageSinceMs = nowMs
+  }
+
+  /** Consumers were shed. New state is refused only if that has not helped in time. */
+  noteShed(nowMs: number): void {
+    this.stageSinceMs = nowMs
+  }
+
+  /** What all clients together may send in the next tenth of a second. */
+  intakeBytes(): number {
+    const roomBytes = this.ceilingBytes - this.liveBytes
+    if (this.stage < memoryStage.slowing && roomBytes > this.gapBytes / 2) return Number.POSITIVE_INFINITY
+    return Math.max(roomBytes / 32, intakeBytesMin)
+  }
+}

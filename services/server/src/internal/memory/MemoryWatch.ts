@@ -1,0 +1,118 @@
+/**
+ * Keeps the process within its memory budget: measures it, and carries out what `MemoryPressure` decides.
+ *
+ * The whole process is measured, so a part that counts nothing itself is covered too.
+ */
+import { emptyCaches } from "@effectmq/schemas/limits/ProcessCaches"
+import { type MemoryStage, memoryStage, processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { MemoryPressure } from "./MemoryPressure.js"
+import { type Holding, largestOf, StalledConsumers } from "./StalledConsumers.js"
+
+export interface MemoryProbe {
+  /** `usedBytes` is the heap and the buffers, including garbage. `residentBytes` may be too high as long as it is below `exactFromBytes`. */
+  measure(exactFromBytes: number): { readonly usedBytes: number; readonly residentBytes: number }
+  collect(): void
+  nowMs(): number
+}
+
+export interface MemoryEvents {
+  stageChanged(stage: MemoryStage): void
+  shedding(holdings: ReadonlyArray<Holding>): void
+}
+
+export const busyTickMs = 100
+const quietTickMs = 1000
+const surveyMs = 500
+
+export class MemoryWatch {
+  readonly pressure: MemoryPressure
+  private readonly consumers = new StalledConsumers()
+  private toldStage: MemoryStage = memoryStage.normal
+  private surveyedAtMs = Number.NEGATIVE_INFINITY
+  private needsRelief = false
+  private isQuiet = true
+  private timer: ReturnType<typeof setTimeout> | undefined
+
+  constructor(
+    limitBytes: number,
+    percent: number,
+    private readonly probe: MemoryProbe,
+    private readonly events: MemoryEvents
+  ) {
+    this.pressure = new MemoryPressure(limitBytes, percent)
+    Object.assign(processMemory, { limitBytes, workingBytes: this.pressure.workingBytes, check: this.check })
+    this.tick()
+  }
+
+  stop(): void {
+    clearTimeout(this.timer)
+    const none = Number.POSITIVE_INFINITY
+    Object.assign(processMemory, { limitBytes: none, workingBytes: none, uncheckedBytesLeft: none })
+    Object.assign(processMemory, { stage: memoryStage.normal, isExhausted: false })
+    this.refill(none)
+  }
+
+  private measure(): void {
+    const { pressure, probe } = this
+    const { residentBytes, usedBytes } = probe.measure(pressure.markBytes)
+    const beganMs = probe.nowMs()
+    if (pressure.needsCollection(usedBytes, residentBytes, beganMs)) {
+      probe.collect()
+      const [after, nowMs] = [probe.measure(pressure.markBytes), probe.nowMs()]
+      pressure.collected({ liveBytes: after.usedBytes, residentBytes: after.residentBytes, tookMs: nowMs - beganMs }, nowMs)
+      this.needsRelief = pressure.excessBytes > 0
+    }
+    const isLow = usedBytes < pressure.watchedBytes
+    this.isQuiet = isLow && pressure.stage === memoryStage.normal
+    processMemory.usedBytes = isLow ? usedBytes : pressure.liveBytes
+    processMemory.stage = pressure.stage
+    processMemory.isExhausted = pressure.isExhausted
+    // A small message can take a hundred times its size.
+    processMemory.uncheckedBytesLeft = Math.max(64 * 1024, (pressure.markBytes - usedBytes) / 256)
+  }
+
+  private readonly check = (): void => {
+    const { isQuiet: wasQuiet, needsRelief: neededRelief } = this
+    this.measure()
+    processMemory.intakeBytes = Math.min(processMemory.intakeBytes, this.pressure.intakeBytes())
+    if ((wasQuiet && !this.isQuiet) || (this.needsRelief && !neededRelief && this.toldStage === memoryStage.normal))
+      this.schedule(0)
+  }
+
+  private schedule(delayMs: number): void {
+    clearTimeout(this.timer)
+    this.timer = setTimeout(() => this.tick(), delayMs).unref()
+  }
+
+  private tick(): void {
+    this.measure()
+    const { stage } = this.pressure
+    if (stage !== this.toldStage) this.events.stageChanged(stage)
+    this.toldStage = stage
+    if (this.needsRelief) this.relieve()
+    this.refill(this.pressure.intakeBytes())
+    this.schedule(this.isQuiet ? quietTickMs : busyTickMs)
+  }
+
+  private refill(bytes: number): void {
+    processMemory.intakeBytes = bytes
+    for (const listener of [...processMemory.refillListeners]) listener()
+  }
+
+  private relieve(): void {
+    const { pressure } = this
+    const nowMs = this.probe.nowMs()
+    this.needsRelief = false
+    emptyCaches()
+    if (pressure.stage < memoryStage.slowing || nowMs - this.surveyedAtMs < surveyMs) return
+    this.surveyedAtMs = nowMs
+    const stalled = this.consumers.survey(processMemory.consumers)
+    if (pressure.stage < memoryStage.shedding) return
+    const { excessBytes, workingBytes } = pressure
+    const chosen = largestOf(stalled, excessBytes + workingBytes / 4, workingBytes / 16)
+    if (chosen.length === 0) return
+    pressure.noteShed(nowMs)
+    this.events.shedding(chosen)
+    for (const { consumer } of chosen) consumer.shed()
+  }
+}

@@ -1,0 +1,99 @@
+import { registerCache } from "@effectmq/schemas/limits/ProcessCaches"
+import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { budgetBytesOf } from "../src/internal/memory/memoryBudget.js"
+import { MemoryWatch } from "../src/internal/memory/MemoryWatch.js"
+
+const mebibyte = 1024 * 1024
+
+/** A process of 1,000 MiB, whose mark is at 800 MiB. All figures are in MiB. */
+const watched = () => {
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] })
+  const held = { state: 100, garbage: 0, cache: 0, unreturned: 0, collections: 0 }
+  const backlogs = new Map<string, number>()
+  const told: Array<number | string> = []
+  const cache = { bytes: 0, clear: () => void Object.assign(held, { cache: 0 }) }
+  registerCache(cache)
+  const consumers = ["small", "large", "busy"].map(
+    (name): MemoryConsumer => ({
+      heldBytes: () => (backlogs.get(name) ?? 0) * mebibyte,
+      describe: () => name,
+      shed: () => void backlogs.delete(name)
+    })
+  )
+  processMemory.consumers.add(consumers)
+  const measure = () => {
+    const used = [...backlogs.values()].reduce((sum, one) => sum + one, held.state + held.garbage + held.cache)
+    return { usedBytes: used * mebibyte, residentBytes: (used + held.unreturned) * mebibyte }
+  }
+  const collect = () => void Object.assign(held, { garbage: 0, collections: held.collections + 1 })
+  const watch = new MemoryWatch(
+    1000 * mebibyte,
+    80,
+    { measure, collect, nowMs: Date.now },
+    { stageChanged: (stage) => told.push(stage), shedding: (all) => told.push(...all.map(({ consumer }) => consumer.describe())) }
+  )
+  onTestFinished(() => {
+    watch.stop()
+    cache.clear()
+    processMemory.consumers.delete(consumers)
+    vi.useRealTimers()
+  })
+  return { backlogs, held, told }
+}
+
+it("does nothing while memory is ample, and only collects garbage that fills it", () => {
+  const { held, told } = watched()
+  held.state = 500
+  vi.advanceTimersByTime(60_000)
+  expect(held.collections).toBe(0)
+  held.garbage = 350
+  processMemory.allocated(350 * mebibyte)
+  expect(held.garbage).toBe(0)
+  vi.advanceTimersByTime(60_000)
+  expect([told, processMemory.intakeBytes]).toEqual([[], Number.POSITIVE_INFINITY])
+})
+
+it("slows nobody if emptying the caches is enough", () => {
+  const { held, told } = watched()
+  held.cache = 720
+  vi.advanceTimersByTime(5000)
+  expect(told).toEqual([memoryStage.reclaiming, memoryStage.normal])
+})
+
+it("sheds the largest stalled consumer, and spares one that is catching up", () => {
+  const { backlogs, told } = watched()
+  backlogs.set("small", 50).set("large", 280).set("busy", 400)
+  for (let step = 1; step <= 100; step++) {
+    backlogs.set("busy", 400 - step / 10)
+    vi.advanceTimersByTime(100)
+  }
+  expect(told).toEqual([memoryStage.reclaiming, memoryStage.slowing, memoryStage.shedding, "large", memoryStage.normal])
+})
+
+it("refuses state last, sheds nobody for it, and recovers although the allocator keeps the memory", () => {
+  const { backlogs, held, told } = watched()
+  backlogs.set("small", 1)
+  held.state = 820
+  vi.advanceTimersByTime(10_000)
+  expect(told).toEqual([1, 2, 3, 4])
+  expect([processMemory.refusesState, processMemory.isExhausted]).toEqual([true, false])
+  expect(processMemory.intakeBytes).toBeLessThan(3 * mebibyte)
+  held.state = 890
+  vi.advanceTimersByTime(3000)
+  expect(processMemory.isExhausted).toBe(true)
+  Object.assign(held, { state: 100, unreturned: 860 })
+  vi.advanceTimersByTime(3000)
+  expect([processMemory.stage, processMemory.isExhausted]).toEqual([memoryStage.normal, false])
+})
+
+it("lowers the mark when memory that it cannot see nears the limit", () => {
+  const { held } = watched()
+  Object.assign(held, { state: 500, unreturned: 450 })
+  vi.advanceTimersByTime(10_000)
+  expect(processMemory.refusesState).toBe(true)
+})
+
+it("shares a node's memory between its processes and their supervisor", () => {
+  expect([1, 4].map((count) => budgetBytesOf(2048 * mebibyte, count) / mebibyte)).toEqual([2048, 500])
+})
