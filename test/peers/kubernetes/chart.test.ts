@@ -33,6 +33,14 @@ it.each([
   "cluster.externalKafka.type=Ingress"
 ])("refuses %s", (values) => expect(render(values)).rejects.toThrow("schema"))
 
+it("limits the memory of a pool to its request, unless told otherwise", async () => {
+  const limitsOf = async (values: string) =>
+    (await render(`operator.enabled=false,${values}`)).match(/(?<=limits:\s+memory: )\S+/g)
+  expect(await limitsOf("cluster.nodes.resources.requests.memory=4Gi")).toEqual(["1Gi", "4Gi"])
+  expect(await limitsOf("cluster.nodes.resources.limits.memory=2Gi")).toEqual(["1Gi", "2Gi"])
+  expect(await limitsOf("cluster.limitMemory=false")).toBeNull()
+})
+
 it("installs the operator alone, or a cluster alone", async () => {
   expect(kindsOf(await render("cluster.enabled=false"))).toEqual(["ServiceAccount", "Role", "RoleBinding", "Deployment"])
   expect(kindsOf(await render("operator.enabled=false"))).toEqual(["EffectMQCluster", "User"])

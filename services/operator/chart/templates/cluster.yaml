@@ -1,10 +1,20 @@
 {{- if .Values.cluster.enabled }}
 {{- $cluster := .Values.cluster }}
-{{- $spec := omit $cluster "enabled" "separateRoles" "nodes" "meta" "journals" "externalKafka" "backup" "restore" "ipFamilies" }}
+{{- $spec := omit $cluster "enabled" "limitMemory" "separateRoles" "nodes" "meta" "journals" "externalKafka" "backup" "restore" "ipFamilies" }}
 {{- range ternary (list "meta" "journals") (list "nodes") $cluster.separateRoles }}
 {{- $_ := set $spec . (get $cluster .) }}
 {{- end }}
 {{- $_ := set $spec "brokers" (set (deepCopy $cluster.brokers) "replicas" (include "effectmq.brokerReplicas" . | int)) }}
+{{- if $cluster.limitMemory }}
+{{- $running := dict }}
+{{- if .Release.IsUpgrade }}{{ $running = dig "spec" dict (lookup "effectmq.io/v1alpha1" "EffectMQCluster" .Release.Namespace .Release.Name) }}{{ end }}
+{{- range $name, $pool := pick $spec "nodes" "meta" "journals" "brokers" }}
+{{- $request := dig "resources" "requests" "memory" "" $pool }}
+{{- if and $request (or (not $running) (dig $name "resources" "limits" "memory" "" $running)) }}
+{{- $_ := set $spec $name (merge (deepCopy $pool) (dict "resources" (dict "limits" (dict "memory" $request)))) }}
+{{- end }}
+{{- end }}
+{{- end }}
 {{- $_ := set $spec "image" (include "effectmq.image" .) }}
 {{- with .Values.image.pullSecrets }}{{ $_ := set $spec "imagePullSecrets" . }}{{ end }}
 {{- range $name := list "externalKafka" "backup" "restore" "ipFamilies" }}
