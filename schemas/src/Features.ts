@@ -88,7 +88,9 @@ const versionByFeature = {
   /** A committer answers `CommitParts` of `IcebergRpcs`. */
   "iceberg-parts": "0.9.0",
   /** A partition's leader gives its watermarks to a replica that serves consumers. */
-  "follower-fetch": "0.9.0"
+  "follower-fetch": "0.9.0",
+  /** The consumers of a node keep their deliveries and their position when a queue gets a new owner. */
+  "lasting-consumers": "0.10.0"
 } as const
 
 export type Feature = keyof typeof versionByFeature

@@ -8,7 +8,7 @@ import { scopedTime } from "@effectmq/messaging/groupTime"
 import { MemoryBudget } from "@effectmq/queues/MemoryBudget"
 import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "@effectmq/queues/Queue"
 import { noStorage } from "@effectmq/queues/QueueStorage"
-import { Turns } from "@effectmq/queues/Turns"
+import { type DeliveryLease, Turns } from "@effectmq/queues/Turns"
 import { WritePressure } from "@effectmq/queues/WritePressure"
 import type { Scope } from "effect/Scope"
 import { systemTime } from "@effectmq/messaging/Time"
@@ -36,6 +36,8 @@ export interface QueuesService {
   readonly whenOwned?: WhenOwned | undefined
   /** As `QueueServerPorts.releaseSourceIds`. */
   readonly releaseSourceIds?: ((before: string) => void) | undefined
+  /** Lets the consumers of other nodes keep their deliveries when the queues get a new owner. */
+  readonly adoption?: { wait(gate: DeliveryLease): void; readonly whenSettled: Queue["whenSettled"] } | undefined
   /** @throws AmqpError where an argument makes no sense */
   declaration(definition: QueueDefinition, policy: Policy | undefined): QueueDeclaration
   /** @throws AmqpError where something else has the name, so that there can be no such queue */
@@ -118,6 +120,7 @@ const ofGroup = (
       pressure: queues.pressure,
       whenOwned: untilConfirmed(ownership, time),
       releaseSourceIds: (before) => queues.releaseSourceIds(before),
+      adoption: { wait: (gate) => queues.awaitAdoption(gate), whenSettled: (callback) => queues.whenSettled(callback) },
       prepare: (tenant, queue) => queues.prepare(tenant, queue),
       discard: (tenant, queue) => queues.discard(tenant, queue),
       declaration: (definition, policy) => withEngine(engines, definition, declaration(definition, policy)),

@@ -34,6 +34,11 @@ export class Consumers {
     if (exclusive) this.isExclusive = true
   }
 
+  /** Makes the consumer the single active one. */
+  activate(subscription: QueueSubscription): void {
+    if (this.isSingle) this.active = subscription
+  }
+
   /** Answers whether it was there. */
   remove(subscription: QueueSubscription): boolean {
     const index = this.groups.findIndex(({ priority }) => priority === subscription.options.priority)
@@ -43,7 +48,7 @@ export class Consumers {
     group.members.splice(at, 1)
     if (group.next > at) group.next--
     if (group.members.length === 0) this.groups.splice(index, 1)
-    if (this.active === subscription) this.active = undefined
+    if (this.active === subscription) this.active = this.groups[0]?.members[0]
     this.count--
     if (subscription.options.exclusive) this.isExclusive = false
     return true

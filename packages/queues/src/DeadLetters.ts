@@ -3,7 +3,7 @@
  *
  * At most once: a letter is handed over and forgotten. At least once: it stays in the queue, and counts in its length, until every queue
  * that it came to has it; what is refused is tried again. Between shard groups a letter of the first kind stays too, and is tried again after a failure.
- * A letter that can be sent again has a source id, so a queue stores it once.
+ * A letter that can be sent again has a source id, so a queue stores it once. After a failure no later letter is sent before the failed one.
  */
 import { randomUUID } from "node:crypto"
 import { crc32c } from "@effectmq/bytes/Crc32c"
@@ -50,6 +50,8 @@ interface Letter {
   /** The same for every attempt. */
   sourceId?: SourceId | undefined
   progress?: Progress
+  /** The tag of its first attempt, which orders the retries. */
+  firstTag?: number
   /** Of a message that never entered: its publisher, who keeps it until it hears of the letter. */
   readonly refusal?: Publisher | undefined
 }
@@ -61,11 +63,15 @@ export class DeadLetters implements Publisher {
   private refused: Array<Letter> = []
   private nextTag = 0
   private isFetching = false
+  /** A letter in `refused` has failed, and was not merely turned away by a full or missing queue. */
+  private hasFailure = false
   /** The last turn ended before all letters were sent: its work budget was spent, or storage is behind. */
   isBehind = false
   private waitsForStorage = false
   /** Letters in `waiting` with a refusal. */
   private refusalCount = 0
+  /** Letters in `waiting` without an entry. */
+  private unqueuedCount = 0
 
   constructor(
     private readonly owner: DeadLetterOwner,
@@ -99,6 +105,7 @@ export class DeadLetters implements Publisher {
 
   /** True: the letter may fail on its way, so `publisher` is refused from here, and by a rule only if it did not. */
   addMessage(message: QueueMessage, reason: DeathReason, publisher?: Publisher, tag = 0): boolean {
+    this.unqueuedCount++
     if (publisher === undefined || this.host.confirmsDeadLetters !== true) {
       this.waiting.push({ entry: undefined, message, reason })
       return false
@@ -113,14 +120,21 @@ export class DeadLetters implements Publisher {
   /** The queue is deleted. */
   abandon(): void {
     while (this.waiting.length > 0) this.waiting.shift()?.refusal?.settled(0, true)
-    this.refusalCount = 0
+    this.refusalCount = this.unqueuedCount = 0
   }
 
   /** Sends what waits, in order. */
   send(nowMs: number): void {
     const { deadLetterAtLeastOnce } = this.owner.settings
     this.isBehind = false
-    while (!this.isFetching && this.waiting.length > 0 && this.sentCount < sentMax && this.refused.length < refusedMax) {
+    if (this.hasFailure) return this.sendRefusals(nowMs)
+    while (
+      !this.hasFailure &&
+      !this.isFetching &&
+      this.waiting.length > 0 &&
+      this.sentCount < sentMax &&
+      this.refused.length < refusedMax
+    ) {
       const letter = this.waiting.at(0) as Letter
       if (letter.message === undefined) {
         this.fetch(letter)
@@ -128,6 +142,7 @@ export class DeadLetters implements Publisher {
       }
       this.waiting.shift()
       if (letter.refusal !== undefined) this.refusalCount--
+      if (letter.entry === undefined) this.unqueuedCount--
       // The host can stop confirming, and a letter without an answer could then overtake those that are under way.
       const confirms = deadLetterAtLeastOnce || this.host.confirmsDeadLetters === true || this.sentCount > 0
       const isAwaited = confirms && letter.entry !== undefined
@@ -136,12 +151,25 @@ export class DeadLetters implements Publisher {
         letter.progress.hasFailed = false
         this.sentByTag ??= new Map()
         this.sentByTag.set(++this.nextTag, letter)
+        letter.firstTag ??= this.nextTag
       }
       letter.sourceId ??= this.sourceIdOf(letter, letter.message, isAwaited)
       this.hand(letter.message, letter, nowMs, isAwaited ? this.nextTag : 0)
       if (!isAwaited && letter.entry !== undefined) this.owner.settle(letter.entry)
       work.units += workUnits.rewrite
       if (this.waiting.length > 0 && this.waiting.length < postponedMax && this.postpones()) return
+    }
+  }
+
+  /** Messages that never entered the queue are not tried again, and their publishers wait, so they do not stay behind a failed letter. */
+  private sendRefusals(nowMs: number): void {
+    if (this.unqueuedCount === 0) return
+    const letters: Array<Letter> = []
+    this.waiting.filter((letter) => letter.entry !== undefined || letters.push(letter) === 0)
+    this.refusalCount = this.unqueuedCount = 0
+    for (const letter of letters) {
+      letter.sourceId ??= this.sourceIdOf(letter, letter.message as QueueMessage, false)
+      this.hand(letter.message as QueueMessage, letter, nowMs, 0)
     }
   }
 
@@ -170,7 +198,12 @@ export class DeadLetters implements Publisher {
     return this.isBehind
   }
 
-  private hand(message: QueueMessage, { progress, reason, refusal, sourceId }: Letter, timeMs: number, tag: number): void {
+  private hand(
+    message: QueueMessage,
+    { firstTag = 0, progress, reason, refusal, sourceId }: Letter,
+    timeMs: number,
+    tag: number
+  ): void {
     const { deadLetterExchange, deadLetterRoutingKey: routingKey } = this.owner.settings
     const publisher = tag === 0 ? refusal : this
     if (deadLetterExchange === undefined) {
@@ -180,6 +213,7 @@ export class DeadLetters implements Publisher {
     const death = { queue: this.owner.name, reason, timeMs, routingKey, deadLetterExchange }
     const { message: buried, routingKeys, deaths } = this.owner.formats.bury(message, death)
     buried.sourceId = sourceId
+    buried.mayBeRepeat = tag > firstTag
     const barred = deaths.map(({ queue }) => queue).filter((queue) => !mayEnter(deaths, queue))
     const isAtMostOnce = !this.owner.settings.deadLetterAtLeastOnce
     const letter = {
@@ -187,6 +221,7 @@ export class DeadLetters implements Publisher {
       routingKeys,
       progress,
       isAtMostOnce,
+      follows: tag === 0 ? undefined : this.sentCount > 1,
       barred,
       mayEnter: (queue: string) => !barred.includes(queue)
     }
@@ -216,13 +251,17 @@ export class DeadLetters implements Publisher {
     else {
       if (this.refused.length === 0) this.time.after(retryMs, () => this.retry())
       this.refused.push(letter)
+      this.hasFailure ||= letter.progress?.hasFailed === true
     }
     this.owner.wake()
   }
 
   private retry(): void {
-    for (const letter of this.refused.reverse()) this.waiting.unshift(letter)
+    if (this.hasFailure && this.sentCount > 0) return void this.time.after(retryMs, () => this.retry())
+    this.refused.sort((left, right) => (right.firstTag ?? 0) - (left.firstTag ?? 0))
+    for (const letter of this.refused) this.waiting.unshift(letter)
     this.refused = []
+    this.hasFailure = false
     this.owner.wake()
   }
 }

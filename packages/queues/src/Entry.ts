@@ -32,4 +32,8 @@ export class Entry implements Delivery, Claim<QueueSubscription> {
     readonly expiresAtMs: number,
     readonly arrivedAtMs = 0
   ) {}
+
+  get isDying(): boolean {
+    return this.state === entryState.dying
+  }
 }

@@ -4,7 +4,7 @@
  * Invariants
  * - `returned` and `window` are ordered by `order`, and all of `returned` comes before all of `window`.
  * - What is only in the store is a range of offsets, from `loadOffset` on: it costs no memory, however long it is. While there is
- *   any, a new message joins it there.
+ *   any, a new message joins it there. The offsets in `adopted` are left out of that range.
  * - If the queue can move, no message is stored before the ready messages ahead of it. The next owner thus finds them in their order.
  */
 import type { QueueMessage } from "./QueueMessage.js"
@@ -25,6 +25,9 @@ const windowLow = 1024
 
 /** What a waiting message costs beside its bytes. */
 const entryBytes = 256
+
+/** Makes the order of an adopted message negative, and keeps it a small integer. */
+const adoptedOrderShift = 2 ** 29
 
 const orderOf = ({ order }: Entry): number => order
 
@@ -60,6 +63,11 @@ export class Lane implements LaneStoreOwner {
   private keptCount = 0
   /** Whether the lane is among the `UnstoredLanes` of its group. */
   private hasUnstored = false
+  /** Messages that are only in memory, and wait for their dead letters to be stored. */
+  private dying: Set<Entry> | undefined
+  private adopted: Set<number> | undefined
+  /** Set while the deliveries of an earlier owner are read. Nothing is loaded meanwhile. */
+  isAdopting = false
   private readonly slab = new MessageSlab()
   store: LaneStore | undefined
 
@@ -104,10 +112,13 @@ export class Lane implements LaneStoreOwner {
     const staysInMemory = fits && !mustStore && this.budget.allowsUnstored
     if (staysInMemory) this.setUnstored(true)
     else if (this.hasUnstored && this.storedCount === 0) this.storeUnstored()
+    // A quorum queue delivers only stored messages, and recognises their repeats.
+    const wasGivenOut = message.mayBeRepeat && !this.isQuorum && store?.followsCrash === true
     let entry: Entry | undefined
     if (fits) {
       const expiresAtMs = this.owner.expiresAtMs(message, arrivedAtMs)
       entry = new Entry(message, this.priority, this.nextOrder++, message.bodySize, expiresAtMs, arrivedAtMs)
+      if (wasGivenOut) entry.deliveryCount = 1
       this.enter(entry, message)
     }
     if (store === undefined || staysInMemory) {
@@ -115,6 +126,7 @@ export class Lane implements LaneStoreOwner {
       return false
     }
     const offset = store.append(message, arrivedAtMs, entry, publisher, tag)
+    if (wasGivenOut) store.wasGivenOut?.(offset + 1)
     if (!fits) {
       work.units += workUnits.spill
       if (this.storedCount === 0) this.loadOffset = offset
@@ -126,17 +138,49 @@ export class Lane implements LaneStoreOwner {
 
   /** Writes the ready messages that are only in memory. If some are only in the store, this is allowed only before the lane closes. */
   storeUnstored(): void {
-    const { returned, store, window } = this
-    const append = (entry: Entry): void => {
-      if (store === undefined || entry.offset !== -1 || entry.message === undefined) return
-      const offset = store.append(entry.message, entry.arrivedAtMs, entry, undefined, 0)
-      if (entry.deliveryCount > 0) store.givenOut(offset + 1)
-    }
+    const { returned, window } = this
     this.setUnstored(false)
-    for (let index = 0; index < returned.length; index++) append(returned.at(index) as Entry)
+    for (const entry of this.dying ?? []) this.storeEntry(entry)
+    this.dying = undefined
+    for (let index = 0; index < returned.length; index++) this.storeEntry(returned.at(index) as Entry)
     let first = window.length
     while (first > 0 && window.at(first - 1)?.offset === -1) first--
-    for (let index = first; index < window.length; index++) append(window.at(index) as Entry)
+    for (let index = first; index < window.length; index++) this.storeEntry(window.at(index) as Entry)
+  }
+
+  /** A move must also keep a message whose dead letter is not stored yet. */
+  beginDying(entry: Entry): void {
+    if (entry.offset !== -1 || this.budget.unstored === undefined) return
+    this.dying = (this.dying ?? new Set()).add(entry)
+    this.setUnstored(true)
+  }
+
+  endDying(entry: Entry): void {
+    this.dying?.delete(entry)
+  }
+
+  private storeEntry(entry: Entry): void {
+    const { store } = this
+    if (store === undefined || entry.offset !== -1 || entry.message === undefined) return
+    const offset = store.append(entry.message, entry.arrivedAtMs, entry, undefined, 0)
+    if (entry.deliveryCount > 0) store.givenOut(offset + 1)
+  }
+
+  /**
+   * Takes a message out of those that are only in the store. Returns undefined if it is not among them. Its order is negative, so it goes
+   * before all loaded messages if it comes back.
+   */
+  adopt({ message, offset, arrivedAtMs, failures }: StoredMessage): Entry | undefined {
+    if (this.storedCount === 0 || offset < this.loadOffset || this.adopted?.has(offset) === true) return undefined
+    this.adopted = (this.adopted ?? new Set()).add(offset)
+    this.storedCount--
+    this.storedBytes -= message.bodySize
+    const expiresAtMs = this.owner.expiresAtMs(message, arrivedAtMs)
+    const order = offset - this.loadOffset - adoptedOrderShift
+    const entry = new Entry(undefined, this.priority, order, message.bodySize, expiresAtMs, arrivedAtMs)
+    entry.offset = offset
+    entry.failures = failures
+    return entry
   }
 
   private setUnstored(hasUnstored: boolean): void {
@@ -189,6 +233,11 @@ export class Lane implements LaneStoreOwner {
       entries: Array.from({ length }, (_, index) => at(index)),
       storedFrom: this.storedCount > 0 ? this.loadOffset : undefined
     }
+  }
+
+  /** Whether a message behind `storedFrom` is not ready, because a consumer has had it from an earlier owner. */
+  isAdopted(offset: number): boolean {
+    return this.adopted?.has(offset) === true
   }
 
   /** Its next message is being read: what comes after it has to wait too. */
@@ -254,13 +303,16 @@ export class Lane implements LaneStoreOwner {
   /** Drops all; `visit` sees those that are in memory. */
   clear(visit: (entry: Entry) => void): void {
     this.setUnstored(false)
+    this.dying = undefined
     while (this.returned.length > 0) visit(this.returned.shift() as Entry)
     while (this.window.length > 0) {
       const entry = this.window.shift() as Entry
       this.left(entry)
       visit(entry)
     }
-    if (this.storedCount > 0) this.store?.settleFrom(this.loadOffset, this.storedBytes)
+    const adopted = [...(this.adopted ?? [])].sort((left, right) => left - right)
+    if (this.storedCount > 0) this.store?.settleFrom(this.loadOffset, this.storedBytes, adopted)
+    this.adopted = undefined
     this.storedCount = 0
     this.storedBytes = 0
   }
@@ -308,7 +360,7 @@ export class Lane implements LaneStoreOwner {
     store.read(from, readBytesMax, (found, nextOffset) => {
       this.isLoading = false
       // What was purged meanwhile is not wanted.
-      if (this.storedCount > 0 && this.loadOffset === from) this.enterFound(found, nextOffset)
+      if (this.storedCount > 0 && this.loadOffset === from && !this.isAdopting) this.enterFound(found, nextOffset)
       this.owner.wake()
     })
   }
@@ -320,9 +372,10 @@ export class Lane implements LaneStoreOwner {
         this.loadOffset = one.offset
         return
       }
-      this.enterStored(one)
+      if (this.adopted?.delete(one.offset) !== true) this.enterStored(one)
     }
     this.loadOffset = nextOffset
+    if (this.storedCount === 0) this.adopted = undefined
     if (this.storedCount === 0 || nextOffset < (this.store as LaneStore).endOffset()) return
     // The store had fewer than it said.
     this.owner.lost(this.storedCount, this.storedBytes)

@@ -43,12 +43,16 @@ export interface LaneStore {
   read(fromOffset: number, bytesMax: number, callback: ReadCallback): void
   /** The message is done. */
   settle(offset: number, bodySize: number): void
-  /** All from an offset to the end are done; their bodies have so many bytes. */
-  settleFrom(offset: number, bytes: number): void
+  /** All from an offset to the end are done, apart from the rising offsets in `except`. Their bodies have so many bytes. */
+  settleFrom(offset: number, bytes: number, except?: ReadonlyArray<number>): void
   /** The message came back because something went wrong, so often by now. */
   failed(offset: number, failures: number): void
   /** Everything before this offset may have been given out. */
   givenOut(offset: number): void
+  /** Whether the previous owner has crashed. It may then have delivered messages that it never stored. */
+  readonly followsCrash?: boolean
+  /** Reads report everything before this offset as given out. */
+  wasGivenOut?(offset: number): void
 }
 
 /** Whom a store tells what happens to it. */

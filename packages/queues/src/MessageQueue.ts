@@ -3,7 +3,7 @@
  * disk: `Turns` says when, `LaneStore` keeps.
  *
  * Invariants
- * - `readyCount` and `readyBytes` are those of all lanes together.
+ * - Nothing is delivered, expired, dropped or purged while the deliveries of an earlier owner are still unknown.
  * - In a turn: late publishes enter, consumers get what they can take, what is over the limits or expired leaves, publishers are told.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -15,12 +15,13 @@ import type { DeathReason } from "./Death.js"
 import type { MessageFormats } from "./MessageFormats.js"
 import { type Entry, entryState } from "./Entry.js"
 import { Fifo } from "./core/Fifo.js"
-import { Lane, type LaneOwner } from "./Lane.js"
 import type { MemoryBudget } from "./MemoryBudget.js"
 import type {
+  Adopted,
   Consumer,
   ConsumeOptions,
   Delivery,
+  DeliveryClaim,
   GetCallback,
   PeekedMessage,
   Publisher,
@@ -31,7 +32,6 @@ import type {
   QueueTotals,
   Subscription
 } from "./Queue.js"
-import { queueChanges } from "./QueueChanges.js"
 import type { QueueSettings } from "./QueueSettings.js"
 import type { QueueStorage } from "./QueueStorage.js"
 import { QueueSubscription, type SubscriptionOwner } from "./QueueSubscription.js"
@@ -39,12 +39,12 @@ import { QueueTimer } from "./QueueTimer.js"
 import { Receipts } from "./Receipts.js"
 import { restMsOf, RestingEntries } from "./RestingEntries.js"
 import type { Turns, TurnTaker } from "./Turns.js"
-import { work, workUnits } from "./Work.js"
 import { Claims } from "./core/Claims.js"
-import { answerRepeat, isFull, lanePriorityOf } from "./internal/admission.js"
+import { Adoption } from "./internal/Adoption.js"
+import { answerRepeat, isFull } from "./internal/admission.js"
 import { cancelOverdue } from "./internal/cancelOverdue.js"
 import { Observers } from "./internal/Observers.js"
-import { expiryOf } from "./internal/messageExpiry.js"
+import { Lanes } from "./internal/Lanes.js"
 import { peekLanes } from "./internal/peekLanes.js"
 
 /** Bytes of messages without a store that consumers may hold before the queue waits for them. */
@@ -56,12 +56,9 @@ interface Late {
   readonly tag: number
 }
 
-export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOwner {
+export class MessageQueue extends Lanes implements Queue, TurnTaker, SubscriptionOwner {
   readonly name: string
   readonly kind: QueueDeclaration["kind"]
-  settings: QueueSettings
-  /** Highest priority first. */
-  private lanes: ReadonlyArray<Lane> = []
   private readonly consumers: Consumers
   private readonly deadLetters: DeadLetters
   private readonly receipts = new Receipts()
@@ -71,8 +68,6 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   private readonly getting = new Fifo<{ readonly noAck: boolean; readonly callback: GetCallback }>()
   /** They count as held. */
   private readonly resting = new RestingEntries()
-  private readyCount = 0
-  private readyBytes = 0
   private heldBytes = 0
   private isMarked = false
   private isRemoved = false
@@ -81,19 +76,20 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   private redeliveredCount = 0
   private acknowledgedCount = 0
   private observers: Observers | undefined
+  private adoption: Adoption | undefined
   private readonly claims = new Claims<QueueSubscription, Entry>()
 
   constructor(
-    readonly declaration: QueueDeclaration,
+    declaration: QueueDeclaration,
     private readonly host: QueueHost,
     private readonly turns: Turns,
-    private readonly budget: MemoryBudget,
-    private readonly storage: QueueStorage,
+    budget: MemoryBudget,
+    storage: QueueStorage,
     readonly formats: MessageFormats
   ) {
+    super(declaration, budget, storage)
     this.name = declaration.name
     this.kind = declaration.kind
-    this.settings = declaration.settings
     this.consumers = new Consumers(this.settings.singleActiveConsumer, this.kind === "quorum")
     this.deadLetters = new DeadLetters(this, host, turns.time, turns.pressure)
     this.timer = new QueueTimer(turns.time, () => this.wake())
@@ -117,13 +113,9 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   }
 
   whenCurrent(callback: () => void): void {
-    if (!this.isMarked && !this.waitsForStore()) return callback()
+    if (!this.isMarked && !this.isAdopting() && !this.waitsForStore()) return callback()
     this.observers ??= new Observers(this.turns.time)
     this.observers.add(this.enteredCount + this.late.length, callback)
-  }
-
-  private waitsForStore(): boolean {
-    return this.lanes.some((lane) => lane.length > 0 && lane.first() === undefined)
   }
 
   // What comes in
@@ -155,40 +147,6 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     if (!lane.publish(message, mustStore, nowMs, publisher, tag)) this.receipts.add(publisher, tag, true)
   }
 
-  private laneOf(priority: number): Lane {
-    const { priorityMax } = this.settings
-    if (priorityMax === 0 && this.lanes.length === 1) return this.lanes[0] as Lane
-    return this.lane(lanePriorityOf(this.kind, priorityMax, priority))
-  }
-
-  private lane(priority: number): Lane {
-    let index = 0
-    while (index < this.lanes.length && (this.lanes[index] as Lane).priority > priority) index++
-    const known = this.lanes[index]
-    if (known?.priority === priority) return known
-    work.units += workUnits.newLane
-    const lane = new Lane(priority, this, this.budget, this.kind === "quorum" && this.declaration.durable)
-    const stored = this.storage.lane(priority, lane)
-    if (stored !== undefined) {
-      lane.store = stored.store
-      lane.restore(stored.fromOffset, stored.count, stored.bytes)
-      this.readyCount += stored.count
-      this.readyBytes += stored.bytes
-    }
-    this.lanes = this.lanes.toSpliced(index, 0, lane)
-    return lane
-  }
-
-  expiresAtMs(message: QueueMessage, arrivedAtMs: number): number {
-    return expiryOf(this.settings, message, arrivedAtMs)
-  }
-
-  lost(count: number, bytes: number): void {
-    this.readyCount -= count
-    this.readyBytes -= bytes
-    queueChanges.count++
-  }
-
   wake(): void {
     if (this.isMarked) return
     this.isMarked = true
@@ -198,11 +156,13 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
   takeTurn(nowMs: number): void {
     this.isMarked = false
     const wasBehind = this.deadLetters.isBehind && !this.isRemoved
+    const isAdopting = this.isAdopting()
+    if (!isAdopting && this.adoption !== undefined) this.endAdoption(this.adoption)
     if (!this.isRemoved && this.host.isRestoring !== true) {
       if (this.resting.count > 0) this.resting.takeDue(nowMs, (entry) => this.giveBack(entry))
       // Messages that wait only for the lease neither expire nor overflow.
-      const isOffered = this.serve(nowMs)
-      while (this.late.length > 0) this.admit(this.late.shift() as Late, nowMs)
+      const isOffered = !isAdopting && this.serve(nowMs)
+      while (this.late.length > 0 && !isAdopting) this.admit(this.late.shift() as Late, nowMs)
       if (isOffered) this.keepWithinLimits(nowMs)
       for (const lane of this.lanes) lane.endTurn(isOffered)
       this.deadLetters.send(nowMs)
@@ -210,14 +170,14 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       if (isOffered) this.lookAhead(nowMs)
     }
     this.receipts.send()
-    if (this.observers?.isEmpty === false && !this.deadLetters.isBehind && !wasBehind)
+    if (this.observers?.isEmpty === false && !this.deadLetters.isBehind && !wasBehind && !isAdopting)
       this.observers.notify(this.waitsForStore() ? this.enteredCount - this.readyCount : undefined)
   }
 
   /** The next message that can be given out. What has expired before it leaves. */
   private first(nowMs: number): Entry | undefined {
     for (let index = 0; index < this.lanes.length; index++) {
-      const lane = this.lanes[index] as Lane
+      const lane = this.lanes[index]
       for (let entry = lane.first(); entry !== undefined; entry = lane.first()) {
         if (!this.timer.hasExpired(entry, nowMs) || lane.isFresh(entry)) return entry
         if (!this.deadLetters.hasRoom()) return undefined
@@ -226,18 +186,6 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
       if (lane.isWaiting) return undefined
     }
     return undefined
-  }
-
-  /** Takes what `first` answered. */
-  private take(entry: Entry): Entry {
-    this.laneWith(entry).take()
-    this.readyCount--
-    this.readyBytes -= entry.bodySize
-    return entry
-  }
-
-  private laneWith(entry: Entry): Lane {
-    return this.lanes.length === 1 ? (this.lanes[0] as Lane) : this.lane(entry.lane)
   }
 
   private serve(nowMs: number): boolean {
@@ -349,9 +297,47 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.wake()
   }
 
+  adopt(
+    claims: ReadonlyArray<DeliveryClaim>,
+    active: Consumer | undefined,
+    done: (results: ReadonlyArray<Adopted>) => void
+  ): void {
+    const subscriptions = new Map<Consumer | undefined, QueueSubscription>(this.consumers.all().map((one) => [one.consumer, one]))
+    const activeSubscription = subscriptions.get(active)
+    if (activeSubscription !== undefined) this.consumers.activate(activeSubscription)
+    const hold = (entry: Entry, { consumer }: DeliveryClaim): void => {
+      this.lost(1, entry.bodySize)
+      this.hold(entry, subscriptions.get(consumer), this.turns.now())
+    }
+    this.adoption ??= new Adoption()
+    this.adoption.read(this.lanes, claims, hold, (results) => {
+      this.wake()
+      done(results)
+    })
+  }
+
+  /** If the result is true, the queue is woken when that has changed. */
+  private isAdopting(): boolean {
+    return !this.isRemoved && (this.adoption?.isReading === true || this.turns.adoption?.allows(this) === false)
+  }
+
+  private afterAdoption(task: () => void): void {
+    if (this.isAdopting()) (this.adoption ??= new Adoption()).waiting.push(task)
+    else task()
+  }
+
+  private endAdoption({ waiting }: Adoption): void {
+    this.adoption = undefined
+    for (const task of waiting) task()
+  }
+
+  storeUnstored(delivery: Delivery): void {
+    if (delivery.offset === -1 && !this.isRemoved) this.laneWith(delivery as Entry).storeUnstored()
+  }
+
   get(noAck: boolean, callback: GetCallback): void {
     this.touch()
-    const isNext = this.getting.length + this.late.length === 0 && this.mayDeliver(true)
+    const isNext = this.getting.length + this.late.length === 0 && !this.isAdopting() && this.mayDeliver(true)
     const entry = isNext ? this.first(this.turns.now()) : undefined
     if (entry !== undefined || (isNext && this.readyCount === 0)) this.answer(entry, noAck, callback)
     else {
@@ -415,12 +401,6 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     return true
   }
 
-  private giveBack(entry: Entry): void {
-    this.laneWith(entry).giveBack(entry)
-    this.readyCount++
-    this.readyBytes += entry.bodySize
-  }
-
   /** Whoever held the entry no longer does; false where nobody did. */
   private takeBack(entry: Entry): boolean {
     if (this.isRemoved || !this.claims.takeBack(entry)) return false
@@ -432,22 +412,20 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
 
   /** The entry has left the queue for good. */
   settle(entry: Entry): void {
+    if (entry.isDying) this.laneWith(entry).endDying(entry)
     entry.state = entryState.gone
     if (entry.offset !== -1) this.laneWith(entry).store?.settle(entry.offset, entry.bodySize)
   }
 
   private bury(entry: Entry, reason: DeathReason): void {
-    if (this.settings.deadLetterExchange === undefined) this.settle(entry)
-    else this.deadLetters.add(entry, reason, this.laneWith(entry).store?.name)
-  }
-
-  /** Reads the message of an entry that nobody holds and that is not ready. */
-  fetch(entry: Entry, callback: (message: QueueMessage | undefined) => void): void {
-    this.laneWith(entry).fetch(entry, callback)
+    if (this.settings.deadLetterExchange === undefined) return this.settle(entry)
+    const lane = this.laneWith(entry)
+    lane.beginDying(entry)
+    this.deadLetters.add(entry, reason, lane.store?.name)
   }
 
   whenSettled(callback: (isDurable: boolean) => void): void {
-    this.storage.whenSettled(callback)
+    this.afterAdoption(() => this.storage.whenSettled(callback))
   }
 
   // The queue as a whole
@@ -457,6 +435,10 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     for (const lane of this.lanes) lane.clear((entry) => this.settle(entry))
     this.lost(count, this.readyBytes)
     return count
+  }
+
+  purgeThen(callback: (count: number) => void): void {
+    this.afterAdoption(() => callback(this.purge()))
   }
 
   touch(expectsConsumer?: boolean): void {
@@ -481,6 +463,7 @@ export class MessageQueue implements Queue, TurnTaker, LaneOwner, SubscriptionOw
     this.heldBytes += this.budget.hold(-this.heldBytes)
     this.receipts.release("deleted", this.turns)
     this.timer.stop()
+    if (this.adoption !== undefined) this.wake()
     for (const lane of this.lanes) lane.clear(() => {})
     while (this.late.length > 0) {
       const { publisher, tag } = this.late.shift() as Late

@@ -33,11 +33,26 @@ export interface Delivery {
   readonly deliveryCount: number
   /** How often it came back because something went wrong. */
   readonly failures?: number
-  /** In a stream: of its record. */
+  /** The offset of its record; -1 if the message is only in memory. */
   readonly offset?: number
-  /** Its queue is elsewhere, and has been out of reach since or has timed its consumer out. Settling it has no effect, and the message comes again. */
+  /** With the offset, the priority of its lane and its arrival time identify the message for the queue's next owner. */
+  readonly lane?: number
+  readonly arrivedAtMs?: number
+  /** It was given up, and its dead letter has not been stored yet. */
+  readonly isDying?: boolean
+  /** Its queue is elsewhere, and no longer holds it for its consumer. Settling it has no effect, and the message comes again. */
   readonly isLost?: boolean
 }
+
+/** A delivery that an earlier owner of the queue has made. */
+export interface DeliveryClaim
+  extends Required<Pick<Delivery, "deliveryCount" | "failures" | "offset" | "lane" | "arrivedAtMs">> {
+  /** Undefined for a get, and for a consumer that has been cancelled. */
+  readonly consumer: Consumer | undefined
+}
+
+/** `settled`: an earlier owner has stored its settlement. `lost`: the store does not have that message. */
+export type Adopted = Delivery | "settled" | "lost"
 
 /** One basic.consume of a channel. */
 export interface Consumer {
@@ -128,6 +143,17 @@ export interface Queue {
   publish(message: QueueMessage, publisher: Publisher | undefined, tag: number): void
   /** undefined where another consumer has the queue for itself, or this one wants it so and there are others. */
   consume(consumer: Consumer, options: ConsumeOptions): Subscription | undefined
+  /**
+   * Holds the claimed messages for their consumers again, before anything else is delivered. The consumers must have subscribed, and no two
+   * claims may name the same message. `active` becomes the single active consumer. The results are in the order of the claims.
+   */
+  adopt?(
+    claims: ReadonlyArray<DeliveryClaim>,
+    active: Consumer | undefined,
+    done: (results: ReadonlyArray<Adopted>) => void
+  ): void
+  /** Before a planned move: writes a released or dying message that is only in memory, which gives the delivery an offset. */
+  storeUnstored?(delivery: Delivery): void
   /** Takes the next message. The answer may come at once, and comes later where the message has to be read. */
   get(noAck: boolean, callback: GetCallback): void
   /** Shows the next ready messages and changes nothing. undefined: the queue is out of reach. Absent for a stream. */
@@ -153,7 +179,7 @@ export interface Queue {
   whenSettled(callback: (isDurable: boolean) => void): void
   /** Drops what is ready; answers how many there were. */
   purge(): number
-  /** Of a queue elsewhere: as `purgeQueue`. */
+  /** As `purgeQueue`, for a queue that may have to wait. */
   purgeThen?(callback: (count: number | undefined) => void): void
   /**
    * Declared again, or looked at: its time without use begins anew. With `expectsConsumer`, the loss of its last consumer does not end it
@@ -203,6 +229,8 @@ export interface DeadLetter {
   readonly routingKeys: ReadonlyArray<string>
   /** Of a letter that is sent at least once: the same at each try. */
   readonly progress?: Progress | undefined
+  /** Of a letter that its queue may try again: whether earlier ones are still unanswered. */
+  readonly follows?: boolean | undefined
   /** It is tried again only after a failure, not where a queue is full or missing. */
   readonly isAtMostOnce?: boolean
   /** The queues for which `mayEnter` is false. */

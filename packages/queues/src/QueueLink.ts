@@ -9,6 +9,7 @@ import { Fifo } from "./core/Fifo.js"
 import { FanOut, PublishIds } from "./internal/LinkedPublish.js"
 import { type Answered, LinkSession, type SessionOwner } from "./internal/LinkSession.js"
 import type { Call } from "./internal/LinkTypes.js"
+import { OpenDeliveries } from "./internal/OpenDeliveries.js"
 import type { QueueMessage } from "./QueueMessage.js"
 import type { Turns } from "./Turns.js"
 import type { WritePressure } from "./WritePressure.js"
@@ -24,6 +25,8 @@ const movePatienceMs = 30_000
 /** At most so many of them begin in one turn of the event loop, because each request of a client waits for several turns. */
 const backgroundPerTurnMax = 32
 const detachedPerTurnMax = 1000
+/** How long a link tries to resume if no queue needs it. A group that returns later asks for the resumption. */
+const resumePatienceMs = 30_000
 
 export interface LinkedQueue {
   /** Called while it is among `wanting` and there is a session. */
@@ -31,6 +34,9 @@ export interface LinkedQueue {
   /** The session has ended. A queue that is not among `subscribed` may hear of that some turns later, unless it is attached again by then. */
   detached(): void
   readonly isAttached?: boolean
+  readonly isResumable?: boolean
+  /** Reports the queue and its consumers in the resumption of a new session. */
+  resume?(session: LinkSession): void
   /** Its turn in the backlog has come. */
   takeTurn?(): void
   /** It has been out of reach for longer than `patienceMs`, or than `movePatienceMs` in a move. */
@@ -45,8 +51,8 @@ export interface QueueLinkPorts {
   readonly turns: Turns
   /** Publishes count until they are answered. */
   readonly pressure: WritePressure
-  /** Tells the links of one group apart, and its activations. */
-  readonly hello: { readonly name: number; readonly epoch: number }
+  /** Tells the links of one group apart, and its activations. A link with a unique `linkId` asks to be resumable. */
+  readonly hello: { readonly name: number; readonly epoch: number; readonly linkId?: string | undefined }
   /** Called for a message that is not stored although its queue exists, if its publisher waits for no answer. */
   dropped?(queue: string): void
   /** Whether the group is healthy, and is moving or has just moved. It is asked at each review. */
@@ -64,6 +70,7 @@ interface WaitingCall {
 export class QueueLink implements SessionOwner {
   session: LinkSession | undefined
   readonly ids = new PublishIds()
+  readonly deliveries: OpenDeliveries
   readonly waitingFanOut = new FanOut()
   /** Publishes that are in flight, or wait for their queue. */
   unansweredCount = 0
@@ -81,12 +88,43 @@ export class QueueLink implements SessionOwner {
   private lastNumber = 0
   private endedSessionCount = 0
   private sessionEndedAtMs = Number.NEGATIVE_INFINITY
+  /** Until then it connects even if no queue needs it, because the group waits for its resumption. */
+  private resumesUntilMs = Number.NEGATIVE_INFINITY
   private isConnecting = false
   private isReviewDue = false
   /** Its own group has left the node, so no queue will be attached again. */
   isStopped = false
 
-  constructor(readonly ports: QueueLinkPorts) {}
+  constructor(readonly ports: QueueLinkPorts) {
+    this.deliveries = new OpenDeliveries(ports.turns)
+  }
+
+  private get needsResumption(): boolean {
+    return this.ports.hello.linkId !== undefined && !this.isStopped && (this.subscribed.size > 0 || !this.deliveries.isEmpty)
+  }
+
+  /** The group has a new owner with this epoch. Returns whether the link will resume there. */
+  ownerChanged(epoch: number): boolean {
+    const { session } = this
+    if (session?.isGreeted === true && (session.ownerEpoch ?? -1) < epoch) session.wire.close("the shard group has a new owner")
+    if (!this.needsResumption) return false
+    if (this.session?.isGreeted === true) return this.session.ownerEpoch === epoch
+    this.resumeSoon()
+    if (this.session === undefined) this.connect()
+    return true
+  }
+
+  greeted(session: LinkSession): void {
+    this.resumesUntilMs = Number.NEGATIVE_INFINITY
+    if (session.ownerEpoch === undefined) this.deliveries.lose()
+    else this.deliveries.resume(session, this.subscribed)
+  }
+
+  private resumeSoon(): void {
+    this.sessionEndedAtMs = this.nowMs()
+    this.resumesUntilMs = this.sessionEndedAtMs + resumePatienceMs
+    this.reviewLater()
+  }
 
   /** For a handle or a consumer. */
   nextNumber(): number {
@@ -181,6 +219,7 @@ export class QueueLink implements SessionOwner {
     this.isStopped = true
     this.session?.releaseIds()
     this.session?.wire.close("the shard group has left")
+    this.deliveries.lose()
     this.review(Number.POSITIVE_INFINITY)
   }
 
@@ -200,6 +239,7 @@ export class QueueLink implements SessionOwner {
     for (const queue of this.subscribed) queue.detached()
     this.detachIdle(this.queuesByHandle.values(), ++this.endedSessionCount)
     this.isConnecting = false
+    if (this.needsResumption) this.resumeSoon()
   }
 
   /** The end of a later session starts the pass anew. */
@@ -237,7 +277,7 @@ export class QueueLink implements SessionOwner {
     this.ports.turns.time.after(this.nowMs() - this.sessionEndedAtMs < quickRetriesMs ? quickRetryMs : retryMs, () => {
       this.isReviewDue = false
       this.review(this.nowMs())
-      if (this.wanting.size + this.calls.length === 0) return
+      if (this.wanting.size + this.calls.length === 0 && this.nowMs() >= this.resumesUntilMs) return
       const { session } = this
       if (session === undefined) this.connect()
       else {

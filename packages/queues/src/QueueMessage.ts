@@ -19,6 +19,8 @@ export class QueueMessage {
   hasDied = false
   /** Set if the broker may publish the message again. A queue that has stored it then recognises the repeat. Consumers never see it. */
   sourceId: SourceId | undefined = undefined
+  /** An earlier attempt to publish it has an unknown outcome, so a consumer may have had it. */
+  mayBeRepeat = false
 
   constructor(
     readonly exchange: string,
@@ -94,6 +96,7 @@ export class QueueMessage {
     )
     message.hasDied = this.hasDied
     message.sourceId = this.sourceId
+    message.mayBeRepeat = this.mayBeRepeat
     return message
   }
 
@@ -104,6 +107,7 @@ export class QueueMessage {
     const message = packedMessage(exchange, routingKey, properties, [this.body], facts)
     message.hasDied = this.hasDied
     message.sourceId = this.sourceId
+    message.mayBeRepeat = this.mayBeRepeat
     return message
   }
 
@@ -112,6 +116,7 @@ export class QueueMessage {
     if (this.sourceId === undefined) return this
     const message = this.movedTo(this.bytes, 0)
     message.sourceId = undefined
+    message.mayBeRepeat = false
     return message
   }
 }

@@ -8,12 +8,16 @@
  */
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { stateOf } from "./internal/LinkTypes.js"
-import { ServedSession, type ServerRequest, type SessionServer, spareMs } from "./internal/ServedSession.js"
+import { type ConsumerNodes, Resumptions } from "./internal/Resumptions.js"
+import { spareMs } from "./internal/ServedLink.js"
+import { ServedSession, type ServerRequest, type SessionServer } from "./internal/ServedSession.js"
 import type { DeadLetter, Progress, Publisher, Queue, QueueDeclaration, QueueHost } from "./Queue.js"
 import type { Time } from "./Time.js"
 
 /** How long a queue that is not durable waits for its virtual host, which may have forgotten it. */
 const orphanMs = 60_000
+
+export type { ConsumerNodes }
 
 export interface QueueServerPorts {
   readonly time: Time
@@ -25,6 +29,8 @@ export interface QueueServerPorts {
   remove(queue: Queue, done: () => void): void
   /** The sender of this numbered source id will not repeat a message with a lower number. */
   readonly releaseSourceIds?: ((before: string) => void) | undefined
+  /** Without it no link is resumable, so consumers lose their deliveries and their position at the end of a session. */
+  readonly nodes?: ConsumerNodes | undefined
 }
 
 type Attach = Extract<ServerRequest, { readonly is: "attach" }>
@@ -84,7 +90,12 @@ export class QueueServer implements SessionServer {
   /** Set before a planned move. The server then takes no publishes and makes no deliveries, but still takes acknowledgements. */
   isLeaving = false
 
-  constructor(private readonly ports: QueueServerPorts) {}
+  /** The group's queues must use it as their `Turns.adoption`. */
+  readonly resumptions: Resumptions | undefined
+
+  constructor(private readonly ports: QueueServerPorts) {
+    this.resumptions = ports.nodes && new Resumptions(ports.nodes, ports.time, (id) => this.queue(id))
+  }
 
   get whenOwned(): QueueServerPorts["whenOwned"] {
     return this.ports.whenOwned
@@ -118,6 +129,7 @@ export class QueueServer implements SessionServer {
 
   offer(id: string, queue: Queue): void {
     this.offeredById.set(id, queue)
+    this.resumptions?.opened(id)
   }
 
   withdraw(id: string): void {
@@ -145,6 +157,7 @@ export class QueueServer implements SessionServer {
   /** Its group leaves the node: what others hold is ready again before the queues are stored. */
   stop(): void {
     this.isStopped = true
+    this.resumptions?.stop(this.isLeaving)
     for (const session of this.sessionsByName.values()) session.wire.close("the shard group has left")
   }
 
@@ -171,7 +184,11 @@ export class QueueServer implements SessionServer {
   }
 
   closed(session: ServedSession): void {
-    for (const [name, one] of this.sessionsByName) if (one === session) this.sessionsByName.delete(name)
+    for (const [name, one] of this.sessionsByName) {
+      if (one !== session) continue
+      this.sessionsByName.delete(name)
+      if (session.link.linkId !== undefined) this.resumptions?.suspend(name, session.group, session.link)
+    }
     for (const kept of this.keptById.values()) if (kept.manager?.session === session) this.orphan(kept)
   }
 
@@ -195,12 +212,16 @@ export class QueueServer implements SessionServer {
     return false
   }
 
-  private greet(session: ServedSession, { epoch, name }: { readonly epoch: number; readonly name: number }): void {
+  private greet(session: ServedSession, { epoch, linkId, name }: Extract<ServerRequest, { readonly is: "hello" }>): void {
     const { group } = session
     if (this.isStopped || epoch < (this.epochsByGroup.get(group) ?? 0)) return session.wire.close("a shard group has a new owner")
     this.epochsByGroup.set(group, epoch)
     this.sessionsByName.get(`${group}/${name}`)?.wire.close("a newer link replaces it")
     this.sessionsByName.set(`${group}/${name}`, session)
+    if (linkId !== undefined && this.resumptions !== undefined) {
+      session.link = this.resumptions.linkOf(`${group}/${name}`, linkId)
+      session.wire.control({ is: "welcome", epoch: this.resumptions.nodes.epoch })
+    }
     if (this.alarm !== undefined) session.wire.control({ is: "alarm", reason: this.alarm })
   }
 
@@ -215,6 +236,7 @@ export class QueueServer implements SessionServer {
         kept.manager = { session, handle }
         if (session.wire.isClosed) this.orphan(kept)
         queue?.configure(declaration.settings)
+        this.resumptions?.opened(id)
         this.attach(session, request, queue)
         next()
       }

@@ -11,7 +11,8 @@ import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { type LinkedQueueState, type QueueNotice, QueueSettlement } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"
 import { LinkedPublish, type PublishingQueue } from "./internal/LinkedPublish.js"
-import { type Answered, LinkedDelivery, type LinkSession, publishBytes } from "./internal/LinkSession.js"
+import { type Answered, type LinkSession, publishBytes } from "./internal/LinkSession.js"
+import { LinkedDelivery } from "./internal/OpenDeliveries.js"
 import { RemoteSubscription } from "./internal/RemoteSubscription.js"
 import type {
   ConsumeOptions,
@@ -62,7 +63,13 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
   readonly kind: QueueKind
   readonly turns: Turns
   settings: QueueSettings
-  private readonly handle: number
+  readonly handle: number
+  /** Set for a queue without a placement, which its next owner finds by its name. */
+  tenant: string | undefined
+  /** The id under which it was last resumed. */
+  private resumedId: string | undefined
+  /** A dead letter has failed, so those that follow it must fail too. */
+  private hasFailedLetter = false
   /** The session that it was last attached to, which may have ended. */
   private attachedTo: LinkSession | undefined
   private isAttaching = false
@@ -109,6 +116,10 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
 
   get isAttached(): boolean {
     return this.session !== undefined
+  }
+
+  get isResumable(): boolean {
+    return this.kind !== "stream" && this.end === undefined
   }
 
   /** Its group answers, and for a while has not been able to open it. */
@@ -209,8 +220,10 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
     this.ask("get", true, (answer, message) => {
       const { session } = this.link
       if (answer?.delivery === undefined || session === undefined) return callback(undefined, false, undefined, 0)
-      const { deliveryCount, failures, id } = answer.delivery
+      const { deliveryCount, failures, id, place } = answer.delivery
       const delivery = new LinkedDelivery(session, id, deliveryCount, failures, -1)
+      if (place !== undefined) delivery.place(place)
+      this.link.deliveries.add(delivery, this, false)
       if (this.end !== undefined) {
         // The link outlives this proxy, so the queue would hold the message for as long as the link lasts.
         this.release(delivery, false)
@@ -234,16 +247,16 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
   }
 
   ack(delivery: Delivery): void {
-    if (delivery instanceof LinkedDelivery) delivery.settle(QueueSettlement.ack)
+    if (delivery instanceof LinkedDelivery) this.link.deliveries.settle(delivery, QueueSettlement.ack)
   }
 
   reject(delivery: Delivery): void {
-    if (delivery instanceof LinkedDelivery) delivery.settle(QueueSettlement.reject)
+    if (delivery instanceof LinkedDelivery) this.link.deliveries.settle(delivery, QueueSettlement.reject)
   }
 
   release(delivery: Delivery, failed: boolean, isCounted = false): void {
     const released = isCounted ? QueueSettlement.countedRelease : QueueSettlement.release
-    if (delivery instanceof LinkedDelivery) delivery.settle(failed ? QueueSettlement.fail : released)
+    if (delivery instanceof LinkedDelivery) this.link.deliveries.settle(delivery, failed ? QueueSettlement.fail : released)
   }
 
   whenCurrent(callback: () => void): void {
@@ -255,7 +268,10 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
   }
 
   whenSettled(callback: (isDurable: boolean) => void): void {
-    this.ask("settled", false, (answer) => callback(answer?.isDone === true || this.end === "deleted"))
+    // A resumable link repeats the settlements first. If it cannot, their deliveries are lost.
+    this.ask("settled", this.link.ports.hello.linkId !== undefined, (answer) =>
+      callback(answer?.isDone === true || this.end === "deleted")
+    )
   }
 
   purge(): number {
@@ -297,7 +313,8 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
     if (this.end !== undefined) return
     this.end = end
     this.awaitsRestore = false
-    this.session?.wire.control({ is: "detach", handle: this.handle })
+    const session = this.resumedId === undefined ? this.session : this.link.session
+    session?.wire.control({ is: "detach", handle: this.handle, id: this.resumedId })
     this.attachedTo = undefined
     this.link.queuesByHandle.delete(this.handle)
     this.link.subscribed.delete(this)
@@ -337,6 +354,13 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
       }
       this.sendWaiting(session)
     })
+  }
+
+  resume(session: LinkSession): void {
+    const { handle, id, name, tenant } = this
+    const consumers = [...(this.subscriptions?.keys() ?? [])].flatMap((subscription) => subscription.resumeIn(session) ?? [])
+    this.resumedId = id
+    session.wire.control({ is: "resume", handle, id, tenant, name, consumers })
   }
 
   /** What their callbacks ask meanwhile comes behind all that waited. */
@@ -380,17 +404,21 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
     const { session } = this.link
     if (manager === undefined || session === undefined) return
     if (notice.is === "ended") return manager.host.isRestoring === true ? undefined : manager.host.ended(this)
-    const { barred, isAtMostOnce, letter, routingKeys } = notice
+    const { barred, follows, isAtMostOnce, letter, routingKeys } = notice
+    if (follows === false) this.hasFailedLetter = false
     const reached = notice.reached.flatMap((name) =>
       name === topicsName ? ("topics" as const) : (manager.queueNamed(name) ?? [])
     )
-    const progress: Progress = { reached: new Set(reached), hasFailed: manager.host.isRestoring === true }
+    const hasFailed = manager.host.isRestoring === true || (follows === true && this.hasFailedLetter)
+    const progress: Progress = { reached: new Set(reached), hasFailed }
     const settled = (_: number, isAccepted: boolean): void => {
+      if (follows !== undefined && progress.hasFailed && !isAccepted) this.hasFailedLetter = true
       const names = isAccepted ? [] : [...progress.reached].map((one) => (one === "topics" ? topicsName : one.name))
       session.wire.control({ is: "letter-routed", letter, isAccepted, hasFailed: progress.hasFailed, reached: names })
     }
     if (progress.hasFailed || message === undefined) return settled(0, false)
     if (isSourceId(notice.sourceId)) message.sourceId = notice.sourceId
+    message.mayBeRepeat = notice.mayBeRepeat === true
     const mayEnter = (name: string) => !barred.includes(name)
     manager.host.deadLetter({ message, routingKeys, progress, isAtMostOnce, mayEnter }, { settled }, 0)
   }

@@ -53,7 +53,7 @@ export class SettledJournal {
   readonly removedQueues = new Set<string>()
   /** Queues that were not declared when a new one took their name. */
   readonly leftoverQueues = new Set<string>()
-  private hasCrashed = false
+  hasCrashed = false
   private isRunning = false
   private isClosed = false
   private readonly changed = new Set<ShardLane>()

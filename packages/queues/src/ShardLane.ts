@@ -46,6 +46,7 @@ const stayingMax = 4096
 /** What a lane needs of the world. */
 export interface ShardLanePorts {
   readonly pressure: WritePressure
+  readonly followsCrash?: boolean
   /** To be called once before each `flush`. */
   flushLater(writer: TickWriter): void
   /** Something changed that a restart should know. */
@@ -417,9 +418,13 @@ export class ShardLane implements LaneStore, TickWriter {
     this.touch()
   }
 
-  settleFrom(offset: number, bytes: number): void {
+  settleFrom(offset: number, bytes: number, except: ReadonlyArray<number> = []): void {
     this.seal()
-    this.settled.settle(offset, this.endOffset())
+    let from = offset
+    for (const to of [...except, this.endOffset()]) {
+      if (from < to) this.settled.settle(from, to)
+      from = Math.max(from, to + 1)
+    }
     this.unsettledBytes -= bytes
     this.settledBytes += bytes
     this.undroppedBytes += bytes
@@ -434,6 +439,15 @@ export class ShardLane implements LaneStore, TickWriter {
   givenOut(offset: number): void {
     this.givenOutOffset = Math.max(this.givenOutOffset, offset)
     this.touch()
+  }
+
+  wasGivenOut(offset: number): void {
+    this.restoredGivenOut = Math.max(this.restoredGivenOut, offset)
+    this.givenOut(offset)
+  }
+
+  get followsCrash(): boolean {
+    return this.ports.followsCrash === true
   }
 
   private touch(): void {

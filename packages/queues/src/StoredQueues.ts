@@ -146,6 +146,11 @@ export class StoredQueues {
     })
   }
 
+  /** As `Queue.whenSettled`, for all queues. */
+  whenSettled(callback: (isDurable: boolean) => void): void {
+    this.journal.whenDurable(callback)
+  }
+
   pressureOf(engine: string): WritePressure {
     const pressure = this.pressureByEngine.get(engine) ?? this.options.pressure.branch()
     this.pressureByEngine.set(engine, pressure)
@@ -267,6 +272,7 @@ export class StoredQueues {
     const { run, turns } = this.options
     const ports = this.lanePortsByEngine.get(engineName) ?? {
       pressure: this.pressureOf(engineName),
+      followsCrash: this.journal.hasCrashed,
       sources: { table: this.sources, engineName },
       flushLater: (writer) => turns.addWriter(writer),
       changed: (lane) => this.journal.change(lane),

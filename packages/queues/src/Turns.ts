@@ -31,6 +31,8 @@ const flushedShareMin = 1 / 10
 export class Turns {
   /** Absent where no other node can take the queues over. */
   lease: DeliveryLease | undefined
+  /** Holds the queues of a new owner back until it knows the consumers of the other nodes. */
+  adoption: DeliveryLease | undefined
   private waiting: Array<TurnTaker> = []
   private spare: Array<TurnTaker> = []
   /** It starts as undefined, so V8 stores a reference here. The messages of a tick then share one number instead of allocating a copy each. */

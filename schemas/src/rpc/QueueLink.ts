@@ -10,9 +10,15 @@
  * | settle    | user   | `QueueSettlement`, delivery                                                |
  * | credit    | user   | consumer, deliveries taken, most deliveries, most bytes: all since it began |
  * | receipts  | server | first publish, count, `QueueReceipt`                                       |
- * | deliver   | server | consumer, delivery, delivery count, failures, stream offset or -1, message |
+ * | deliver   | server | consumer, delivery, delivery count, failures, offset or -1, message        |
+ * | repeat    | user   | nothing: the next publish may have reached an earlier owner                |
+ * | claim     | user   | handle, consumer or 0, delivery, `QueueSettlement` or -1, delivery count, failures, place |
  *
  * For a consumer that acknowledges nothing, taking a delivery settles it.
+ *
+ * A link whose `hello` has a `linkId` is resumable if the server answers with `welcome`. Only then are `repeat`, `claim` and the requests
+ * of a resumption sent, and `deliver` has the priority and the arrival time after the offset. These three are the *place* of a message.
+ * The user answers `welcome` with one `resume` for each queue in use, a `claim` for each open delivery, and `resumed`.
  *
  * A message is u8 `messageFlag`s plus 16 times its format; unless `sameHead`, its priority, expiration, exchange and key, the last two
  * with their size; the sizes of its properties and body; and both, with their frames if it is `framed`.
@@ -21,6 +27,13 @@ import * as Schema from "effect/Schema"
 import { kind, orLaterKinds, SentNumber } from "../CheckedJson.js"
 
 export const queueLinkChannel = "queues/1"
+/** Between nodes. The new owner of a shard group asks each node whether it has consumers or deliveries of the group's queues. */
+export const consumersChannel = "queue-consumers/1"
+
+export const ConsumersRequest = kind("ask", { group: Schema.Number, epoch: Schema.Number })
+export type ConsumersRequest = typeof ConsumersRequest.Type
+export const ConsumersAnswer = kind("answer", { willResume: Schema.Boolean })
+export type ConsumersAnswer = typeof ConsumersAnswer.Type
 
 export const QueueOperation = {
   control: 0,
@@ -30,7 +43,9 @@ export const QueueOperation = {
   receipts: 4,
   deliver: 5,
   sourced: 6,
-  copy: 7
+  copy: 7,
+  repeat: 8,
+  claim: 9
 } as const
 /** A node of release 0.6.0 takes `countedRelease` for `release`. */
 export const QueueSettlement = { ack: 0, reject: 1, release: 2, fail: 3, countedRelease: 4 } as const
@@ -60,7 +75,16 @@ const LinkedQueueState = Schema.Struct({
 })
 export type LinkedQueueState = typeof LinkedQueueState.Type
 
-const LinkedDelivery = Schema.Struct({ id: Schema.Number, deliveryCount: Schema.Number, failures: Schema.Number })
+/** The offset of a stored message, the priority of its shard, and its arrival time. */
+const Place = Schema.Tuple(Schema.Number, Schema.Number, Schema.Number)
+const Ids = Schema.Array(Schema.Number)
+
+const LinkedDelivery = Schema.Struct({
+  id: Schema.Number,
+  deliveryCount: Schema.Number,
+  failures: Schema.Number,
+  place: Schema.optional(Place)
+})
 export type LinkedDelivery = typeof LinkedDelivery.Type
 
 /** What became of a dead letter. `reached` names those who have it, for the next try. */
@@ -140,13 +164,29 @@ const ConsumeOptions = Schema.Struct({
 })
 export type LinkedConsumeOptions = typeof ConsumeOptions.Type
 
+/** A consumer that an owner of its queue has accepted. `rank` is its position among the consumers of all nodes. */
+const ResumedConsumer = Schema.Struct({ consumer, options: ConsumeOptions, rank: Schema.Number, wasServed: Schema.Boolean })
+export type ResumedConsumer = typeof ResumedConsumer.Type
+
 /** Each with a `call` gets one `answer`. */
 export const QueueRequest = orLaterKinds(
   Schema.Union(
     /** With `needsProof`, `current` is answered after the group has confirmed its ownership. Releases before 0.7.1 ignore that field. */
     kind(["current", "settled", "purge", "get"], { call, handle, needsProof: OptionalFlag }),
     /** First. It ends an older link of that name and group. `repeats`: the user sends unanswered publishes again, as it does since 0.9.0. */
-    kind("hello", { name: Schema.Number, epoch: Schema.Number, repeats: OptionalFlag }),
+    kind("hello", { name: Schema.Number, epoch: Schema.Number, repeats: OptionalFlag, linkId: OptionalText }),
+    /** The tenant and the name identify a queue that has no lasting id. */
+    kind("resume", {
+      handle,
+      id: Schema.String,
+      tenant: OptionalText,
+      name: Schema.String,
+      consumers: Schema.Array(ResumedConsumer)
+    }),
+    /** Later deliveries get ids above `lastId`. */
+    kind("resumed", { lastId: Schema.Number }),
+    /** Answered when the next owner would know all earlier settlements, except those of the deliveries in `unfinished`. */
+    kind("confirm-settlements", { call }),
     /** With `open`, which only the queue's virtual host sends, the queue is opened if it is not. No `state` in the answer: it is not open. */
     kind("attach", {
       call,
@@ -154,7 +194,8 @@ export const QueueRequest = orLaterKinds(
       id: Schema.String,
       open: Schema.optional(Schema.Struct({ tenant: Schema.String, declaration: Declaration }))
     }),
-    kind("detach", { handle }),
+    /** With the `id` of a queue that was resumed. */
+    kind("detach", { handle, id: OptionalText }),
     /** Releases before 0.7.1 ignore `expectsConsumer`, and `isLost` of a cancel. Those before 0.9.0 ignore `hadConsumer`. */
     kind("touch", { handle, expectsConsumer: OptionalFlag, hadConsumer: OptionalFlag }),
     /** Answered once with each message and `hasMore`, then once without. */
@@ -192,6 +233,9 @@ const QueueAnswer = Schema.Struct({
   takesSourceIds: OptionalFlag,
   /** Of an attach: the server knows `release-ids` and `copy`. False if its queues keep no source ids. Since 0.9.0. */
   releasesSourceIds: OptionalFlag,
+  /** Of a consume on a resumable link. */
+  rank: Schema.optional(Schema.Number),
+  unfinished: Schema.optional(Ids),
   /** Of a peek. */
   hasMore: OptionalFlag,
   isRedelivered: OptionalFlag
@@ -203,6 +247,12 @@ export const QueueNotice = orLaterKinds(
     kind("answer", { call, ...QueueAnswer.fields }),
     kind("cancelled", { consumer, reason: Schema.Literal("deleted", "timeout") }),
     kind("ended", { handle }),
+    /** `epoch` is that of the server's shard group. */
+    kind("welcome", { epoch: Schema.Number }),
+    /** The server does not hold these claimed deliveries for the user, so their messages may be delivered again. */
+    kind("lost", { ids: Ids }),
+    /** A planned move has stored these deliveries, which were only in memory. */
+    kind("placed", { places: Schema.Array(Schema.Tuple(Schema.Number, Place)) }),
     /** The server's node is short of memory or disk; without `reason`, no longer. */
     kind("alarm", { reason: OptionalText }),
     /** With its message. */
@@ -214,7 +264,10 @@ export const QueueNotice = orLaterKinds(
       reached: Texts,
       isAtMostOnce: Schema.Boolean,
       /** Since 0.7.1. */
-      sourceId: OptionalText
+      sourceId: OptionalText,
+      /** Since 0.10.0. A letter that follows unanswered ones must fail if one of those has failed. */
+      follows: OptionalFlag,
+      mayBeRepeat: OptionalFlag
     })
   )
 )

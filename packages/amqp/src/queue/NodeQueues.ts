@@ -115,6 +115,16 @@ export class NodeQueues {
     })
   }
 
+  /** As `Turns.adoption`. */
+  awaitAdoption(adoption: DeliveryLease): void {
+    this.turns.adoption = adoption
+  }
+
+  /** As `Queue.whenSettled`, for all queues. */
+  whenSettled(callback: (isDurable: boolean) => void): void {
+    this.stored.whenSettled(callback)
+  }
+
   /** As `QueueServerPorts.releaseSourceIds`. */
   releaseSourceIds(before: string): void {
     this.stored.sources.numbered.release(before)

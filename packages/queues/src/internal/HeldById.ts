@@ -25,6 +25,20 @@ export class HeldById<V> {
     return this.firstInRing + newest.length - 1
   }
 
+  /** Gives only higher ids from now on. The ids up to this one are free for `put`. Call it before the first `add`. */
+  reserve(lastId: number): void {
+    this.firstInRing = Math.max(this.firstInRing, lastId + 1)
+  }
+
+  put(id: number, value: V): void {
+    this.size++
+    this.older.set(id, value)
+  }
+
+  get(id: number): V | undefined {
+    return id < this.firstInRing ? this.older.get(id) : this.newest.at(id - this.firstInRing)
+  }
+
   /** Removes the value and returns it, if there is one. */
   take(id: number): V | undefined {
     const index = id - this.firstInRing
@@ -36,14 +50,19 @@ export class HeldById<V> {
     return value
   }
 
-  /** Removes the values that match, and returns them in the order of their ids. */
-  takeAll(matches: (value: V) => boolean = () => true): ReadonlyArray<V> {
-    const taken: Array<V> = []
-    const visit = (value: V | undefined, id: number) => {
-      if (value !== undefined && matches(value)) taken.push(this.take(id) as V)
-    }
+  /** The visitor may take values. */
+  forEach(visit: (value: V, id: number) => void): void {
     this.older.forEach(visit)
-    for (let index = 0; index < this.newest.length; index++) visit(this.newest.at(index), this.firstInRing + index)
+    for (let index = 0; index < this.newest.length; index++) {
+      const value = this.newest.at(index)
+      if (value !== undefined) visit(value, this.firstInRing + index)
+    }
+  }
+
+  /** Removes the values that match, and returns them in the order in which they were added. */
+  takeAll(matches: (value: V, id: number) => boolean = () => true): ReadonlyArray<V> {
+    const taken: Array<V> = []
+    this.forEach((value, id) => void (matches(value, id) && taken.push(this.take(id) as V)))
     return taken
   }
 }

@@ -58,6 +58,5 @@ export const copyMessages = (source: ShardLane, target: ShardLane): Effect.Effec
       if (!isStored) return yield* definiteError({ reason: "io", message: `${source.name} cannot be copied to ${target.name}` })
       offset = nextOffset
     }
-    target.restoredGivenOut = target.endOffset()
-    target.givenOut(target.endOffset())
+    target.wasGivenOut(target.endOffset())
   })

@@ -1,53 +1,25 @@
 /**
- * The user's side of one stream to the queues of a shard group. When it ends, its calls fail and its deliveries are lost. Unanswered
- * publishes go back to their queues, which repeat them.
+ * The user's side of one stream to the queues of a shard group. When it ends, its calls fail, and its deliveries are lost unless the link
+ * is resumable. Unanswered publishes go back to their queues, which repeat them.
  */
 import type { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { NodeLink } from "@effectmq/network/NodeTransport"
 import { type QueueAnswer, QueueNotice, QueueOperation, QueueReceipt, type QueueRequest } from "@effectmq/schemas/rpc/QueueLink"
 import { Fifo } from "../core/Fifo.js"
-import type { Delivery } from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { Time } from "../Time.js"
 import { Wire, type WireHandler } from "../Wire.js"
 import type { WritePressure } from "../WritePressure.js"
 import { FanOut, type LinkedPublish, type PublishIds } from "./LinkedPublish.js"
 import type { Call } from "./LinkTypes.js"
+import { LinkedDelivery, type OpenDeliveries } from "./OpenDeliveries.js"
 
 /** `answer` undefined: the stream has ended first. */
 export type Answered = (answer: QueueAnswer | undefined, message?: QueueMessage) => void
 
-export class LinkedDelivery implements Delivery {
-  isSettled = false
-  /** Until its consumer has it. */
-  message: QueueMessage | undefined = undefined
-  /** Undefined for a get, and until its consumer has it. */
-  holder: LinkedConsumer | undefined = undefined
-
-  constructor(
-    readonly session: LinkSession,
-    readonly id: number,
-    readonly deliveryCount: number,
-    readonly failures: number,
-    readonly offset: number
-  ) {}
-
-  get isLost(): boolean {
-    return this.session.wire.isClosed || this.holder?.hasTimedOut === true
-  }
-
-  settle(settlement: number): void {
-    if (this.isSettled || this.isLost) return
-    this.isSettled = true
-    const writer = this.session.wire.begin(QueueOperation.settle)
-    writer.varlong(settlement)
-    writer.varlong(this.id)
-    this.holder?.settled(this)
-  }
-}
-
 export interface LinkedConsumer {
+  readonly number: number
   readonly hasTimedOut: boolean
   arrived(delivery: LinkedDelivery): void
   settled(delivery: LinkedDelivery): void
@@ -56,6 +28,9 @@ export interface LinkedConsumer {
 
 export interface SessionOwner {
   readonly ids: PublishIds
+  readonly deliveries: OpenDeliveries
+  /** The first answer or notice has shown whether the session is resumable. */
+  greeted(session: LinkSession): void
   notice(notice: Extract<QueueNotice, { readonly handle: number }>, message: QueueMessage | undefined): void
   closed(reason: string): void
 }
@@ -70,6 +45,9 @@ export class LinkSession implements WireHandler<QueueNotice> {
   readonly consumers = new Map<number, LinkedConsumer>()
   /** Cancelled consumers whose deliveries the queue can still time out. */
   readonly formerConsumers = new Map<number, LinkedConsumer>()
+  /** The epoch of the server's shard group, if the session is resumable. */
+  ownerEpoch: number | undefined
+  isGreeted = false
   private readonly sent = new Fifo<LinkedPublish>()
   private firstSent = 0
   private readonly calls = new Map<number, Answered>()
@@ -98,6 +76,7 @@ export class LinkSession implements WireHandler<QueueNotice> {
     publish.bytes = (isCopy ? 0 : message.sizeBytes) + publishBytes
     this.sent.push(publish)
     this.pressure.add(publish.bytes)
+    if ((publish.isRepeat || message.mayBeRepeat) && this.ownerEpoch !== undefined) this.wire.begin(QueueOperation.repeat)
     const writer = this.wire.begin(
       isCopy ? QueueOperation.copy : this.takesSourceIds ? QueueOperation.sourced : QueueOperation.publish
     )
@@ -112,7 +91,22 @@ export class LinkSession implements WireHandler<QueueNotice> {
   }
 
   control(notice: QueueNotice, message: QueueMessage | undefined): void {
-    if (notice.is === "answer") {
+    const { deliveries } = this.owner
+    if (notice.is === "welcome") {
+      this.ownerEpoch = notice.epoch
+      this.greet()
+    } else if (notice.is === "lost") {
+      const ids = new Set(notice.ids)
+      deliveries.lose(({ id }) => ids.has(id))
+    } else if (notice.is === "placed") {
+      const places = new Map(notice.places)
+      for (const delivery of deliveries.all()) {
+        const place = places.get(delivery.id)
+        if (place !== undefined) delivery.place(place)
+      }
+    } else if (notice.is === "answer") {
+      if (!this.isGreeted) this.greet()
+      if (notice.delivery !== undefined) deliveries.lastId = notice.delivery.id
       this.takesSourceIds ||= notice.takesSourceIds === true
       this.releasesSourceIds ??= notice.releasesSourceIds
       this.releaseIdsLater()
@@ -127,11 +121,21 @@ export class LinkSession implements WireHandler<QueueNotice> {
     else this.owner.notice(notice, message)
   }
 
+  private greet(): void {
+    this.isGreeted = true
+    this.owner.greeted(this)
+  }
+
   operation(operation: number, reader: ByteReader): void {
     if (operation === QueueOperation.receipts) return this.receipts(reader.varlong(), reader.varlong(), reader.varlong())
     if (operation !== QueueOperation.deliver) throw new BytesError(`the unknown operation ${operation}`)
     const consumer = this.consumers.get(reader.varlong())
     const delivery = new LinkedDelivery(this, reader.varlong(), reader.varlong(), reader.varlong(), reader.varlong())
+    if (this.ownerEpoch !== undefined) {
+      delivery.lane = reader.varlong()
+      delivery.arrivedAtMs = reader.varlong()
+      this.owner.deliveries.lastId = delivery.id
+    }
     delivery.message = this.wire.readMessage()
     // For a consumer that is gone: its cancel gives the message back.
     consumer?.arrived(delivery)

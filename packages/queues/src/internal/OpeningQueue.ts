@@ -68,6 +68,7 @@ class Waiters {
   held: Array<Held> = []
   readonly consumers = new Set<Waiting>()
   readonly observers: Observers
+  readonly adoptions: Array<Parameters<NonNullable<Queue["adopt"]>>> = []
   /** The last consumer that was cancelled. */
   cancelled: { readonly options: ConsumeOptions; readonly isLost: boolean | undefined } | undefined
   /** Until then, a queue that is opened on demand is expected to open soon. */
@@ -137,6 +138,7 @@ export class OpeningQueue implements Queue {
       else one.subscription = queue.consume(one.consumer, one.options)
     }
     waiters.consumers.clear()
+    for (const adoption of waiters.adoptions) this.adopt(...adoption)
     letGo(pressure, waiters.held.splice(0), ({ message, publisher, tag }) =>
       isUnchecked ? publisher?.settled(tag, false, true) : queue.publish(message, publisher, tag)
     )
@@ -220,6 +222,18 @@ export class OpeningQueue implements Queue {
     }
   }
 
+  adopt(...[claims, active, done]: Parameters<NonNullable<Queue["adopt"]>>): void {
+    if (this.queue?.adopt !== undefined) return this.queue.adopt(claims, active, done)
+    if (this.queue !== undefined) return done(claims.map(() => "lost"))
+    const [ports, { adoptions }] = this.unopened
+    adoptions.push([claims, active, done])
+    ports.want?.(false)
+  }
+
+  storeUnstored(delivery: Delivery): void {
+    this.queue?.storeUnstored?.(delivery)
+  }
+
   get(noAck: boolean, callback: GetCallback): void {
     if (this.queue === undefined) callback(undefined, false, undefined, 0)
     else this.queue.get(noAck, callback)
@@ -246,7 +260,7 @@ export class OpeningQueue implements Queue {
   }
 
   whenSettled(callback: (isDurable: boolean) => void): void {
-    if (this.queue === undefined) callback(true)
+    if (this.queue === undefined) callback((this.waiters?.adoptions.length ?? 0) === 0)
     else this.queue.whenSettled(callback)
   }
 
@@ -277,6 +291,7 @@ export class OpeningQueue implements Queue {
     ports.time.afterTick(() => {
       letGo(ports.pressure, waiters.held.splice(0), ({ publisher, tag }) => publisher?.settled(tag, true))
       for (const { consumer } of waiters.consumers) consumer.cancelled("deleted")
+      for (const [claims, , done] of waiters.adoptions.splice(0)) done(claims.map(() => "settled"))
       waiters.observers.notify()
     })
     return { ready: 0, done: ports.discard }

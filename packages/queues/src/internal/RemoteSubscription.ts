@@ -1,20 +1,22 @@
 /**
  * A consumer of a queue in another shard group. The queue sends ahead as far as the credit goes, and what the consumer has no room for waits here.
- * After an outage it subscribes again; in a stream, behind what the consumer has had.
+ * After an outage a resumable link resumes it. Otherwise it subscribes again; in a stream, behind what the consumer has had.
  */
-import { QueueOperation } from "@effectmq/schemas/rpc/QueueLink"
+import { type LinkedConsumeOptions, QueueOperation, type ResumedConsumer } from "@effectmq/schemas/rpc/QueueLink"
 import { Fifo } from "../core/Fifo.js"
 import type { ConsumeOptions, Consumer, Subscription } from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { Turns, TurnTaker } from "../Turns.js"
-import type { LinkedConsumer, LinkedDelivery, LinkSession } from "./LinkSession.js"
+import type { LinkedConsumer, LinkSession } from "./LinkSession.js"
+import type { DeliveringQueue, LinkedDelivery, OpenDeliveries } from "./OpenDeliveries.js"
 
 const aheadCountMax = 4096
 /** What the consumers of a link may have waiting together, and the least and most of each. */
 const aheadBytes = { all: 32 * 1024 * 1024, min: 4096, max: 1024 * 1024 }
 
-export interface RemoteSubscriptionOwner {
+export interface RemoteSubscriptionOwner extends DeliveringQueue {
   readonly turns: Turns
+  readonly link: { readonly session: LinkSession | undefined; readonly deliveries: OpenDeliveries }
   left(subscription: RemoteSubscription): void
 }
 
@@ -23,8 +25,12 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
   hasTimedOut = false
   private session: LinkSession | undefined
   private waiting = new Fifo<LinkedDelivery>()
-  /** Deliveries of this session that the consumer has not settled. */
+  /** The deliveries that the consumer has not settled, and how many of them have arrived in earlier sessions. */
   private heldCount = 0
+  private earlierCount = 0
+  /** Its position among the consumers of all nodes, if it can be resumed. */
+  private rank: number | undefined
+  private wasServed = false
   private takenCount = 0
   private takenBytes = 0
   private toldCount = 0
@@ -36,29 +42,51 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
   private acceptance: ((isAccepted: boolean) => void) | undefined
 
   constructor(
-    private readonly number: number,
+    readonly number: number,
     private readonly consumer: Consumer,
     private readonly options: ConsumeOptions,
     private readonly owner: RemoteSubscriptionOwner
   ) {}
 
+  /** Has no effect if the session has resumed the subscription. */
   subscribe(session: LinkSession, handle: number): void {
-    const { filter, start, ...rest } = this.options
-    const options = {
-      ...rest,
-      start: this.position === undefined ? start : ({ at: "offset", offset: this.position } as const),
-      filter: filter && { ...filter, values: [...filter.values] }
-    }
-    this.session = session
-    this.takenCount = this.toldCount = this.takenBytes = this.countLimit = this.bytesLimit = this.heldCount = 0
-    session.consumers.set(this.number, this)
+    if (this.session === session) return
+    const options = this.linkedOptions()
+    this.rank = undefined
+    this.join(session)
     session.call({ is: "consume", handle, consumer: this.number, options }, (answer) => {
       if (answer === undefined) return
       this.position ??= answer.count
+      this.rank = answer.rank
       if (!answer.isDone && this.isAccepted !== undefined) this.cancelled("deleted")
       else this.accepted(answer.isDone)
     })
     this.giveCredit()
+  }
+
+  /** Continues in a new session. Returns undefined if no owner has given the subscription a rank. */
+  resumeIn(session: LinkSession): ResumedConsumer | undefined {
+    const { number, rank, wasServed } = this
+    if (rank === undefined) return undefined
+    this.join(session)
+    this.resume()
+    return { consumer: number, options: this.linkedOptions(), rank, wasServed }
+  }
+
+  private join(session: LinkSession): void {
+    this.session = session
+    this.earlierCount = this.heldCount
+    this.takenCount = this.toldCount = this.takenBytes = this.countLimit = this.bytesLimit = 0
+    session.consumers.set(this.number, this)
+  }
+
+  private linkedOptions(): LinkedConsumeOptions {
+    const { filter, start, ...rest } = this.options
+    return {
+      ...rest,
+      start: this.position === undefined ? start : { at: "offset", offset: this.position },
+      filter: filter && { ...filter, values: [...filter.values] }
+    }
   }
 
   /** What waited here comes again. */
@@ -102,8 +130,14 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     this.resume()
   }
 
-  settled({ session }: LinkedDelivery): void {
-    if (--this.heldCount > 0 || this.isActive) return
+  settled(delivery: LinkedDelivery): void {
+    this.heldCount--
+    if (this.earlierCount > 0) {
+      if (delivery.session !== this.session) this.earlierCount--
+      this.resume()
+    }
+    const { session } = this.owner.link
+    if (this.heldCount > 0 || session?.formerConsumers.has(this.number) !== true) return
     // The notice of a timeout may be on its way. It arrives before the answer to this call, which has no other effect.
     session.call({ is: "drain", consumer: this.number }, () => void session.formerConsumers.delete(this.number))
   }
@@ -143,7 +177,9 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     const { noAck } = this.options
     delivery.message = undefined
     delivery.holder = this
+    this.wasServed = true
     if (!noAck) this.heldCount++
+    this.owner.link.deliveries.add(delivery, this.owner, noAck)
     this.takenCount++
     this.takenBytes += message.sizeBytes
     if (delivery.offset >= 0) this.position = delivery.offset + 1
@@ -154,7 +190,10 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     const { session } = this
     if (session === undefined) return
     const share = Math.floor(aheadBytes.all / session.consumers.size)
-    const countLimit = this.takenCount + Math.max(0, Math.min(aheadCountMax, this.consumer.creditLeft?.() ?? aheadCountMax))
+    const { prefetch } = this.options
+    // The queue applies the prefetch, but may not know the deliveries of earlier sessions.
+    const room = this.earlierCount > 0 && prefetch > 0 ? Math.min(aheadCountMax, prefetch - this.heldCount) : aheadCountMax
+    const countLimit = this.takenCount + Math.max(0, Math.min(room, this.consumer.creditLeft?.() ?? room))
     const bytesLimit = this.takenBytes + Math.min(aheadBytes.max, Math.max(aheadBytes.min, share))
     if (this.takenCount === this.toldCount && countLimit === this.countLimit && bytesLimit <= this.bytesLimit) return
     this.toldCount = this.takenCount

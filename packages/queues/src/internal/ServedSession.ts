@@ -1,5 +1,6 @@
 /**
- * The queues' side of one stream from a shard group that uses them. When it ends, its consumers are cancelled and what they held is ready again.
+ * The queues' side of one stream from a node or a shard group that uses them. Its consumers and deliveries are in a `ServedLink`, which
+ * ends with the stream unless it is resumable.
  */
 import type { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
@@ -11,35 +12,26 @@ import {
   type QueueNotice,
   QueueOperation,
   QueueReceipt,
-  QueueRequest,
-  QueueSettlement
+  QueueRequest
 } from "@effectmq/schemas/rpc/QueueLink"
-import { Fifo } from "../core/Fifo.js"
-import {
-  type Consumer,
-  type DeadLetter,
-  type Delivery,
-  type Publisher,
-  purgeQueue,
-  type Queue,
-  type Subscription,
-  whenConfirmed
-} from "../Queue.js"
+import { type DeadLetter, type Publisher, purgeQueue, type Queue, whenConfirmed } from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { Time } from "../Time.js"
 import { Wire, type WireHandler } from "../Wire.js"
 import { ChangedStates } from "./ChangedStates.js"
-import { HeldById } from "./HeldById.js"
-import { stateOf } from "./LinkTypes.js"
-
-/** How long a queue that would end without consumers waits for those of a broken link. */
-export const spareMs = 15_000
+import { placeOf, stateOf } from "./LinkTypes.js"
+import type { Resumptions } from "./Resumptions.js"
+import { type ConsumerSession, ServedConsumer } from "./ServedConsumer.js"
+import { type LinkClaim, type ResumedQueue, ServedLink, spareMs } from "./ServedLink.js"
 
 export type ServerRequest = Extract<QueueRequest, { readonly is: "hello" | "attach" | "prepare" | "remove" | "release-ids" }>
 
 /** The requests that complete earlier work. A group that is about to move ignores all others, and their users repeat them at its next owner. */
 const servedWhileLeaving = new Set<string>([
   "hello",
+  "resume",
+  "resumed",
+  "confirm-settlements",
   "cancel",
   "drain",
   "settled",
@@ -52,6 +44,7 @@ const servedWhileLeaving = new Set<string>([
 export interface SessionServer {
   readonly isLeaving?: boolean
   readonly whenOwned?: ((callback: () => void) => void) | undefined
+  readonly resumptions?: Resumptions | undefined
   request(session: ServedSession, request: ServerRequest): void
   closed(session: ServedSession): void
 }
@@ -64,77 +57,23 @@ const awaitConsumers = (queue: Queue): void => {
   queue.consume(former, { noAck: false, exclusive: false, prefetch: 0, priority: 0 })?.cancel()
 }
 
-interface Held {
-  readonly queue: Queue
-  readonly delivery: Delivery
-  readonly consumer: ServedConsumer | undefined
-}
-
-class ServedConsumer implements Consumer {
-  subscription: Subscription | undefined
-  countLimit = 0
-  bytesLimit = 0
-  /** The last deliveries: those that the user has not said to have taken. By their ids, unless it acknowledges nothing. */
-  readonly untaken = new Fifo<number | Delivery>()
-  private sentCount = 0
-  private sentBytes = 0
-
-  constructor(
-    private readonly session: ServedSession,
-    readonly number: number,
-    readonly queue: Queue,
-    private readonly noAck: boolean
-  ) {}
-
-  hasRoom(): boolean {
-    if (this.session.isLeaving) return false
-    if (this.sentCount >= this.countLimit || this.sentBytes >= this.bytesLimit) return false
-    if (!this.session.wire.isSaturated) return true
-    this.session.stalled.add(this)
-    return false
-  }
-
-  deliver(message: QueueMessage, _: boolean, given: Delivery | undefined): void {
-    const { wire } = this.session
-    const delivery = given as Delivery
-    const id = this.noAck ? 0 : this.session.hold({ queue: this.queue, delivery, consumer: this })
-    this.untaken.push(this.noAck ? delivery : id)
-    this.sentCount++
-    this.sentBytes += message.sizeBytes
-    const writer = wire.begin(QueueOperation.deliver)
-    writer.varlong(this.number)
-    writer.varlong(id)
-    writer.varlong(delivery.deliveryCount)
-    writer.varlong(delivery.failures ?? 0)
-    writer.varlong(delivery.offset ?? -1)
-    wire.writeMessage(message)
-  }
-
-  taken(count: number): void {
-    while (this.untaken.length > Math.max(0, this.sentCount - count)) {
-      const one = this.untaken.shift()
-      if (typeof one === "object") this.queue.ack(one)
-    }
-  }
-
-  cancelled(reason: "deleted" | "timeout"): void {
-    this.session.consumerEnded(this, reason)
-  }
-}
-
-export class ServedSession implements WireHandler<QueueRequest>, Publisher {
+export class ServedSession implements WireHandler<QueueRequest>, Publisher, ConsumerSession {
   readonly wire: Wire<QueueNotice, QueueRequest>
   readonly group: number
   readonly stalled = new Set<ServedConsumer>()
   readonly queuesByHandle = new Map<number, Queue>()
   readonly changedStates = new ChangedStates(this.queuesByHandle)
-  private readonly consumers = new Map<number, ServedConsumer>()
-  private readonly held = new HeldById<Held>()
+  /** The greeting replaces it if the link is resumable. */
+  link = new ServedLink(undefined)
+  /** The parts of a resumption, until it is complete. */
+  private readonly resumedByHandle = new Map<number, ResumedQueue>()
+  private readonly claims: Array<LinkClaim> = []
   private readonly letters = new Map<number, (outcome: LetterOutcome) => void>()
   private lastLetter = 0
   private publishCount = 0
   private receiptCount = 0
   private repeatsPublishes = false
+  private isRepeatNext = false
   /** For the operation `copy`. The user sends none right after `release-ids`, so that request frees it. */
   private lastMessage: QueueMessage | undefined
   /** Receipts that follow each other and say the same. */
@@ -147,6 +86,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
   ) {
     this.group = stream.peerNodeId
     this.wire = new Wire(stream, time, this, QueueRequest)
+    this.link.session = this
   }
 
   get isLeaving(): boolean {
@@ -155,9 +95,7 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
 
   /** Whether its end would make a user repeat a stored publish, or a queue redeliver a message. */
   get isBusy(): boolean {
-    if (this.receiptCount < this.publishCount || this.held.size + this.letters.size > 0) return true
-    for (const { untaken } of this.consumers.values()) if (untaken.length > 0) return true
-    return false
+    return this.receiptCount < this.publishCount || this.letters.size > 0 || this.link.isBusy
   }
 
   answer(call: number, answer: QueueAnswer, message?: QueueMessage): void {
@@ -165,16 +103,23 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
     this.wire.control({ is: "answer", call, ...answer }, message)
   }
 
-  hold(held: Held): number {
-    return this.held.add(held)
-  }
-
   sendLetter(handle: number, letter: DeadLetter, reached: ReadonlyArray<string>, routed: (outcome: LetterOutcome) => void): void {
-    const { barred = [], isAtMostOnce = false, message, routingKeys } = letter
-    const { sourceId } = message
+    const { barred = [], follows, isAtMostOnce = false, message, routingKeys } = letter
+    const { mayBeRepeat, sourceId } = message
     this.letters.set(++this.lastLetter, routed)
     this.wire.control(
-      { is: "letter", handle, letter: this.lastLetter, routingKeys, barred, reached, isAtMostOnce, sourceId },
+      {
+        is: "letter",
+        handle,
+        letter: this.lastLetter,
+        routingKeys,
+        barred,
+        reached,
+        isAtMostOnce,
+        sourceId,
+        follows,
+        mayBeRepeat
+      },
       message
     )
   }
@@ -185,10 +130,14 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
       const queue = this.queueOf(reader.varlong())
       const message = operation === QueueOperation.copy ? this.copyOfLast() : (this.lastMessage = this.wire.readMessage())
       message.sourceId = sourceId
+      message.mayBeRepeat = this.isRepeatNext
+      this.isRepeatNext = false
       if (!this.isLeaving || !this.repeatsPublishes) queue.publish(message, this, this.publishCount++)
-    } else if (operation === QueueOperation.settle) this.settle(reader.varlong(), reader.varlong())
+    } else if (operation === QueueOperation.settle) this.link.settle(reader.varlong(), reader.varlong())
     else if (operation === QueueOperation.credit)
-      this.credit(reader.varlong(), reader.varlong(), reader.varlong(), reader.varlong())
+      this.link.credit(reader.varlong(), reader.varlong(), reader.varlong(), reader.varlong())
+    else if (operation === QueueOperation.repeat) this.isRepeatNext = true
+    else if (operation === QueueOperation.claim) this.claim(reader)
     else throw new BytesError(`the unknown operation ${operation}`)
   }
 
@@ -205,7 +154,20 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
       case "prepare":
       case "remove":
         return this.server.request(this, request)
+      case "resume":
+        return void this.resumedByHandle.set(request.handle, { ...request, link: this.link, claims: [] })
+      case "resumed": {
+        const queues = [...this.resumedByHandle.values()]
+        this.resumedByHandle.clear()
+        return this.server.resumptions?.resumed(this.group, this.link, this, queues, this.claims.splice(0), request.lastId)
+      }
+      case "confirm-settlements":
+        return this.link.confirm(
+          (callback) => this.server.resumptions?.nodes.whenSettled(callback),
+          (unfinished) => this.answer(request.call, { isDone: unfinished !== undefined, unfinished })
+        )
       case "detach":
+        if (request.id !== undefined) this.server.resumptions?.forget(this.link, request.id, request.handle)
         this.changedStates.forget(request.handle)
         return void this.queuesByHandle.delete(request.handle)
       case "touch":
@@ -216,9 +178,9 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
       case "consume":
         return this.consume(request)
       case "cancel":
-        return this.cancel(request.consumer, request.taken, request.isLost)
+        return this.link.cancel(request.consumer, request.taken, request.isLost)
       case "drain": {
-        const subscription = this.consumers.get(request.consumer)?.subscription
+        const subscription = this.link.consumers.get(request.consumer)?.subscription
         const answer = () => this.answer(request.call, { isDone: true })
         return subscription?.whenDrained === undefined ? answer() : subscription.whenDrained(answer)
       }
@@ -250,30 +212,11 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
     this.stalled.clear()
   }
 
-  /** After a timeout the queue has taken back what it held. */
-  consumerEnded(consumer: ServedConsumer, reason: "deleted" | "timeout"): void {
-    if (reason === "timeout") {
-      consumer.untaken.filter(() => false)
-      this.held.takeAll((held) => held.consumer === consumer)
-    }
-    this.wire.control({ is: "cancelled", consumer: consumer.number, reason })
-  }
-
   closed(): void {
     this.server.closed(this)
-    for (const { queue, subscription } of this.consumers.values()) {
-      queue.spare?.(spareMs)
-      subscription?.cancel()
-    }
-    for (const { queue, untaken } of this.consumers.values()) {
-      while (untaken.length > 0) {
-        const one = untaken.shift()
-        if (typeof one === "object") queue.release(one, false)
-      }
-    }
-    for (const { delivery, queue } of this.held.takeAll()) queue.release(delivery, false)
+    if (this.link.linkId === undefined) this.link.end()
     for (const routed of this.letters.values()) routed({ isAccepted: false, hasFailed: true, reached: [] })
-    for (const all of [this.consumers, this.letters]) all.clear()
+    this.letters.clear()
   }
 
   private readonly sendReceipts = (): void => {
@@ -297,46 +240,37 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
     return queue
   }
 
-  private settle(settlement: number, id: number): void {
-    const held = this.held.take(id)
-    if (held === undefined) return
-    if (settlement === QueueSettlement.ack) held.queue.ack(held.delivery)
-    else if (settlement === QueueSettlement.reject) held.queue.reject(held.delivery)
-    else held.queue.release(held.delivery, settlement === QueueSettlement.fail, settlement === QueueSettlement.countedRelease)
-  }
-
-  private credit(number: number, takenCount: number, countLimit: number, bytesLimit: number): void {
-    const consumer = this.consumers.get(number)
-    if (consumer === undefined) return
-    consumer.taken(takenCount)
-    consumer.countLimit = countLimit
-    consumer.bytesLimit = bytesLimit
-    consumer.subscription?.resume()
+  private claim(reader: ByteReader): void {
+    const [handle, consumerNumber, id, settlement, deliveryCount, failures, offset, lane, arrivedAtMs] = Array.from(
+      { length: 9 },
+      () => reader.varlong()
+    )
+    const queue = this.resumedByHandle.get(handle)
+    if (queue === undefined) throw new BytesError(`no queue with the handle ${handle} is being resumed`)
+    const position = this.claims.length
+    const claim = { consumerNumber, id, settlement, deliveryCount, failures, offset, lane, arrivedAtMs, position }
+    queue.claims.push(claim)
+    this.claims.push(claim)
   }
 
   private consume({ call, consumer: number, handle, options }: Extract<QueueRequest, { readonly is: "consume" }>): void {
-    const consumer = new ServedConsumer(this, number, this.queueOf(handle), options.noAck)
-    const filter = options.filter && { ...options.filter, values: new Set(options.filter.values) }
-    // What is sent ahead to a consumer that does not acknowledge is not held by its client.
-    const timeoutMs = options.noAck ? Number.POSITIVE_INFINITY : options.timeoutMs
-    const subscription = consumer.queue.consume(consumer, { ...options, noAck: false, filter, timeoutMs })
-    consumer.subscription = subscription
-    if (subscription !== undefined) this.consumers.set(number, consumer)
-    this.answer(call, { isDone: subscription !== undefined, count: subscription?.position })
-  }
-
-  private cancel(number: number, takenCount: number, isLost: boolean | undefined): void {
-    const consumer = this.consumers.get(number)
-    if (consumer === undefined) return
-    const { queue, subscription, untaken } = consumer
-    this.consumers.delete(number)
-    this.stalled.delete(consumer)
-    subscription?.cancel(isLost)
-    consumer.taken(takenCount)
-    for (const one of Array.from({ length: untaken.length }, () => untaken.shift() as number | Delivery).reverse()) {
-      const delivery = typeof one === "object" ? one : this.held.take(one)?.delivery
-      if (delivery !== undefined && queue.recall?.(delivery) !== true) queue.release(delivery, false)
+    const { link } = this
+    const { resumptions } = this.server
+    const queue = this.queueOf(handle)
+    const consumer = new ServedConsumer(link, number, options)
+    const subscribe = (): void => {
+      if (this.wire.isClosed) return
+      if (link.consumers.get(number) !== consumer) return this.answer(call, { isDone: true })
+      const isDone = consumer.subscribe(queue)
+      // The consumer in the way may be this client's own, on a node that has crashed.
+      if (!isDone && resumptions?.awaitAbsent(queue, subscribe) === true) return
+      if (!isDone) link.consumers.delete(number)
+      const rank = link.linkId === undefined || queue.kind === "stream" ? undefined : resumptions?.nextRank()
+      this.answer(call, { isDone, count: consumer.subscription?.position, rank })
     }
+    link.consumers.set(number, consumer)
+    if (resumptions === undefined || queue.kind === "stream") subscribe()
+    else resumptions.whenAdopted(subscribe)
   }
 
   private ask({
@@ -358,7 +292,8 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher {
       if (delivery === undefined) return answer()
       if (this.wire.isClosed) return queue.release(delivery, false)
       const { deliveryCount, failures = 0 } = delivery
-      answer({ count, delivery: { id: this.hold({ queue, delivery, consumer: undefined }), deliveryCount, failures } }, message)
+      const id = this.link.hold({ queue, delivery, consumer: undefined })
+      answer({ count, delivery: { id, deliveryCount, failures, place: placeOf(delivery) } }, message)
     })
   }
 

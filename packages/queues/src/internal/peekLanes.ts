@@ -20,7 +20,7 @@ export const peekLanes = async (lanes: ReadonlyArray<Lane>, countMax: number): P
   const heads = lanes.map((lane) => {
     const { entries, storedFrom } = lane.head(countMax)
     const known = entries.map(({ deliveryCount, message, offset }) => ({ deliveryCount, message: message?.compact(), offset }))
-    return { known, storedFrom, store: lane.store as LaneStore }
+    return { known, lane, storedFrom, store: lane.store as LaneStore }
   })
   const peeked: Array<PeekedMessage> = []
   let bytes = 0
@@ -28,7 +28,7 @@ export const peekLanes = async (lanes: ReadonlyArray<Lane>, countMax: number): P
     bytes += one.message.sizeBytes
     return peeked.push(one) >= countMax || bytes >= peekBytesMax
   }
-  for (const { known, store, storedFrom } of heads) {
+  for (const { known, lane, store, storedFrom } of heads) {
     for (const { deliveryCount, message: kept, offset } of known) {
       const stored = kept !== undefined || offset === -1 ? [] : (await read(store, offset, 1)).found
       const message = kept ?? stored.find((one) => one.offset === offset)?.message
@@ -36,7 +36,8 @@ export const peekLanes = async (lanes: ReadonlyArray<Lane>, countMax: number): P
     }
     for (let offset = storedFrom; offset !== undefined && offset < store.committedOffset(); ) {
       const { found, nextOffset } = await read(store, offset, readBytesMax)
-      for (const { message, wasGivenOut } of found) if (isFullWith({ message, isRedelivered: wasGivenOut })) return peeked
+      const ready = found.filter((one) => !lane.isAdopted(one.offset))
+      for (const { message, wasGivenOut } of ready) if (isFullWith({ message, isRedelivered: wasGivenOut })) return peeked
       offset = nextOffset > offset ? nextOffset : undefined
     }
   }

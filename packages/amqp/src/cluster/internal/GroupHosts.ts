@@ -7,7 +7,6 @@ import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { Controller } from "@effectmq/metadata/Controller"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import type { NodeTransportService } from "@effectmq/network/NodeTransport"
 import { hostLinkChannel } from "@effectmq/schemas/rpc/HostLink"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
@@ -15,6 +14,7 @@ import * as Option from "effect/Option"
 import type { AmqpMessage } from "../../messages/AmqpMessage.js"
 import type { VirtualHost } from "../../hosts/VirtualHost.js"
 import { VirtualHosts, type VirtualHostsParts } from "../../hosts/VirtualHosts.js"
+import type { NodeLinks } from "./consumerNodes.js"
 import { GroupQueues } from "./GroupQueues.js"
 import { removeLeftovers } from "./Leftovers.js"
 import { HomeHost } from "./HomeHost.js"
@@ -26,6 +26,7 @@ import type { NodeMirrors } from "./NodeMirrors.js"
 import { MirrorSession } from "./MirrorSession.js"
 import type { PlacingPorts } from "./PlacingHost.js"
 import { loggedStream } from "./loggedStream.js"
+import { lastingIdOf } from "./sentDefinitions.js"
 
 export interface SpreadPorts {
   readonly locator: () => string
@@ -38,17 +39,15 @@ export interface SpreadPorts {
   readonly followAlarm: (listener: (reason: string | undefined) => void) => () => void
 }
 
-/** The mirrors of this node, and its transport to other nodes. */
-export interface NodeParts {
+export interface NodeParts extends NodeLinks {
   readonly mirrors: NodeMirrors
-  readonly transport: NodeTransportService
 }
 
 /** Messages of mirrors that take longer are still awaited by the later steps of the move. */
 const releasedMsMax = 500
 /** How long a planned move waits for the messages that the group has sent on. Its queues still serve meanwhile. */
 const sentMsMax = 2000
-/** How long its queues then pause for acknowledgements. A message that a consumer holds for longer is redelivered. */
+/** How long its queues then pause for the deliveries in flight, and for the acknowledgements of links that are not resumable. */
 const acknowledgedMsMax = 250
 
 export class GroupHosts extends VirtualHosts {
@@ -73,7 +72,9 @@ export class GroupHosts extends VirtualHosts {
       const { transport } = yield* ClusterContext
       const controller = Option.getOrUndefined(yield* Effect.serviceOption(Controller))
       if (transport === undefined || controller === undefined) return undefined
-      const group = yield* GroupQueues.make(active, metadata, transport, spread.dropped)
+      let made: GroupHosts | undefined
+      const ownQueue = (tenant: string, name: string, id: string): Queue | undefined => made?.unplacedQueue(tenant, name, id)
+      const group = yield* GroupQueues.make(active, metadata, transport, spread.dropped, node && { ...node, ownQueue })
       const { run, time } = group
       const stopAlarm = spread.followAlarm((reason) => group.server.setAlarm(reason))
       yield* Effect.addFinalizer(() => Effect.sync(stopAlarm))
@@ -95,6 +96,7 @@ export class GroupHosts extends VirtualHosts {
         node?.mirrors,
         held ?? new Map()
       )
+      made = hosts
       const open = (tenant: string, done: (host: HomeHost | undefined) => void): void => {
         if (hostGroupOf(metadata.image(), tenant) !== active.groupId) return done(undefined)
         run(Effect.map(hosts.open(tenant), (host) => done(host as HomeHost)))
@@ -115,6 +117,13 @@ export class GroupHosts extends VirtualHosts {
     if (to !== group.groupId)
       group.link(to).call({ is: "prepare", tenant, name }, waitMs, (answer) => done(answer?.isDone === true))
     else parts.run(Effect.map(Effect.isSuccess(parts.queues.prepare?.(tenant, name) ?? Effect.void), done))
+  }
+
+  /** A stored queue without an id of its own has had another id at the former home. */
+  private unplacedQueue(tenant: string, name: string, id: string): Queue | undefined {
+    const hosted = this.get(tenant)?.topology.hosted(name)
+    if (hosted === undefined || hosted.definition.placement !== undefined) return undefined
+    return hosted.id === id || lastingIdOf(hosted) === "" ? hosted.queue : undefined
   }
 
   /** Opens the virtual hosts that have mirrors, also if they have nothing stored. */

@@ -6,7 +6,7 @@ import { groupTime } from "@effectmq/messaging/groupTime"
 import { systemTime, type Time } from "@effectmq/messaging/Time"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { NodeTransportService } from "@effectmq/network/NodeTransport"
-import { QueueServer, type QueueServerPorts } from "@effectmq/queues/QueueServer"
+import { type ConsumerNodes, QueueServer, type QueueServerPorts } from "@effectmq/queues/QueueServer"
 import { queueLinkChannel } from "@effectmq/schemas/rpc/QueueLink"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import type { DefinitionChange } from "../../hosts/Definitions.js"
@@ -14,6 +14,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import { Definitions } from "../../Definitions.js"
 import { Queues, type QueuesService } from "../../Queues.js"
+import { consumerNodes, type NodeLinks } from "./consumerNodes.js"
 import { loggedStream } from "./loggedStream.js"
 import type { ReportDrop } from "../../messages/internal/DroppedMessages.js"
 import { QueueLinks, type QueueLinksParts, type Run } from "./QueueLinks.js"
@@ -56,12 +57,26 @@ export class GroupQueues extends QueueLinks {
     super(parts)
   }
 
-  static make(origin: ActiveGroup, metadata: MetadataService, transport: NodeTransportService, dropped: ReportDrop) {
+  static make(
+    origin: ActiveGroup,
+    metadata: MetadataService,
+    transport: NodeTransportService,
+    dropped: ReportDrop,
+    node?: NodeLinks & Pick<ConsumerNodes, "ownQueue">
+  ) {
     return Effect.gen(function* () {
       const queues = yield* Queues
       const time = yield* groupTime(systemTime)
       const run: Run = yield* FiberSet.makeRuntime<never>()
-      const server = new QueueServer(serverPorts(queues, time, run))
+      const { adoption } = queues
+      const nodes = node &&
+        adoption && {
+          ...consumerNodes({ origin, metadata, time, run }, node),
+          ownQueue: node.ownQueue,
+          whenSettled: adoption.whenSettled
+        }
+      const server = new QueueServer({ ...serverPorts(queues, time, run), nodes })
+      if (server.resumptions !== undefined) adoption?.wait(server.resumptions)
       yield* transport.accept(
         queueLinkChannel,
         loggedStream(run, (stream) => server.accept(stream))

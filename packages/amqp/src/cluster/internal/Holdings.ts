@@ -1,8 +1,6 @@
 /**
  * How a new home learns the transient objects of its virtual hosts: before it opens any, it asks every live broker what its mirrors hold.
  */
-import { versionHas } from "@effectmq/schemas/Features"
-import { canServe } from "@effectmq/metadata/core/Groups"
 import type { NodeLinkAcceptor, NodeTransportService } from "@effectmq/network/NodeTransport"
 import type { Time } from "@effectmq/queues/Time"
 import { Wire } from "@effectmq/queues/Wire"
@@ -13,7 +11,7 @@ import { runInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import type { Binding } from "../../exchanges/Binding.js"
 import { type HostedQueue, isKept } from "../../exchanges/Topology.js"
-import { loggedStream } from "./loggedStream.js"
+import { askNode, brokersWith } from "./askNode.js"
 import type { MirrorHost } from "./MirrorHost.js"
 import type { QueueLinks } from "./QueueLinks.js"
 import { lastingIdOf, toSent } from "./sentDefinitions.js"
@@ -27,10 +25,6 @@ export interface HeldMirror extends Extract<Holding, { readonly is: "mirror" }> 
 }
 
 type Answer = (request: HoldingsRequest) => Iterable<Holding | undefined>
-
-/** A node that is silent for this long gets no seats. */
-const silenceMsMax = 5000
-const checkMs = 100
 
 /** Yields undefined for each object that it skips, so that its caller can pause. `home` is the group of the queues without a placement. */
 export function* objectsOf({ numbersByOwner, topology }: MirrorHost, home: number): Generator<HeldObject | undefined> {
@@ -77,53 +71,22 @@ const add = (mirrors: Array<HeldMirror>, nodeId: number, holding: Holding | unde
   else if (holding?.is === "object") mirrors.at(-1)?.objects.push(holding)
 }
 
-/** An answer that is not complete counts as empty. */
-const ask = ({ metadata, run, time }: QueueLinks, nodes: NodeTransportService, node: NodeState, request: HoldingsRequest) =>
-  Effect.async<ReadonlyArray<HeldMirror>>((resume) => {
-    const { nodeId, rpcAddress: address = "" } = node
-    const mirrors: Array<HeldMirror> = []
-    let wire: Wire<HoldingsRequest, Holding> | undefined
-    let silenceMs = 0
-    let isDone = false
-    const finish = (held: ReadonlyArray<HeldMirror> = []): void => {
-      if (!isDone) resume(Effect.succeed(held))
-      isDone = true
-      wire?.close("the request has ended")
-    }
-    const check = (): void => {
-      silenceMs += checkMs
-      if (silenceMs > silenceMsMax || !canServe(metadata.image(), nodeId)) finish()
-      else if (!isDone) time.after(checkMs, check)
-    }
-    const control = (holding: Holding): void => {
-      silenceMs = 0
-      if (holding.is === "end") finish(mirrors)
-      else add(mirrors, nodeId, holding)
-    }
-    const accept = loggedStream(run, (stream) => {
-      wire = new Wire(stream, time, { control, closed: () => finish() }, Holding)
-      if (isDone) finish()
-      else wire.control(request)
-      return wire
-    })
-    run(
-      Effect.match(nodes.connect({ nodeId, address }, holdingsChannel, accept), {
-        onFailure: () => finish(),
-        onSuccess: () => {}
-      })
-    )
-    check()
-    return Effect.sync(() => finish())
-  })
+/** An answer that is not complete counts as empty, so its node gets no seats. */
+const ask = (group: QueueLinks, nodes: NodeTransportService, node: NodeState, request: HoldingsRequest) => {
+  const mirrors: Array<HeldMirror> = []
+  const take = (holding: Holding): boolean => {
+    add(mirrors, node.nodeId, holding)
+    return holding.is === "end"
+  }
+  const asked = askNode(group, nodes, node, { channel: holdingsChannel, request, schema: Holding, take })
+  return Effect.map(asked, (isComplete) => (isComplete ? mirrors : []))
+}
 
 /** Returns the mirrors of the group's virtual hosts by tenant. `own` answers for this node. */
 export const gatherHoldings = (group: QueueLinks, nodes: NodeTransportService, own: Answer) =>
   Effect.gen(function* () {
     const request = { is: "ask", group: group.groupId, epoch: group.epoch } as const
-    const image = group.metadata.image()
-    const others = [...image.nodesById.values()].filter(
-      ({ nodeId, version }) => nodeId !== nodes.nodeId && canServe(image, nodeId) && versionHas(version, "lasting-mirrors")
-    )
+    const others = brokersWith(group, nodes, "lasting-mirrors")
     const mirrors = (yield* Effect.forEach(others, (node) => ask(group, nodes, node, request), {
       concurrency: "unbounded"
     })).flat()

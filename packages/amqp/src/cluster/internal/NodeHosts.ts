@@ -23,6 +23,7 @@ import { openTopics } from "../../topics/SharedTopics.js"
 import { noTopics, VirtualHosts, type VirtualHostsParts } from "../../hosts/VirtualHosts.js"
 import { Controller } from "@effectmq/metadata/Controller"
 import { canMirror } from "./canSpread.js"
+import { serveConsumers } from "./consumerNodes.js"
 import { GroupHosts, type NodeParts, type SpreadPorts } from "./GroupHosts.js"
 import { serveHoldings } from "./Holdings.js"
 import { loggedStream } from "./loggedStream.js"
@@ -34,6 +35,7 @@ import { scopedTime } from "@effectmq/messaging/groupTime"
 import { systemTime } from "@effectmq/messaging/Time"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import { holdingsChannel } from "@effectmq/schemas/rpc/HostLink"
+import { consumersChannel } from "@effectmq/schemas/rpc/QueueLink"
 import { HomeHost } from "./HomeHost.js"
 import { PlacingHost } from "./PlacingHost.js"
 
@@ -190,8 +192,9 @@ export class NodeHosts extends VirtualHosts {
         const verdict = publishRules?.current.judge(topic)
         return verdict?.refusal === undefined ? verdict?.topic : undefined
       }
+      const links = new QueueLinks({ origin, metadata, transport: endpoint, pressure, time, run, dropped, areResumable: true })
       const mirrors = new NodeMirrors({
-        links: new QueueLinks({ origin, metadata, transport: endpoint, pressure, time, run, dropped }),
+        links,
         pressure: pressure.branch(),
         hostOf: (tenant, topics, make) =>
           this.hostOf(tenant, { ...noTopics, load: topics.load, share: topics.share.bind(topics), rewritten }, make, queues),
@@ -214,7 +217,8 @@ export class NodeHosts extends VirtualHosts {
           serveHoldings(time, (request) => mirrors.holdings(request))
         )
       )
-      return { mirrors, transport }
+      yield* transport.accept(consumersChannel, loggedStream(run, serveConsumers(links)))
+      return { links, mirrors, transport }
     })
   }
 

@@ -1,6 +1,7 @@
 /**
  * The links from a node, or from one shard group, to the queues of all groups.
  */
+import { randomUUID } from "node:crypto"
 import type { Time } from "@effectmq/messaging/Time"
 import { groupOf, isAlive, isOffline, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
 import { topicOf } from "@effectmq/metadata/core/Image"
@@ -13,7 +14,7 @@ import { Turns } from "@effectmq/queues/Turns"
 import type { WritePressure } from "@effectmq/queues/WritePressure"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
-import { queueLinkChannel } from "@effectmq/schemas/rpc/QueueLink"
+import { type ConsumersRequest, queueLinkChannel } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"
 import type { ReportDrop } from "../../messages/internal/DroppedMessages.js"
 import { loggedStream } from "./loggedStream.js"
@@ -29,6 +30,8 @@ export interface QueueLinksParts {
   readonly time: Time
   readonly run: Run
   readonly dropped: ReportDrop
+  /** Set for the links of a node. Those of a shard group end when that group moves, and so do their consumers. */
+  readonly areResumable?: boolean
 }
 
 const noStream: StreamFacts = {}
@@ -64,7 +67,7 @@ export class QueueLinks {
     const link = new QueueLink({
       turns: this.turns,
       pressure: this.parts.pressure.branch(),
-      hello: { name: group, epoch: this.epoch },
+      hello: { name: group, epoch: this.epoch, linkId: this.parts.areResumable === true ? randomUUID() : undefined },
       dropped: (queue) => this.dropped("the queue is out of reach or cannot store", queue),
       isMoving: this.watchMoves(group),
       connect: (accept, failed) => {
@@ -77,6 +80,11 @@ export class QueueLinks {
     this.linksByGroup.set(group, link)
     if (this.isStopped) link.stop()
     return link
+  }
+
+  /** As `QueueLink.ownerChanged`. */
+  ownerChanged({ epoch, group }: ConsumersRequest): boolean {
+    return this.linksByGroup.get(group)?.ownerChanged(epoch) === true
   }
 
   /** A new owner gets the usual patience to open its queues. */

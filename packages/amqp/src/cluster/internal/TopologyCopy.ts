@@ -144,6 +144,7 @@ export class TopologyCopy {
     const facts = ports.links.streamFacts(ports.tenant, name, sent)
     const Kind = definition.autoDelete && !definition.durable && sent.owner === undefined ? AutoDeleteProxy : RemoteQueue
     const queue = new Kind(declaration, sent.id, ports.links.link(sent.group), facts, undefined, ports.want)
+    if (definition.placement === undefined) queue.tenant = ports.tenant
     queue.hadConsumer = sent.hadConsumer === true
     if (queue instanceof AutoDeleteProxy) queue.consumed = ports.consumed
     const owner = sent.owner === undefined ? undefined : ports.ownerOf(sent.owner)

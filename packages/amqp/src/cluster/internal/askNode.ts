@@ -1,0 +1,69 @@
+/**
+ * Sends one request from the new owner of a shard group to another node, and collects the messages of the answer.
+ */
+import { canServe } from "@effectmq/metadata/core/Groups"
+import type { NodeTransportService } from "@effectmq/network/NodeTransport"
+import { Wire } from "@effectmq/queues/Wire"
+import { type Feature, versionHas } from "@effectmq/schemas/Features"
+import type { NodeState } from "@effectmq/schemas/metadata/Node"
+import * as Effect from "effect/Effect"
+import type * as Schema from "effect/Schema"
+import { loggedStream } from "./loggedStream.js"
+import type { QueueLinksParts } from "./QueueLinks.js"
+
+const silenceMsMax = 5000
+const checkMs = 100
+
+type Asker = Pick<QueueLinksParts, "metadata" | "run" | "time">
+
+export interface Question<Request, Answer> {
+  readonly channel: string
+  readonly request: Request
+  readonly schema: Schema.Schema<Answer>
+  /** Takes one message of the answer, and returns true for the last. */
+  take(answer: Answer): boolean
+}
+
+/** The running brokers, apart from this node, that know the feature. */
+export const brokersWith = ({ metadata }: Asker, { nodeId: ownId }: NodeTransportService, feature: Feature): Array<NodeState> => {
+  const image = metadata.image()
+  return [...image.nodesById.values()].filter(
+    ({ nodeId, version }) => nodeId !== ownId && canServe(image, nodeId) && versionHas(version, feature)
+  )
+}
+
+/** Succeeds with false if the answer is not complete, because the node is out of reach, is fenced, or is silent for too long. */
+export const askNode = <Request, Answer>(
+  { metadata, run, time }: Asker,
+  nodes: NodeTransportService,
+  { nodeId, rpcAddress: address = "" }: NodeState,
+  { channel, request, schema, take }: Question<Request, Answer>
+) =>
+  Effect.async<boolean>((resume) => {
+    let wire: Wire<Request, Answer> | undefined
+    let silenceMs = 0
+    let isDone = false
+    const finish = (isComplete = false): void => {
+      if (!isDone) resume(Effect.succeed(isComplete))
+      isDone = true
+      wire?.close("the request has ended")
+    }
+    const check = (): void => {
+      silenceMs += checkMs
+      if (silenceMs > silenceMsMax || !canServe(metadata.image(), nodeId)) finish()
+      else if (!isDone) time.after(checkMs, check)
+    }
+    const control = (answer: Answer): void => {
+      silenceMs = 0
+      if (take(answer)) finish(true)
+    }
+    const accept = loggedStream(run, (stream) => {
+      wire = new Wire(stream, time, { control, closed: () => finish() }, schema)
+      if (isDone) finish()
+      else wire.control(request)
+      return wire
+    })
+    run(Effect.match(nodes.connect({ nodeId, address }, channel, accept), { onFailure: () => finish(), onSuccess: () => {} }))
+    check()
+    return Effect.sync(() => finish())
+  })
