@@ -90,7 +90,9 @@ const versionByFeature = {
   /** A partition's leader gives its watermarks to a replica that serves consumers. */
   "follower-fetch": "0.9.0",
   /** The consumers of a node keep their deliveries and their position when a queue gets a new owner. */
-  "lasting-consumers": "0.10.0"
+  "lasting-consumers": "0.10.0",
+  /** A shard group gives a transferred message only to its shared subscription. */
+  "shared-transfers": "0.10.0"
 } as const
 
 export type Feature = keyof typeof versionByFeature

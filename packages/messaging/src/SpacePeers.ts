@@ -4,6 +4,7 @@
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { PeerMatches, Route } from "./core/RouteTable.js"
+import type { RemoteMembers } from "./internal/shared/RemoteMembers.js"
 import type { Message } from "./Message.js"
 import type { Acknowledger, PendingPublish } from "./Publish.js"
 import type { RemoteCursor } from "./retained/RetainedEntry.js"
@@ -46,6 +47,10 @@ export interface SpacePeers {
   readonly isAlone?: boolean
   /** undefined while this group stores all retained messages itself. */
   readonly retained?: RetainedOwners | undefined
+  /** Undefined until all nodes can transfer the messages of shared subscriptions. */
+  readonly sharedMembers?: RemoteMembers | undefined
+  /** Calls back once the other groups have the messages that were published so far, or are offline. */
+  whenForwarded?(callback: () => void): void
   /** Whether another group is behind in this group's log. */
   readonly readsAgain?: boolean
   /** A message with destinations has committed in the log. */

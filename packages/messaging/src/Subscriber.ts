@@ -87,6 +87,8 @@ export interface Subscriber {
   readonly crowdKey?: number | undefined
   /** A message that is not in the log (QoS 0, or a subscriber that is not durable). Without a `crowdKey`, it is called inside `publish`. */
   deliver(message: Message, match: Match): void
+  /** Releases the oldest messages of the shared subscription that wait in its queue. Returns how many those were. */
+  returnWaiting?(group: MessageGroup, countMax: number): number
   /** Called in place of `deliver` if the message has expired while it waited for a crowd. */
   dropExpired?(message: Message, match: Match): void
   /**

@@ -10,13 +10,11 @@ import * as Effect from "effect/Effect"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { countBacklog } from "./log/BacklogCount.js"
 import { noDestinations } from "./core/Destinations.js"
-import { ChosenRoutes } from "./core/ChosenRoutes.js"
 import { receivedRoute, type Route, type RouteTable } from "./core/RouteTable.js"
 import { type PublishRuleOptions, PublishRules } from "./core/PublishRules.js"
 import type { Delayed } from "./delayed/Delayed.js"
 import type { GroupStore } from "./shared/GroupStore.js"
 import type { Holder } from "./core/GroupRecords.js"
-import { DurableGroups } from "./shared/DurableGroups.js"
 import { isForPublisherItself } from "./core/Match.js"
 import { type BroadcastLimits, defaultBroadcastLimits } from "./internal/BufferLimits.js"
 import type { Crowd } from "./internal/Crowd.js"
@@ -25,6 +23,8 @@ import { LiveDeliveries, type Publication } from "./internal/LiveDeliveries.js"
 import { readersOf } from "./internal/logReaders.js"
 import { feedLimitsOf } from "./internal/feedLimitsOf.js"
 import { PartialRoute } from "./internal/PartialRoute.js"
+import { SharedSubscriptions } from "./internal/shared/SharedSubscriptions.js"
+import { isTransfer } from "./internal/shared/Transfer.js"
 import { PublishWrites } from "./internal/PublishWrites.js"
 import { type FeedLimits, type FeedQueues, type FeedReader, LogFeed } from "./log/LogFeed.js"
 import type { MessageLog } from "./log/MessageLog.js"
@@ -33,7 +33,7 @@ import type { Pipeline } from "./pipeline/Pipeline.js"
 import type { MessageEvent } from "./core/MessageEvent.js"
 import { PendingPublish, type Acknowledger } from "./Publish.js"
 import type { Retained } from "./retained/Retained.js"
-import { SharedGroup, type SharedStrategy } from "./shared/SharedGroup.js"
+import type { SharedGroup, SharedStrategy } from "./shared/SharedGroup.js"
 import { SpaceCounters } from "./SpaceCounters.js"
 import type { SpacePeers } from "./SpacePeers.js"
 import type { StreamReaders } from "./bound/StreamPartition.js"
@@ -70,7 +70,7 @@ const putOffMsMax = 60_000
 
 export class TenantSpace implements StreamReaders {
   readonly counters = new SpaceCounters()
-  private readonly groups: DurableGroups
+  readonly shared: SharedSubscriptions
   /** The tenant's subscribers in other shard groups; undefined on a node alone. */
   peers: SpacePeers | undefined = undefined
   /** For the wills of other shard groups' clients. */
@@ -93,7 +93,6 @@ export class TenantSpace implements StreamReaders {
   private readonly live: LiveDeliveries
   /** The snapshots of the messages that wait for storage, or for their turn in the log. */
   private readonly snapshots: CrowdSnapshots
-  private readonly chosenRoutes = new ChosenRoutes()
 
   constructor(
     readonly tenant: string,
@@ -105,17 +104,17 @@ export class TenantSpace implements StreamReaders {
     readonly groupStore: GroupStore,
     readonly time: Time,
     private options: TenantSpaceOptions,
-    private readonly random: () => number
+    random: () => number
   ) {
     this.feedLimits = feedLimitsOf(options)
     this.rules = new PublishRules(options)
     this.recordRules = PublishRules.ofRecords(options)
-    this.groups = new DurableGroups(this)
+    this.shared = new SharedSubscriptions(this, random)
     const limits = () => this.options.broadcast ?? defaultBroadcastLimits
     const pause: Streams["noteCongested"] = (publisher, queue) => streams.noteCongested(publisher, queue)
     this.snapshots = new CrowdSnapshots(routes, limits)
     this.live = new LiveDeliveries(log.crowdSlices, time, this.counters, pause, new CrowdSnapshots(routes, limits), limits)
-    log.readers = readersOf(this, this.live, (group, message) => this.dispatchToGroup(group, message))
+    log.readers = readersOf(this, this.live, (group, message) => this.shared.dispatch(group, message))
     this.writes = new PublishWrites(log, retained, streams, this)
   }
 
@@ -129,7 +128,7 @@ export class TenantSpace implements StreamReaders {
     this.recordRules = PublishRules.ofRecords(options)
     this.options = options
     Object.assign(this.feedLimits, feedLimitsOf(options))
-    this.groups.configure(options.sharedStrategy)
+    this.shared.durable.configure(options.sharedStrategy)
   }
 
   /** Where a publish to the topic goes, by the rules; undefined: nowhere. For protocols whose clients do not name topics of MQTT. */
@@ -161,8 +160,8 @@ export class TenantSpace implements StreamReaders {
   receive(message: Message, acknowledger?: Acknowledger, token = 0, isStoredOnly = false): number {
     const route = this.routes.routeWithCrowd(message.topic)
     const received = isStoredOnly ? { ...receivedRoute(route), live: [], crowd: route.crowd?.loggedOnly() } : receivedRoute(route)
-    if (message.shared === undefined || route.groups.length === 0) return this.take(message, received, acknowledger, token)
-    return this.take(message, this.chosenRoutes.of(message, received, route.groups, this.peers?.nodeId), acknowledger, token)
+    const chosen = message.shared === undefined ? received : this.shared.routeOf(message, route, received)
+    return this.take(message, chosen, acknowledger, token)
   }
 
   private take(message: Message, known: Route, acknowledger: Acknowledger | undefined, token: number): number {
@@ -176,7 +175,7 @@ export class TenantSpace implements StreamReaders {
     let matched = this.live.deliver(message, route, message.qos === 0)
     if (message.qos === 0 && !message.retain && route.streams.length === 0) {
       for (let index = 0; index < route.groups.length; index++) {
-        if (this.dispatchToGroup(route.groups[index] as SharedGroup, message)) matched++
+        if (this.shared.dispatch(route.groups[index] as SharedGroup, message)) matched++
       }
       if (route.peers !== undefined) {
         route.peers.pass(message)
@@ -210,33 +209,13 @@ export class TenantSpace implements StreamReaders {
     if (request.group === undefined) {
       return { subscription, replaced: this.routes.subscribe(subscriber, subscription) }
     }
-    let group = this.routes.group(request.filter, request.group)
-    if (group === undefined) {
-      group = new SharedGroup(request.group, request.filter, this.options.sharedStrategy, this.random, this.log, this.groupStore)
-      this.groups.add(group)
-      this.routes.addGroup(group)
-    }
-    const replaced = group.join(subscriber, subscription)
-    if (!replaced) this.routes.memberCountChanged(1)
-    this.routes.watcher?.grouped(group)
-    this.groups.feed(group)
-    return { subscription, replaced }
+    return { subscription, replaced: this.shared.join(subscriber, request.group, subscription) }
   }
 
   unsubscribe(subscriber: Subscriber, filter: string, groupName: string | undefined): boolean {
-    if (groupName === undefined) return this.routes.unsubscribe(subscriber, filter)
-    const group = this.routes.group(filter, groupName)
-    if (group?.leave(subscriber) !== true) return false
-    this.routes.memberCountChanged(-1)
-    this.routes.watcher?.grouped(group)
-    if (group.size === 0) {
-      this.routes.removeGroup(group)
-      this.groups.remove(group)
-    } else {
-      this.groups.feed(group)
-      group.pump()
-    }
-    return true
+    return groupName === undefined
+      ? this.routes.unsubscribe(subscriber, filter)
+      : this.shared.leave(subscriber, filter, groupName)
   }
 
   /** Calls back when what is published on any node from now on reaches the subscriptions of now, and no others. */
@@ -305,7 +284,7 @@ export class TenantSpace implements StreamReaders {
    * so that it waited for that to be written; `another's`: the group has given it to another since.
    */
   claim(group: SharedGroup, source: number, offset: number, holder: Holder): "known" | "unknown" | "another's" {
-    return this.groups.claim(group, source, offset, holder)
+    return this.shared.durable.claim(group, source, offset, holder)
   }
 
   /**
@@ -313,7 +292,7 @@ export class TenantSpace implements StreamReaders {
    * holder of a hand-out knows of it, or has ended; else it was never sent.
    */
   restored(originsInLog: ReadonlySet<string>, isBegun: (holder: Holder) => boolean): void {
-    this.groups.restore(isBegun)
+    this.shared.restore(isBegun)
     this.delayed.start((message, acknowledger) => this.publishDue(message, acknowledger), originsInLog)
     this.streams.start(this)
     if (!this.log.lacksReaders) countBacklog(this.routes, this.log, this.time)
@@ -325,7 +304,8 @@ export class TenantSpace implements StreamReaders {
    */
   get maintain(): Effect.Effect<void, StorageError> {
     return Effect.suspend(() => {
-      if (!this.groups.isRestored) return Effect.void
+      if (!this.shared.durable.isRestored) return Effect.void
+      this.shared.maintain()
       this.saveGroups()
       this.peers?.save()
       this.streams.save()
@@ -337,6 +317,7 @@ export class TenantSpace implements StreamReaders {
   /** Nothing more happens by itself; what is still to be known after a restart is written. */
   stop(): void {
     this.log.stop()
+    this.shared.stop()
     this.delayed.stop()
     this.streams.stop()
     this.saveGroups()
@@ -357,7 +338,7 @@ export class TenantSpace implements StreamReaders {
   }
 
   saveGroups(): void {
-    this.groups.save()
+    this.shared.durable.save()
   }
 
   /** A logged message has committed: durable subscribers get it. The log has given it to the crowd of its route already. */
@@ -372,7 +353,7 @@ export class TenantSpace implements StreamReaders {
     for (const group of groups) {
       const { feed } = group
       if (feed === undefined) continue
-      if (publish.fed?.includes(group) === true) feed.offer(publish, group)
+      if (publish.fed?.includes(group) === true) group.committed(publish)
       // It was given to a member when it was published: the group became durable, or of QoS 1, since.
       else if (feed.safePosition(publish.source) <= publish.offset) group.pass(publish.source, publish.offset, nobody)
     }
@@ -415,7 +396,7 @@ export class TenantSpace implements StreamReaders {
       acknowledger.deliverLater?.(token, () => {
         release?.()
         this.live.deliver(message, route, false)
-        for (const group of groups) this.dispatchToGroup(group, message)
+        for (const group of groups) this.shared.dispatch(group, message)
       })
     }
     return this.publishStored(message, route, counted, acknowledger, token, false)
@@ -463,7 +444,8 @@ export class TenantSpace implements StreamReaders {
         logged = true
         fed ??= []
         fed.push(group)
-      } else if (dispatches && this.dispatchToGroup(group, message)) {
+        group.uncommittedCount++
+      } else if (dispatches && this.shared.dispatch(group, message)) {
         matched++
       }
     }
@@ -474,9 +456,9 @@ export class TenantSpace implements StreamReaders {
       publish.onSettled = this.snapshots.release.bind(this.snapshots, this.snapshots.hold(route.crowd))
     if (message.qos > 0) this.live.hold(publish)
     publish.fed = fed
-    if (this.log.lacksReaders) publish.partialRoute = new PartialRoute(route)
+    if (this.log.lacksReaders && !isTransfer(message)) publish.partialRoute = new PartialRoute(route)
     publish.destinations = destinations
-    if (message.retain) this.peers?.retained?.noteLive(message)
+    if (message.retain && !isTransfer(message)) this.peers?.retained?.noteLive(message)
     if (logged) this.counters.logged++
     // The publisher is paused while its message waits behind another pass. The offset is set when its own pass begins.
     if (logged && route.crowd !== undefined && this.log.crowdSlices.pendingCount > 0)
@@ -486,14 +468,5 @@ export class TenantSpace implements StreamReaders {
     if (matched === 0) this.counters.unmatched++
     publish.done(undefined)
     return matched
-  }
-
-  private dispatchToGroup(group: SharedGroup, message: Message): boolean {
-    if (group.dispatch(message)) {
-      this.counters.deliveries++
-      return true
-    }
-    this.counters.sharedDropped++
-    return false
   }
 }

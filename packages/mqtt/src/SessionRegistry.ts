@@ -24,6 +24,7 @@ import { EndingSessions } from "./internal/EndingSessions.js"
 import { loseExclusive } from "./internal/loseExclusive.js"
 import type { OpenRequest } from "./internal/OpenRequest.js"
 import { Outages } from "./internal/Outages.js"
+import { PendingWills } from "./internal/PendingWills.js"
 import { RestorePeriod } from "./internal/RestorePeriod.js"
 import { type SessionSummary, summariesOf } from "./internal/SessionSummary.js"
 import { SessionTable } from "./internal/SessionTable.js"
@@ -60,12 +61,14 @@ export class SessionRegistry {
   /** Called when a session begins and when its end is durable, apart from those that are restored. */
   onSession: ((clientId: string, exists: boolean) => void) | undefined = undefined
   readonly ending: EndingSessions
+  readonly pendingWills: PendingWills
 
   constructor(
     private readonly context: SessionContext<Session>,
     private readonly restore = new RestorePeriod()
   ) {
     this.ending = new EndingSessions(context.space.time, (clientId) => this.reportEnd(clientId))
+    this.pendingWills = new PendingWills(context.space.time, (clientId) => this.reportEnd(clientId))
     context.space.log.holdSessions(() => this.values())
   }
 
@@ -117,8 +120,7 @@ export class SessionRegistry {
     const present = session !== undefined
     if (session === undefined) {
       const durable = request.expirySeconds > 0
-      this.lastIncarnation = Math.max(nowMs, this.lastIncarnation + 1)
-      const incarnation = this.lastIncarnation
+      const incarnation = (this.lastIncarnation = Math.max(nowMs, this.lastIncarnation + 1))
       session = new Session({ clientId, version: request.version, incarnation, createdAtMs: nowMs, durable }, this.context)
       this.sessionsByClientId.add(session)
       this.onSession?.(clientId, true)
@@ -164,9 +166,7 @@ export class SessionRegistry {
   closed(session: Session, client: SessionOutput, reason: DisconnectReason, keepWill: boolean, expirySeconds?: number): void {
     if (session.client !== client) return
     const nowMs = this.context.nowMs()
-    session.client = undefined
-    this.connected--
-    this.track(session)
+    this.disconnect(session)
     session.detach()
     session.disconnectedAtMs = nowMs
     session.clockShiftMs = this.clockShiftMs
@@ -174,10 +174,7 @@ export class SessionRegistry {
     // [MQTT-3.14.4-3]; and where the CONNECT has not been accepted there was none yet [MQTT-3.1.2-8].
     if (!keepWill || !client.accepted) this.dropWill(session)
     if (client.accepted) this.events.disconnected(session, reason)
-    if (session.expirySeconds === 0) {
-      this.end(session)
-      return
-    }
+    if (session.expirySeconds === 0) return this.end(session)
     if (session.will !== undefined) session.willDueMs = nowMs + session.will.delaySeconds * 1000
     this.context.journal.headerChanged(session)
     if (session.willDueMs !== 0 && session.willDueMs <= nowMs) this.publishWill(session)
@@ -346,9 +343,7 @@ export class SessionRegistry {
   /** Somebody has set the clock: sessions without a client, and their wills, have as much time left as before. */
   clockSet(byMs: number): void {
     this.clockShiftMs += byMs
-    const done = () => {
-      this.begunAtMs = Math.min(this.begunAtMs, this.context.nowMs())
-    }
+    const done = () => void (this.begunAtMs = Math.min(this.begunAtMs, this.context.nowMs()))
     changeEach(this.context, this.values(), (session) => this.followClock(session), done)
   }
 
@@ -365,6 +360,12 @@ export class SessionRegistry {
   whenWillsPublished(done: () => void): void {
     if (this.publishingCount === 0) done()
     else this.waiting.push(done)
+  }
+
+  private disconnect(session: Session): void {
+    session.client = undefined
+    this.connected--
+    this.track(session)
   }
 
   private track(session: Session): void {
@@ -411,9 +412,7 @@ export class SessionRegistry {
   private end(session: Session, isWillOverdue?: boolean): void {
     const { client } = session
     if (client !== undefined) {
-      session.client = undefined
-      this.connected--
-      this.track(session)
+      this.disconnect(session)
       if (client.accepted) this.events.disconnected(session, "kicked")
       client.end(ReasonCode.administrativeAction, "the session has ended")
     }
@@ -422,13 +421,14 @@ export class SessionRegistry {
     if (session.durable) this.persistent--
     session.end()
     if (session.durable) this.ending.add(session)
-    else this.reportEnd(session.clientId)
     if (session.will !== undefined) this.publishWill(session, isWillOverdue)
+    this.reportEnd(session.clientId)
   }
 
-  /** The owner of the client id must keep asking this group for as long as a crash could restore a session. */
+  /** The owner of the client id must keep asking this group for as long as a crash could restore a session, or a will is on its way. */
   private reportEnd(clientId: string): void {
-    if (!this.sessionsByClientId.has(clientId) && !this.ending.has(clientId)) this.onSession?.(clientId, false)
+    if (this.sessionsByClientId.has(clientId) || this.ending.has(clientId) || this.pendingWills.has(clientId)) return
+    this.onSession?.(clientId, false)
   }
 
   private arm(session: Session, nowMs = this.context.nowMs()): void {
@@ -461,8 +461,8 @@ export class SessionRegistry {
 
   private publish(owner: SessionPublisher, will: Will, origin: string | undefined, isOverdue: boolean, connection?: number) {
     this.publishingCount++
-    const waitedMs = this.restore.waitOf(isOverdue)
-    new WillPublication(this.context, owner, will, origin, () => this.published(), connection, waitedMs).publish()
+    const [waitedMs, arrived] = [this.restore.waitOf(isOverdue), this.pendingWills.add(owner.clientId)]
+    new WillPublication(this.context, owner, will, origin, () => this.published(), connection, waitedMs, arrived).publish()
   }
 
   private published(): void {

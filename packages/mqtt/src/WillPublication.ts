@@ -36,7 +36,9 @@ export class WillPublication implements Acknowledger {
     /** The broker has taken it over. */
     private readonly done: () => void = () => {},
     readonly willConnection: number | undefined = undefined,
-    readonly waitedMs: () => number = () => 0
+    readonly waitedMs: () => number = () => 0,
+    /** Called after `done`, when no later message can overtake it. */
+    private readonly arrived: () => void = () => {}
   ) {}
 
   publish(pipeline = this.context.pipeline): void {
@@ -69,8 +71,21 @@ export class WillPublication implements Acknowledger {
   private over(deliver: (() => void) | undefined): void {
     if (this.isOver) return
     this.isOver = true
-    if (this.origin !== undefined) this.context.journal.willChanged(this.owner.clientId, this.origin, undefined, deliver)
+    const delivered = (): void => {
+      deliver?.()
+      this.whenForwarded()
+    }
+    if (this.origin !== undefined)
+      this.context.journal.willChanged(this.owner.clientId, this.origin, undefined, deliver && delivered)
     this.done()
+    if (deliver === undefined) this.whenForwarded()
+  }
+
+  /** Nothing else waits for the other shard groups at QoS 0. */
+  private whenForwarded(): void {
+    const { peers } = this.context.space
+    if (this.will.qos === 0 && peers?.whenForwarded !== undefined) peers.whenForwarded(this.arrived)
+    else this.arrived()
   }
 
   deliverLater(_token: number, deliver: () => void): void {
@@ -82,7 +97,7 @@ export class WillPublication implements Acknowledger {
     if (will.qos === 0) return
     if (origin === undefined) {
       this.done()
-      return
+      return this.arrived()
     }
     // In the log it has reached whoever must get it once: what else failed is not worth doing that again.
     const isLogged = source >= 0 && will.qos === 2
@@ -90,8 +105,8 @@ export class WillPublication implements Acknowledger {
       context.space.time.after(retryMs, () => this.publish())
       return
     }
-    this.over(isLogged ? undefined : deliver)
     if (isLogged) deliver?.()
+    this.over(isLogged ? undefined : deliver)
   }
 }
 

@@ -192,6 +192,11 @@ const changesByName = {
     level: 11,
     description: "Nodes can no longer go back to release 0.9.0, except with a backup from before the level was raised."
   },
+  "shared-backlogs": {
+    level: 11,
+    description:
+      "In a cluster, the stored backlog of an MQTT shared subscription goes to its members on other nodes. If one member has a persistent session, the messages for all members are stored."
+  },
   "aws-variables": {
     level: 11,
     description:

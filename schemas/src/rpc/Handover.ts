@@ -36,7 +36,9 @@ export const CarriedSession = Schema.Struct({
       batch: Text,
       qos: Schema.Literal(0, 1, 2),
       retain: Schema.Boolean,
-      subscriptionIds: Schema.optional(Schema.Array(Int))
+      subscriptionIds: Schema.optional(Schema.Array(Int)),
+      /** The name and the filter of the shared subscription that it belongs to. Since 0.10.0. */
+      group: Schema.optional(Schema.Tuple(Text, Text))
     })
   ),
   /** For a session that is not stored: the records that it would have in `__sessions`, in base64. */

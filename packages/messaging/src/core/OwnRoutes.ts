@@ -8,7 +8,7 @@ import type { RouteChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { groupKey } from "./GroupNodes.js"
 import { LargeMap } from "@effectmq/schemas/LargeMap"
 
-/** Of a filter: 0 nobody wants it, else the sum of these. Of a shared group besides four times its members that are connected. */
+/** Of a filter: 0 nobody wants it, else the sum of these. A shared group adds four times its connected members, and is not live while they are stalled. */
 export const liveKind = 1
 export const storedKind = 2
 export const membersOf = (kinds: number): number => kinds >> 2
@@ -25,10 +25,11 @@ export interface ToldGroup {
   readonly size: number
   readonly durable: boolean
   readonly onlineCount: number
+  readonly isStalled?: boolean
 }
 
-const kindsOfGroup = ({ size, durable, onlineCount }: ToldGroup): number =>
-  size === 0 ? 0 : (onlineCount > 0 ? liveKind : 0) + (durable ? storedKind : 0) + 4 * onlineCount
+const kindsOfGroup = ({ size, durable, isStalled, onlineCount }: ToldGroup): number =>
+  size === 0 ? 0 : (onlineCount > 0 && isStalled !== true ? liveKind : 0) + (durable ? storedKind : 0) + 4 * onlineCount
 
 interface Counts {
   live: number

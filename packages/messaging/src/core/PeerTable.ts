@@ -91,6 +91,11 @@ export class PeerTable {
     if (this.sharedByFilter.size > 0) this.sharedByFilter.match(topic, (byKey) => byKey.forEach(visit))
   }
 
+  /** `key` is the subscription's `groupKey`. */
+  shared(key: string): SharedInterest | undefined {
+    return this.sharedByFilter.get(key.slice(key.indexOf("/") + 1))?.get(key)
+  }
+
   /** Whether a client of another group than `groupId` has the filter to itself. */
   isExclusive(filter: string, groupId: number): boolean {
     return listOf(this.filters.get(exclusivePrefix + filter)).some((one) => one.source.groupId !== groupId && kindsOf(one) !== 0)

@@ -4,7 +4,7 @@
  */
 import { groupsFor } from "../core/ChosenRoutes.js"
 import { isForPublisherItself } from "../core/Match.js"
-import type { RouteTable } from "../core/RouteTable.js"
+import { emptyRoute, type RouteTable } from "../core/RouteTable.js"
 import type { LogReaders, MessageLog } from "../log/MessageLog.js"
 import type { Message } from "../Message.js"
 import type { SharedGroup } from "../shared/SharedGroup.js"
@@ -12,6 +12,7 @@ import type { SpacePeers } from "../SpacePeers.js"
 import type { LogEntry, Match } from "../Subscriber.js"
 import { deliverIfDue } from "./CrowdPass.js"
 import type { LiveDeliveries } from "./LiveDeliveries.js"
+import { isTransfer } from "./shared/Transfer.js"
 
 interface Space {
   readonly routes: RouteTable
@@ -46,9 +47,9 @@ export const readersOf = (
       const route = routes.routeWithCrowd(message.topic)
       space.peers?.readAgain?.(entry, route)
       if (message.destinations?.isCopy === true) return
-      for (const match of route.logged) if (match.subscriber.readsAgain !== false) deliver(entry, match)
-      if (route.crowd !== undefined)
-        for (const member of log.replay(source).crowdMembers()) deliver(entry, route.crowd.matchOf(member))
+      const { crowd, logged } = isTransfer(message) ? emptyRoute : route
+      for (const match of logged) if (match.subscriber.readsAgain !== false) deliver(entry, match)
+      if (crowd !== undefined) for (const member of log.replay(source).crowdMembers()) deliver(entry, crowd.matchOf(member))
       for (const group of groupsFor(message, route.groups, space.peers?.nodeId)) group.feed?.offer(entry, group)
     },
 

@@ -34,5 +34,19 @@ const tellOfBuffers = ({ counters, tenant, time }: TenantSpace): Effect.Effect<v
     )
   )
 
+const reportIntervalMs = 60_000
+const reportsBySpace = new WeakMap<TenantSpace, { readonly count: number; readonly atMs: number }>()
+
+const tellOfShared = (space: TenantSpace): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    const { counters, tenant, time } = space
+    const last = reportsBySpace.get(space)
+    const count = counters.sharedDropped - (last?.count ?? 0)
+    if (count === 0 || (last !== undefined && Math.abs(time.nowMs() - last.atMs) < reportIntervalMs)) return Effect.void
+    reportsBySpace.set(space, { count: counters.sharedDropped, atMs: time.nowMs() })
+    const text = "messages of shared subscriptions were dropped, because no member could take them"
+    return Effect.annotateLogs(Effect.logWarning(text), { tenant, count })
+  })
+
 export const tellOfRefusals = (space: TenantSpace): Effect.Effect<void> =>
-  Effect.all([tellOfRetained(space), tellOfRemovals(space), tellOfBuffers(space)], { discard: true })
+  Effect.all([tellOfRetained(space), tellOfRemovals(space), tellOfBuffers(space), tellOfShared(space)], { discard: true })

@@ -5,6 +5,7 @@
 import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
 import { isForPublisherItself } from "../core/Match.js"
 import type { RouteTable } from "../core/RouteTable.js"
+import { isTransfer } from "../internal/shared/Transfer.js"
 import { CrowdPass, deliverIfDue } from "../internal/CrowdPass.js"
 import type { MessageLog, ReadCallback } from "./MessageLog.js"
 import type { LogEntry, Match } from "../Subscriber.js"
@@ -55,7 +56,9 @@ export const countBacklog = (routes: RouteTable, log: MessageLog, time: Time): v
   const countFrom = (source: number, from: number, until: number, isGapless = true, isDense = false): void => {
     if (from >= until) return
     const countPiece: ReadCallback = (entries, nextOffset) => {
-      const wanted = entries.filter(({ message, offset }) => offset < until && message.destinations?.isCopy !== true)
+      const wanted = entries.filter(
+        ({ message, offset }) => offset < until && message.destinations?.isCopy !== true && !isTransfer(message)
+      )
       count(wanted, 0, 0, (counted) => {
         // Feeds pass over what was counted. A read that makes no progress leaves an offset out, so they must read from there on.
         if (isGapless) log.counts[source] = { reached: Math.min(until, nextOffset), until }

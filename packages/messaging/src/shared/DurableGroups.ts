@@ -1,7 +1,8 @@
 /**
  * The shared groups of a tenant, and the feeds of those whose members' sessions outlive their connections.
  */
-import { type Holder, placeKey } from "../core/GroupRecords.js"
+import { type GroupPlace, type Holder, placeKey } from "../core/GroupRecords.js"
+import { isTransferHolder } from "../internal/shared/GroupOverflow.js"
 import type { GroupStore } from "./GroupStore.js"
 import type { FeedReader, LogFeed } from "../log/LogFeed.js"
 import type { MessageLog } from "../log/MessageLog.js"
@@ -24,6 +25,10 @@ export class DurableGroups {
 
   configure(strategy: SharedStrategy): void {
     for (const group of this.groups) group.strategy = strategy
+  }
+
+  values(): Iterable<SharedGroup> {
+    return this.groups
   }
 
   add(group: SharedGroup): void {
@@ -77,15 +82,21 @@ export class DurableGroups {
     const stored = this.space.groupStore.stored(group)
     const positions = stored?.positions ?? group.since
     const unheld: Array<{ readonly source: number; readonly offset: number }> = []
+    const transfers: Array<GroupPlace> = []
     for (const { source, offset, holder } of stored?.placesByKey.values() ?? []) {
       if (group.isClaimed(source, offset)) continue
       const isRead = offset < (positions[source] ?? 0)
-      if (holder === undefined || !isBegun(holder)) {
+      if (holder !== undefined && isTransferHolder(holder)) {
+        transfers.push({ source, offset, holder })
+        if (isRead) group.claim(source, offset, holder)
+        else group.pass(source, offset, holder)
+      } else if (holder === undefined || !isBegun(holder)) {
         if (isRead) unheld.push({ source, offset })
       } else if (!isRead) {
         group.pass(source, offset, holder)
       }
     }
+    if (transfers.length > 0) group.overflow?.resolve(transfers)
     this.begin(group, positions)
     group.recover(unheld)
   }

@@ -108,6 +108,14 @@ export class GroupStore implements HandOutJournal, ChangedState<Written> {
     return loaded?.positions === undefined ? undefined : { positions: loaded.positions, placesByKey: loaded.placesByKey }
   }
 
+  /** The groups that were stored before the start. */
+  storedNames(): ReadonlyArray<{ readonly name: string; readonly filter: string }> {
+    return [...this.loadedByKey].flatMap(([key, { positions }]) => {
+      const [name, filter] = key.split("\u0000")
+      return positions === undefined ? [] : { name, filter }
+    })
+  }
+
   /** The groups that go on from before the start are kept: what is stored of others goes. */
   started(): void {
     for (const [key, { numbers }] of this.loadedByKey) {

@@ -6,7 +6,7 @@
  *   *outstanding* until a member settled them. What is released by a member that left goes to another before anything newer.
  * - A message that has *begun* to go to a member at QoS 2 goes to nobody else [MQTT-4.8.2-4], [MQTT-4.8.2-5]; it leaves when the
  *   journal says that a restart knows that. Only a member whose session ends may give it back, before it has left.
- * - QoS 0 messages, and all messages of a group that is not durable, are given to a connected member at once, or dropped.
+ * - QoS 0 messages, and all messages of a group that is not durable, are given to a connected member at once, or to the `overflow`.
  */
 import type { Message, QoS } from "../Message.js"
 import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "../Subscriber.js"
@@ -34,12 +34,37 @@ export interface GroupLog {
 /** Gives it what the log has for it. */
 export interface GroupFeed {
   readonly isAboard: boolean
+  /** The group has been given everything that has committed. */
+  readonly isCurrent?: boolean
+  readonly waitingCount?: number
   /** The next message of a source, as it has committed. */
   offer(entry: LogEntry, group: SharedGroup): void
   /** Everything before it has been given. */
   safePosition(source: number): number
   pump(): void
   detach(): void
+}
+
+/** Takes the messages that the members in this shard group cannot take. */
+export interface Overflow {
+  /** How many logged messages it takes now. */
+  readonly capacity: number
+  /** The members are connected, but have had no capacity for a while. */
+  readonly isStalled: boolean
+  /** It is taking messages back from the members' queues. */
+  readonly isShedding: boolean
+  /** It is still finding out which messages it had transferred before a restart. */
+  readonly isResolving: boolean
+  /** It settles or releases the message later. */
+  transfer(entry: LogEntry): void
+  resolve(places: ReadonlyArray<GroupPlace>): void
+  /** For a message that is in no log. Returns false if it is dropped. */
+  passOn(message: Message): boolean
+  /** The member was given a message beyond its capacity. */
+  overfilled(member: Subscriber): void
+  left(member: Subscriber): void
+  /** The backlog or the members' capacity may have changed. */
+  look(): void
 }
 
 export class SharedGroup implements MessageGroup {
@@ -64,8 +89,11 @@ export class SharedGroup implements MessageGroup {
   feed: GroupFeed | undefined
   /** True from when a durable member joins until the last member leaves. */
   durable = false
-  /** The highest QoS granted to a member. */
+  /** The highest QoS granted to a member. Without members it is 2, because those of other shard groups may have any. */
   qos: QoS = 0
+  overflow: Overflow | undefined
+  /** Messages for its feed whose append has not committed yet. */
+  uncommittedCount = 0
 
   constructor(
     readonly name: string,
@@ -93,10 +121,36 @@ export class SharedGroup implements MessageGroup {
     return this.members.onlineCount
   }
 
-  /** The capacity of the next member that has any. The group may take more than that. */
+  /** How many logged messages it takes now. It may take more than that. */
   get capacity(): number {
-    const index = this.fetchingCount > 0 ? -1 : this.members.find(this.next)
+    const { overflow } = this
+    if (this.fetchingCount > 0 || overflow?.isResolving === true) return 0
+    return this.memberCapacity || (overflow?.capacity ?? 0)
+  }
+
+  /** The capacity of the next member that has any. */
+  get memberCapacity(): number {
+    const index = this.members.find(this.next)
     return index === -1 ? 0 : this.members.matches[index].subscriber.capacity
+  }
+
+  get isStalled(): boolean {
+    return this.overflow?.isStalled === true
+  }
+
+  /** The logged messages that wait for a member, as far as they have been counted. */
+  get waitingCount(): number {
+    return this.returned.reduce((count, { length }) => count + length, this.feed?.waitingCount ?? 0)
+  }
+
+  get hasLoggedBacklog(): boolean {
+    return this.feed !== undefined && (this.feed.isCurrent === false || this.returned.some(({ length }) => length > 0))
+  }
+
+  /** Whether every message for it has been settled. */
+  get isDrained(): boolean {
+    const isBusy = this.uncommittedCount > 0 || this.hasLoggedBacklog || this.overflow?.isResolving === true
+    return !isBusy && this.ledgers.every(({ outstandingCount }) => outstandingCount === 0)
   }
 
   get clientIds(): ReadonlyArray<string> {
@@ -111,7 +165,7 @@ export class SharedGroup implements MessageGroup {
   /** Looks again at what its members come to: one joined or left. */
   refresh(): void {
     this.durable ||= this.members.hasDurable
-    this.qos = this.members.highestQos
+    this.qos = this.size === 0 ? 2 : this.members.highestQos
   }
 
   /** Adds a member or replaces its subscription; answers whether it was one. */
@@ -125,7 +179,10 @@ export class SharedGroup implements MessageGroup {
   /** Answers whether it was a member. What it holds it releases itself. */
   leave(subscriber: Subscriber): boolean {
     if (this.sticky === subscriber) this.sticky = undefined
-    return this.members.delete(subscriber)
+    this.overflow?.left(subscriber)
+    const wasMember = this.members.delete(subscriber)
+    if (this.size === 0) this.refresh()
+    return wasMember
   }
 
   /** See `Subscriber.announcesOnline`. */
@@ -137,16 +194,27 @@ export class SharedGroup implements MessageGroup {
   dispatch(message: Message): boolean {
     const member = this.pick(message)
     if (member === undefined) return false
-    member.subscriber.deliver(message, member)
+    const { subscriber } = member
+    if (subscriber.capacity === 0) this.overflow?.overfilled(subscriber)
+    subscriber.deliver(message, member)
     return true
   }
 
-  /** Gives a logged message to one member with capacity; it is outstanding until settled. */
+  /** A message that was counted in `uncommittedCount` has committed. */
+  committed(entry: LogEntry): void {
+    this.uncommittedCount--
+    this.feed?.offer(entry, this)
+    this.overflow?.look()
+  }
+
+  /** Gives a logged message to one member with capacity, or else to the overflow; it is outstanding until settled. */
   accept(entry: LogEntry): void {
     const { source, offset } = entry
     if (this.passes(source, offset)) return
-    const member = this.pick(entry.message)
+    const { overflow } = this
     this.ledgers[source]?.hold(offset)
+    if (overflow !== undefined && overflow.capacity > 0 && this.memberCapacity === 0) return overflow.transfer(entry)
+    const member = this.pick(entry.message)
     if (member === undefined) this.giveBack(entry)
     else member.subscriber.deliverLogged(entry, member)
   }
@@ -194,7 +262,14 @@ export class SharedGroup implements MessageGroup {
 
   /** The same for a message that is not in the log; false where there is nobody left to take it. */
   releaseLive(message: Message): boolean {
-    return this.dispatch(message)
+    const { overflow } = this
+    return (overflow?.isShedding !== true && this.dispatch(message)) || overflow?.passOn(message) === true
+  }
+
+  /** A hand-out from before a restart has not happened, so the message is given out again. */
+  takeBack(source: number, offset: number): void {
+    if (this.isClaimed(source, offset)) this.release(source, offset)
+    else this.begun[source]?.delete(offset)
   }
 
   /** A restored session holds the message in flight: it is outstanding there. */
@@ -269,6 +344,7 @@ export class SharedGroup implements MessageGroup {
       while (returned.length > 0 && this.capacity > 0) this.accept(returned.shift() as LogEntry)
     }
     this.feed?.pump()
+    this.overflow?.look()
   }
 
   private pick(message: Message): Match | undefined {

@@ -90,10 +90,14 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
           registry?.get(word.clientId)?.client?.handleWaitingInput?.()
           registry?.clientCame(word.clientId, word.isClean)
           const found: Found = { seenAtMs: registry?.leave(word.clientId, word.isClean) ?? 0 }
-          if (registry === undefined || !word.isClean) return answer(found)
-          return registry.ending.whenDurable(word.clientId, (isDurable) =>
-            answer(isDurable ? found : { ...found, isEnding: true })
-          )
+          if (registry === undefined) return answer(found)
+          let [openCount, isEnding] = [word.isClean ? 2 : 1, false]
+          const ended = (isDone: boolean): void => {
+            isEnding ||= !isDone
+            if (--openCount === 0) answer(isEnding ? { ...found, isEnding } : found)
+          }
+          if (word.isClean) registry.ending.whenDurable(word.clientId, ended)
+          return registry.pendingWills.whenPublished(word.clientId, ended)
         }
         case "look": {
           const found: Found = { seenAtMs: parts.registry(word.tenant)?.seenAtMs(word.clientId, true) ?? 0 }

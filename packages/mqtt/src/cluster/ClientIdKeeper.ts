@@ -7,6 +7,7 @@
  *   neither answers nor goes offline within `silentMsMax` is passed over, and its sessions are compared when it is back.
  * - A grant is uncertain if no group has the wanted session while a group is offline. The claimant's metadata may not show that outage.
  * - A clean start goes to the group that could not store the end of the old session in time. That group admits the client only once it has.
+ * - So does a client whose old will has not reached its subscribers in time, because messages from one group keep their order.
  * - A claim that is not settled ends after `claimMsMax`.
  */
 import { groupIdOf } from "@effectmq/messaging/BrokerNodes"

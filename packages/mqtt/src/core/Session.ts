@@ -15,7 +15,7 @@ import type { Message, QoS } from "@effectmq/messaging/Message"
 import type { LogHolder } from "@effectmq/messaging/log/MessageLog"
 import type { RetainedRange } from "@effectmq/messaging/retained/RetainedReplay"
 import type { SharedGroup } from "@effectmq/messaging/shared/SharedGroup"
-import type { LogEntry, Match, Subscriber, Subscription } from "@effectmq/messaging/Subscriber"
+import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "@effectmq/messaging/Subscriber"
 import type { ProtocolVersion, Will } from "../codec/Packets.js"
 import { Delivery, type Gate } from "./Delivery.js"
 import { InboundQos2 } from "./InboundQos2.js"
@@ -24,6 +24,7 @@ import { Outbound } from "./Outbound.js"
 import { bitOfCause, drop } from "./Outcomes.js"
 import type { DropCounter, QueueLimit, Receiver } from "./Receiver.js"
 import { Replay, type ReplayStart } from "./Replay.js"
+import { returnWaiting } from "../internal/returnWaiting.js"
 import { droppingMax, type SessionContext, type SessionOutput } from "./SessionPorts.js"
 import { inflightOf, isOvertaken, positionsOf, replaysOf } from "./SessionProgress.js"
 import type { SessionIdentity, StoredHeader, StoredProgress, StoredSubscription } from "./SessionRecords.js"
@@ -192,11 +193,11 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   /** An acknowledgement made room. */
   roomAgain(): void {
     this.outbound.pump()
-    this.pumpGroups()
+    if (this.groups !== undefined) for (const group of this.groups) group.pump()
   }
 
-  private pumpGroups(): void {
-    if (this.groups !== undefined) for (const group of this.groups) group.pump()
+  returnWaiting(group: MessageGroup, countMax: number): number {
+    return returnWaiting(this.outbound, group, countMax)
   }
 
   // --- subscriptions
@@ -394,10 +395,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   }
 
   openGates(gates: ReadonlyArray<Gate>): void {
-    for (const gate of gates) {
-      if (gate instanceof Delivery) this.outbound.durable(gate)
-      else gate()
-    }
+    for (const gate of gates) gate instanceof Delivery ? this.outbound.durable(gate) : gate()
   }
 
   /** Nothing of the session can be written for now: its client is told, what waits goes on waiting. */

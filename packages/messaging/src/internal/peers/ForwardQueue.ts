@@ -17,6 +17,8 @@ interface Contents {
   waiting: Array<OpenPublish>
   /** Those of `waiting` that are for stored subscriptions. The other group's log will hold their only copy. */
   stored: Array<OpenPublish>
+  /** The messages of the other publishes that have choices for shared subscriptions. */
+  shared: Array<Message>
 }
 
 interface Batch extends Contents {
@@ -42,6 +44,9 @@ export class ForwardQueue {
   private readonly frames = new Fifo<Frame>()
   /** How many of the frames were sent on the current link. */
   private sentCount = 0
+  /** The number of the last message that was sent on any link. */
+  private sentUpTo = 0
+  private readonly waiters = new Fifo<{ readonly number: number; readonly callback: () => void }>()
   /** The number of the last message that is in a frame. */
   newest = 0
   acknowledgedUpTo = 0
@@ -52,13 +57,21 @@ export class ForwardQueue {
 
   /** `publish` is given if the publisher waits for the other group. */
   append(tenant: number, message: Message, publish: OpenPublish | undefined, isStored = false): void {
-    const batch = (this.batches[tenant] ??= { tenant, builder: new ForwardFrameBuilder(), waiting: [], stored: [], last: 0 })
+    const batch = (this.batches[tenant] ??= {
+      tenant,
+      builder: new ForwardFrameBuilder(),
+      waiting: [],
+      stored: [],
+      shared: [],
+      last: 0
+    })
     if (batch.builder.count === 0) this.begun.push(batch)
     batch.builder.append(message)
     if (publish !== undefined) {
       publish.waiting++
       batch.waiting.push(publish)
       if (isStored) batch.stored.push(publish)
+      else if (message.shared !== undefined) batch.shared.push(message)
     }
     if (batch.builder.sizeBytes >= frameBytesMax) this.finish(batch)
   }
@@ -71,7 +84,8 @@ export class ForwardQueue {
       for (const batch of begun) this.finish(batch)
     }
     while (link !== undefined && this.sentCount < this.frames.size && !link.saturated) {
-      const { bytes } = this.frames.at(this.sentCount++) as Frame
+      const { bytes, last } = this.frames.at(this.sentCount++) as Frame
+      this.sentUpTo = Math.max(this.sentUpTo, last)
       link.send(this.isLegacy ? toRecordBatch(bytes) : bytes)
     }
   }
@@ -85,6 +99,14 @@ export class ForwardQueue {
       this.sizeBytes -= frame.bytes.length
       for (const publish of frame.waiting) publish.done(undefined)
     }
+    while ((this.waiters.peek()?.number ?? Number.POSITIVE_INFINITY) <= number) this.waiters.shift()?.callback()
+  }
+
+  /** Calls back once the other group has the tenant's messages so far, or the queue is dropped. */
+  whenAcknowledged(tenant: number, callback: () => void): void {
+    if (this.isIdle(tenant)) return callback()
+    this.flush(undefined)
+    this.waiters.push({ number: this.newest, callback })
   }
 
   /** There is a new link, on which the messages after the number are sent again. */
@@ -97,6 +119,20 @@ export class ForwardQueue {
   takeStored(take: (tenant: number, publish: OpenPublish) => void): void {
     this.flush(undefined)
     for (const frame of this.frames.values()) for (const publish of frame.stored.splice(0)) take(frame.tenant, publish)
+  }
+
+  /** Before a `drop`: the messages that can go to other members. One of QoS 2 cannot if the other group may have delivered it. */
+  takeShared(): { readonly shared: ReadonlyArray<readonly [tenant: number, message: Message]>; readonly dropped: number } {
+    const shared: Array<readonly [number, Message]> = []
+    let dropped = 0
+    this.flush(undefined)
+    for (const frame of this.frames.values()) {
+      for (const message of frame.shared) {
+        if (message.qos < 2 || frame.last > this.sentUpTo) shared.push([frame.tenant, message])
+        else dropped++
+      }
+    }
+    return { shared, dropped }
   }
 
   /** Whether the other group has acknowledged all messages of the tenant. */
@@ -120,15 +156,16 @@ export class ForwardQueue {
   }
 
   private finish(batch: Batch): void {
-    const { builder, stored, tenant, waiting } = batch
+    const { builder, shared, stored, tenant, waiting } = batch
     const { count } = builder
     if (count === 0) return
     batch.waiting = []
     batch.stored = []
+    batch.shared = []
     const bytes = builder.finish(tenant, this.newest + 1)
     this.newest += count
     batch.last = this.newest
-    this.frames.push({ tenant, waiting, stored, last: this.newest, count, bytes })
+    this.frames.push({ tenant, waiting, stored, shared, last: this.newest, count, bytes })
     this.sizeBytes += bytes.length
   }
 }

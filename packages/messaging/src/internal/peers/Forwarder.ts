@@ -22,6 +22,7 @@ import type { LogHolder, MessageLog } from "../../log/MessageLog.js"
 import { appendMessage } from "../../MessageRecord.js"
 import type { LogEntry, OpenPublish } from "../../Subscriber.js"
 import type { ReachedLimits } from "../ReachedLimits.js"
+import { hasTransferOrigin } from "../shared/Transfer.js"
 import { encodeOffsets } from "./PeerMessages.js"
 import type { PeerGroup, TenantMessages } from "./PeerGroup.js"
 
@@ -70,7 +71,8 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
     private readonly index: number,
     private readonly log: MessageLog,
     positions: ReadonlyArray<number>,
-    private readonly reachedLimits: ReachedLimits
+    private readonly reachedLimits: ReachedLimits,
+    private readonly shared?: { takeBack(message: Message, lostGroupId: number): void }
   ) {
     this.sources = positions.map((_, source) => ({
       builder: new RecordBatchBuilder(),
@@ -87,7 +89,7 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
   /** For clients without a stored session. `publish` is given if the publisher waits. Messages wait while the group moves. */
   send(message: Message, publish: OpenPublish | undefined): void {
     const { group } = this
-    if (!group.hasLiveSubscribers) return
+    if (!group.hasLiveSubscribers) return this.takeBack(message)
     const isDroppable = publish === undefined && !message.retain
     const hasRoom = isDroppable ? group.hasRoomForQos0 : group.hasRoom
     if (hasRoom && message.sizeBytes <= messageBytesMax) {
@@ -130,12 +132,22 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
       if (source < 0) this.uncommittedCopies--
       publish.done(error)
     }
-    const copy = new PendingPublish(message.withoutOrigin(), emptyRoute, 1, { acknowledged }, 0)
+    const copy = new PendingPublish(
+      hasTransferOrigin(message) ? message : message.withoutOrigin(),
+      emptyRoute,
+      1,
+      { acknowledged },
+      0
+    )
     copy.destinations = copyFor(this.group.groupId)
     copy.waiting = 1
     publish.waiting++
     this.uncommittedCopies++
     this.log.append(topicHash(message.topic) % this.sources.length, copy)
+  }
+
+  takeBack(message: Message): void {
+    this.shared?.takeBack(message, this.group.groupId)
   }
 
   useLog(): void {

@@ -29,7 +29,9 @@ export class OfflineFilters {
     private readonly space: TenantSpace,
     private readonly store: PeerStore,
     private readonly routes: PeerTable,
-    private readonly barrier: Barrier
+    private readonly barrier: Barrier,
+    /** The table has the routes of another group now. */
+    private readonly loaded: () => void = () => {}
   ) {
     this.stored = store.storedFilters
     this.table = this.stored.table
@@ -71,6 +73,7 @@ export class OfflineFilters {
     if (!(yield* this.stored.route(groupId))) return
     this.unknown.delete(groupId)
     this.space.routes.invalidate()
+    this.loaded()
   }
 
   private forget(groupId: number): void {

@@ -2,6 +2,7 @@
  * Another shard group, as this one sees it: what is on its way there, what came from there, and whether publishers wait for it.
  */
 import type { NodeLink } from "@effectmq/network/NodeTransport"
+import type { Message } from "../../Message.js"
 import type { OpenPublish } from "../../Subscriber.js"
 import { defaultForwardingLimits, type ForwardingLimits } from "../BufferLimits.js"
 import { ForwardQueue } from "./ForwardQueue.js"
@@ -22,6 +23,8 @@ export interface TenantMessages {
   flush(): void
   /** Appends a copy of the message to the log, from which the group will get it. */
   appendCopy(publish: OpenPublish): void
+  /** The group will not get the message, so the shared subscriptions for which it was chosen need other members. */
+  takeBack?(message: Message): void
   /** Sends messages for stored subscriptions by way of the log until the group has caught up. */
   useLog(): void
   /** Publishers no longer wait for the group. */
@@ -213,8 +216,7 @@ export class PeerGroup {
     this.wasLost = true
     this.isBehind = true
     this.isConfirming = false
-    this.useLog()
-    this.counters.abandoned += this.queue.drop()
+    this.abandonQueue()
     for (const forwarder of this.forwarders.values()) forwarder.release()
     this.host?.fenced()
   }
@@ -249,6 +251,13 @@ export class PeerGroup {
     for (const forwarder of this.forwarders.values()) forwarder.end()
   }
 
+  private abandonQueue(): void {
+    this.useLog()
+    const { dropped, shared } = this.queue.takeShared()
+    this.counters.abandoned += dropped + this.queue.drop()
+    for (const [tenant, message] of shared) this.forwarders.get(tenant)?.takeBack?.(message)
+  }
+
   private attachForwarders(): void {
     for (const forwarder of this.forwarders.values()) forwarder.attach(this.positionsOf(forwarder.tenant))
   }
@@ -256,8 +265,7 @@ export class PeerGroup {
   private restarted(start: string): void {
     // The clients without a stored session ended with the previous activation.
     if (this.start !== undefined && this.start !== start) {
-      this.useLog()
-      this.counters.abandoned += this.queue.drop()
+      this.abandonQueue()
       this.isBehind = true
     }
     this.start = start

@@ -88,6 +88,10 @@ export class PeerGroups implements TenantHost, RouterMember {
     return this.groupsById.size
   }
 
+  get transfers() {
+    return this.parts.transfers?.() ?? "none"
+  }
+
   /** Bytes on their way to other groups. */
   get waitingBytes(): number {
     let bytes = 0

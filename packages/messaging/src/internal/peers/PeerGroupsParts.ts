@@ -8,7 +8,7 @@ import type { PeerGroup } from "./PeerGroup.js"
 import type { NamedTenant } from "./PeerMessages.js"
 import type { GateParts } from "./PublishGate.js"
 import type { Router } from "./Router.js"
-import type { TenantPeers } from "./TenantPeers.js"
+import type { TenantPeers, Transfers } from "./TenantPeers.js"
 
 export interface PeerGroupsParts extends GateParts {
   readonly groupId: number
@@ -17,6 +17,7 @@ export interface PeerGroupsParts extends GateParts {
   /** Set if the previous activation has handed over. */
   readonly carried?: CarriedPeers | undefined
   readonly router: Router
+  readonly transfers?: () => Transfers
   /** Opens a tenant. `join` follows. */
   readonly open: (tenant: string) => void
   readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void

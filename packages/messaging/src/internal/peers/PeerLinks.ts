@@ -1,6 +1,7 @@
 /**
  * Connects a shard group to all other groups that are online, and keeps its view of them in step with the metadata.
  */
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { clusterHas } from "@effectmq/schemas/Features"
 import { type Ownership, untilConfirmed } from "@effectmq/cluster/Ownership"
 import { generalGroupsOf, groupOf, haveGroupsChanged, mayHaveGoneOffline } from "@effectmq/metadata/core/Groups"
@@ -24,6 +25,7 @@ import type { KnownGroup } from "./KnownGroup.js"
 import { OutboundLink } from "./OutboundLink.js"
 import type { ForwardingLimits } from "../BufferLimits.js"
 import type { PeerGroup } from "./PeerGroup.js"
+import type { Transfers } from "./TenantPeers.js"
 import { PeerGroups } from "./PeerGroups.js"
 import type { PeerGroupsParts } from "./PeerGroupsParts.js"
 import { encodeMessage } from "./PeerMessages.js"
@@ -73,6 +75,17 @@ const outageSinceMsOf = (image: Image): number | undefined => {
   return fences.length === 0 ? undefined : Math.min(...fences)
 }
 
+/** Messages ask for this while they are routed. */
+const transfersByImage = new WeakMap<Image, Transfers>()
+
+const transfersOf = (image: Image): Transfers => {
+  const known = transfersByImage.get(image)
+  if (known !== undefined) return known
+  const transfers = !clusterHas(image, "shared-transfers") ? "none" : hasChange(image, "shared-backlogs") ? "stored" : "live"
+  transfersByImage.set(image, transfers)
+  return transfers
+}
+
 /** No tenant is opened before `connect` has run. */
 export const make = (
   parts: PeerLinksParts
@@ -97,6 +110,7 @@ export const make = (
       limits: parts.limits,
       ownership: parts.ownership,
       fault: () => metadata.fault(),
+      transfers: () => transfersOf(metadata.image()),
       warn
     })
     const retained = new ClusterRetained(peers, time, parts.retainedTenants, warn, untilConfirmed(parts.ownership, time))

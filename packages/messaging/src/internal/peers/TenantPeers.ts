@@ -3,15 +3,8 @@
  */
 import type { Barrier } from "../../core/Barrier.js"
 import { groupKey } from "../../core/GroupNodes.js"
-import { exclusivePrefix, membersOf, OwnRoutes, storedKind } from "../../core/OwnRoutes.js"
-import {
-  filterOfGroup,
-  type Interest,
-  kindsOf,
-  type PeerTable,
-  type SharedInterest,
-  type TableListener
-} from "../../core/PeerTable.js"
+import { exclusivePrefix, groupPrefix, OwnRoutes, storedKind } from "../../core/OwnRoutes.js"
+import { filterOfGroup, kindsOf, type PeerTable, type SharedInterest, type TableListener } from "../../core/PeerTable.js"
 import type { PeerMatches, Route } from "../../core/RouteTable.js"
 import { isNodeFigure } from "../../core/TopicFilter.js"
 import type { Message } from "../../Message.js"
@@ -32,6 +25,10 @@ import type { PeerStore } from "./PeerStore.js"
 import { PeerWills } from "./PeerWills.js"
 import { RetainedCopy } from "./RetainedCopy.js"
 import { SharedChoice, type Turns } from "./SharedChoice.js"
+import { membersElsewhere, SharedPeers } from "./SharedPeers.js"
+
+/** `live` needs all nodes to know transfers. `stored` also needs the compatibility level, because a log then has records of them. */
+export type Transfers = "none" | "live" | "stored"
 
 /** What the tenants of a group have in common. */
 export interface TenantHost {
@@ -41,6 +38,8 @@ export interface TenantHost {
   /** The cluster has nodes of release 0.6.0. */
   readonly isMixed: boolean
   readonly peerCount: number
+  /** Which messages of shared subscriptions the cluster can transfer between groups. */
+  readonly transfers?: Transfers
   /** The other groups are to get a numbered change of routes. */
   markRoutes(tenant: TenantPeers): void
   markWills(tenant: TenantPeers): void
@@ -63,6 +62,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   readonly logName: LogName
   readonly groupId: number
   private readonly offline: OfflineFilters
+  private readonly sharedPeers: SharedPeers
   private readonly forwarders = new Map<number, Forwarder>()
   private readonly copies = new Map<PeerGroup, RetainedCopy>()
   private readonly turnsBySubscription = new WeakMap<SharedInterest, Turns>()
@@ -92,7 +92,14 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
       () => peers.markWills(this),
       store.wills
     )
-    this.offline = new OfflineFilters(space, store, table, peers.barrier)
+    this.offline = new OfflineFilters(space, store, table, peers.barrier, () => this.sharedPeers?.changed())
+    this.sharedPeers = new SharedPeers({
+      groupId: this.groupId,
+      forwarders: this.forwarders,
+      tables: [table, this.offline.table],
+      canStore: () => peers.transfers === "stored",
+      isUncertain: () => this.offline.unknown.size > 0 || peers.mayBeBehind
+    })
     space.routes.watcher = this.own
     space.routes.elsewhere = (topic, own = []) => this.route(topic, own)
     const neededSinceMs = () => this.retained?.removalsNeededSinceMs ?? 0
@@ -109,7 +116,16 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.store.setPosition(groupId, position)
     // The position has to be stored before the first message that waits for the group.
     this.store.flush()
-    const forwarder = new Forwarder(group, tenant, this.index, log, position, this.space.counters.reachedLimits)
+    const forwarder = new Forwarder(
+      group,
+      tenant,
+      this.index,
+      log,
+      position,
+      this.space.counters.reachedLimits,
+      this.space.shared
+    )
+    this.sharedPeers.changed()
     this.forwarders.set(groupId, forwarder)
     group.forwarders.set(this.index, forwarder)
     if (group.takesLogged) forwarder.attach(group.positionsOf(tenant))
@@ -125,6 +141,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   /** The group has gone offline or returned, or its `isSynced` has changed. */
   follow(group: PeerGroup): void {
     this.offline.follow(group)
+    this.sharedPeers.changed()
   }
 
   /** The group has left the cluster. */
@@ -158,7 +175,9 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   /** No group has a route or a will in the tenant, and nothing is being sent or written. */
   get isIdle(): boolean {
     const isEmpty = this.own.isEmpty && this.table.size === 0 && this.wills.isEmpty && this.retainedWriteCount === 0
-    return isEmpty && this.store.isIdle && [...this.forwarders.values()].every(({ isIdle }) => isIdle)
+    return (
+      isEmpty && this.space.shared.isSettled && this.store.isIdle && [...this.forwarders.values()].every(({ isIdle }) => isIdle)
+    )
   }
 
   /** Detaches an idle tenant from the other groups. */
@@ -186,6 +205,18 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
 
   get retained(): RetainedOwners | undefined {
     return this.peers.retainedOwners(this)
+  }
+
+  get sharedMembers(): SharedPeers | undefined {
+    return this.isAlone || (this.peers.transfers ?? "none") === "none" ? undefined : this.sharedPeers
+  }
+
+  whenForwarded(callback: () => void): void {
+    let openCount = this.forwarders.size + 1
+    const arrived = () => --openCount === 0 && callback()
+    for (const { group } of this.forwarders.values()) group.queue.whenAcknowledged(this.index, arrived)
+    // The barrier has the writes of retained messages.
+    this.peers.barrier.wait(arrived)
   }
 
   isExclusive(filter: string): boolean {
@@ -305,6 +336,10 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   changed(filter: string, groupId: number, kinds: number): void {
     if (groupId === this.groupId) return
     this.space.routes.changed(filterOfGroup(filter) ?? filter)
+    if (filter.startsWith(groupPrefix)) {
+      this.sharedPeers.changed(filter.slice(groupPrefix.length))
+      this.space.shared.changed(filter.slice(groupPrefix.length))
+    }
     // Of two clients that took an exclusive subscription at the same time, that of the lower group keeps it.
     if (kinds !== 0 && groupId < this.groupId && filter.startsWith(exclusivePrefix)) {
       this.onExclusiveLost(filter.slice(exclusivePrefix.length))
@@ -312,6 +347,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   }
 
   invalidated(): void {
+    this.sharedPeers.changed()
     this.routesBySignature.clear()
     this.space.routes.invalidate()
   }
@@ -371,24 +407,12 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   }
 
   private choicesOf(subscriptions: ReadonlyArray<SharedInterest>): ReadonlyArray<SharedChoice> {
-    const found = new Map<string, { readonly turns: Turns; readonly newestByGroup: Map<number, Interest> }>()
-    for (const subscription of subscriptions) {
-      const turns = this.turnsBySubscription.get(subscription) ?? { next: 0 }
-      this.turnsBySubscription.set(subscription, turns)
-      const known = found.get(subscription.key) ?? { turns, newestByGroup: new Map<number, Interest>() }
-      found.set(subscription.key, known)
-      for (const interest of subscription.interests) {
-        const { groupId, sequence } = interest.source
-        const isNewest = sequence >= (known.newestByGroup.get(groupId)?.source.sequence ?? 0)
-        if (isNewest && kindsOf(interest) !== 0) known.newestByGroup.set(groupId, interest)
-      }
-    }
-    return [...found].flatMap(([key, { newestByGroup, turns }]) => {
-      const remote = [...newestByGroup].flatMap(([groupId, interest]) => {
-        const [forwarder, kinds] = [this.forwarders.get(groupId), kindsOf(interest)]
-        const connectedCount = interest.source.hasRestarted ? 0 : membersOf(kinds)
-        return forwarder === undefined ? [] : { forwarder, connectedCount, isStored: (kinds & storedKind) !== 0 }
-      })
+    const reportsByKey = new Map<string, ReadonlyArray<SharedInterest>>()
+    for (const one of subscriptions) reportsByKey.set(one.key, [...(reportsByKey.get(one.key) ?? []), one])
+    return [...reportsByKey].flatMap(([key, reports]) => {
+      const turns = this.turnsBySubscription.get(reports[0]) ?? { next: 0 }
+      this.turnsBySubscription.set(reports[0], turns)
+      const remote = membersElsewhere(reports, this.forwarders)
       return remote.length === 0 ? [] : new SharedChoice(key, remote, turns, this.groupId, this.space)
     })
   }

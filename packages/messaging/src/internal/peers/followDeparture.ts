@@ -23,7 +23,8 @@ const watchPublished = (peers: PeerGroups): (() => boolean) => {
     const { newest } = queue
     tests.push(() => queue.acknowledgedUpTo >= newest)
   }
-  for (const tenant of peers.tenants()) tests.push(tenant.space.streams.watchAppends(), () => tenant.retainedWriteCount === 0)
+  for (const tenant of peers.tenants())
+    tests.push(tenant.space.streams.watchAppends(), () => tenant.retainedWriteCount === 0 && tenant.space.shared.isSettled)
   return () => tests.every((holds) => holds())
 }
 
@@ -37,8 +38,9 @@ export const settle = (peers: PeerGroups, departure: Departure, isAnswered = () 
       for (const { host } of groups()) host?.takeDeferred()
       return departure.until(holds)
     }
-    // The next activation continues these two sources from storage.
+    // The next activation continues these sources from storage.
     for (const { space } of peers.tenants()) {
+      space.shared.isDeparting = true
       space.delayed.stop()
       space.streams.stopRelaying()
     }

@@ -325,7 +325,7 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   )
   machine.session = session
   machine.owner = session
-  const proceed = () => welcome(machine, session, present, data)
+  const proceed = () => registry.pendingWills.whenPublished(clientId, () => welcome(machine, session, present, data))
   const refuse = () => machine.session === session && refuseLogin(machine, oldSessionStored)
   const afterOldSession = () => registry.ending.whenDurable(clientId, (isDurable) => (isDurable ? proceed() : refuse()))
   const { journal } = session.context

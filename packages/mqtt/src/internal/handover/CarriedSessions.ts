@@ -51,9 +51,9 @@ const encode = (
     address: session.address,
     receiveMaximum,
     resting: [...session.subscriptions].flatMap(([text, { isResting }]) => (isResting ? [text] : [])),
-    waiting: waiting.map(({ message, qos, retain, subscriptionIds }) => {
+    waiting: waiting.map(({ group, message, qos, retain, subscriptionIds }) => {
       appendMessage(builder, message as Message)
-      return { batch: textOf(builder.finish()), qos, retain, subscriptionIds }
+      return { batch: textOf(builder.finish()), qos, retain, subscriptionIds, group: group && [group.name, group.filter] }
     }),
     clean: session.durable ? undefined : cleanOf(session)
   }
@@ -119,7 +119,7 @@ export const restoreParked =
       registry.connect(session, parked, carried.connectedAtMs)
       for (const text of carried.resting) session.rest(text)
       session.attach(parked, carried.receiveMaximum)
-      for (const { batch, qos, retain: retainAsPublished, subscriptionIds } of carried.waiting) {
+      for (const { batch, group, qos, retain: retainAsPublished, subscriptionIds } of carried.waiting) {
         const match = {
           subscriber: session,
           qos,
@@ -127,7 +127,7 @@ export const restoreParked =
           retainAsPublished,
           subscriptionIds,
           since: [],
-          group: undefined
+          group: group && context.space.group(group[1], group[0])
         }
         readMessages(bytesOf(batch), undefined, (message) => session.outbound.deliver(message, match))
       }
