@@ -92,7 +92,9 @@ const versionByFeature = {
   /** The consumers of a node keep their deliveries and their position when a queue gets a new owner. */
   "lasting-consumers": "0.10.0",
   /** A shard group gives a transferred message only to its shared subscription. */
-  "shared-transfers": "0.10.0"
+  "shared-transfers": "0.10.0",
+  /** A node answers `FinishForwarding` of `KafkaForwardRpcs`. */
+  "forward-barrier": "0.10.0"
 } as const
 
 export type Feature = keyof typeof versionByFeature

@@ -12,6 +12,7 @@ import { AdminRpcs, adminChannel, TraceRpcs, traceChannel } from "../../src/rpc/
 import { BackupRpcs, backupChannel } from "../../src/rpc/BackupRpcs.js"
 import { ClaimRpcs, claimsChannel } from "../../src/rpc/ClientClaims.js"
 import { IcebergPartRpcs, icebergChannelOf } from "../../src/rpc/IcebergRpcs.js"
+import { KafkaForwardRpcs, kafkaForwardChannel } from "../../src/rpc/KafkaForwardRpcs.js"
 import { KafkaTraceRpcs, kafkaTraceChannel } from "../../src/rpc/KafkaTraceRpcs.js"
 import { LoadRpcs, loadChannel } from "../../src/rpc/LoadRpcs.js"
 import { CopyEnd, CopyRequest, copiesChannel } from "../../src/rpc/PartitionCopies.js"
@@ -31,7 +32,8 @@ const groupsByChannel = {
   [shareChannel]: ShareRpcs,
   [transactionChannel]: TransactionRpcs,
   [ticketChannel]: TicketRpcs,
-  [icebergChannelOf("run")]: IcebergPartRpcs
+  [icebergChannelOf("run")]: IcebergPartRpcs,
+  [kafkaForwardChannel]: KafkaForwardRpcs
 }
 
 const tenant = "acme"
@@ -70,6 +72,7 @@ const samplesByCall: Readonly<
     payloads: [{ groupId: 1, nodeId: 2, partitions: [[tenant, 7, 2, 3]] }],
     results: [null, { appliedIndex: 9, partitions: [null, ["1/4", 0, 12, 10]] }]
   },
+  FinishForwarding: { payloads: [{ partitions: [{ topicId: 7, index: 2 }] }], results: [] },
   ExchangeTicketSeed: { payloads: [seed], results: [seed] },
   Commit: { payloads: [proposal], results: ["committed", "outdated"] },
   CommitParts: {

@@ -37,6 +37,7 @@ import { BatchAdmission, type Verdict } from "../internal/BatchAdmission.js"
 import { beginAfter } from "../internal/beginAfter.js"
 import { type BatchForwarder, makeBatchForwarder } from "../internal/BatchForwarder.js"
 import { makeHoldDelayed } from "../internal/DelayedRecords.js"
+import { makeForwardBarrier } from "../internal/ForwardBarrier.js"
 import { limits } from "../internal/limits.js"
 import { noteDropped } from "../internal/noteDropped.js"
 import { batchesSince, isMessageSet, oldErrorCodeOf } from "../internal/messageSets/MessageSet.js"
@@ -436,27 +437,32 @@ const placeOf = ({ topicId }: Topic, index: number): string => `${topicId}/${ind
 const topicOf = ({ name, topicId }: TopicData, { client, version }: Call): Topic | undefined =>
   version >= 13 ? client.topics.byUuid(topicId) : client.topics.get(name)
 
-/** Partitions that are there and that nobody has used since the start. */
-const closedPartitions = (request: Request, call: Call): ReadonlyArray<readonly [Topic, number]> => {
-  const closed: Array<readonly [Topic, number]> = []
+/** The partitions of the request that this node leads: all of them, or those that nobody has used since the start. */
+const ledPartitions = (request: Request, call: Call, which: "all" | "closed"): ReadonlyArray<readonly [Topic, number]> => {
+  const led: Array<readonly [Topic, number]> = []
   for (const data of request.topicData) {
     const topic = topicOf(data, call)
     if (topic === undefined) continue
     for (const { index } of data.partitionData) {
-      if (index < 0 || index >= topic.partitions || call.client.topics.opened(topic.name, index) !== undefined) continue
-      if (call.client.topics.leads(topic, index)) closed.push([topic, index])
+      if (index < 0 || index >= topic.partitions) continue
+      if (which === "closed" && call.client.topics.opened(topic.name, index) !== undefined) continue
+      if (call.client.topics.leads(topic, index)) led.push([topic, index])
     }
   }
-  return closed
+  return led
 }
 
 const delaying = Effect.flatMap(Broker, ({ nodeId, options }) => makeHoldDelayed(options, nodeId))
 
+const forwarding = Effect.flatMap(makeBatchForwarder, (forwarder) =>
+  Effect.map(makeForwardBarrier(forwarder), (barrier) => ({ barrier, forwarder }))
+)
+
 export const produce = api(
   table,
   Effect.map(
-    Effect.all([Broker, Meters, Transactions, delaying, makeBatchForwarder, Effect.runtime<never>()]),
-    ([{ options }, meters, transactions, holdDelayed, forwarder, runtime]): Handler<typeof table> => {
+    Effect.all([Broker, Meters, Transactions, delaying, forwarding, Effect.runtime<never>()]),
+    ([{ options }, meters, transactions, holdDelayed, { barrier, forwarder }, runtime]): Handler<typeof table> => {
       const received = meters.counter("effectmq_kafka_records_in_total", "Records produced by Kafka clients")
       const dropped = meters.counter(
         "effectmq_kafka_dropped_requests_total",
@@ -466,13 +472,14 @@ export const produce = api(
       const begin = (request: Request, call: Call, unopenable?: ReadonlySet<string>) => {
         const { transactionalId } = request
         const enlistment = transactionalId === null ? undefined : new Enlistment(transactions, transactionalId, call)
-        const forwarding = request.acks === acksNone && enlistment === undefined ? forwarder : undefined
-        return new Production(request, call, admission, received, enlistment, forwarding, unopenable).begin()
+        const ownForwarder = request.acks === acksNone && enlistment === undefined ? forwarder : undefined
+        return new Production(request, call, admission, received, enlistment, ownForwarder, unopenable).begin()
       }
       return (request, call) => {
         call.session.droppedRequests = request.acks === acksNone ? dropped : undefined
-        const closed = closedPartitions(request, call)
-        if (closed.length === 0) return begin(request, call)
+        const closed = ledPartitions(request, call, "closed")
+        const forwarded = request.acks === acksNone ? barrier?.(call.session, ledPartitions(request, call, "all")) : undefined
+        if (closed.length === 0 && forwarded === undefined) return begin(request, call)
         const unopenable = new Set<string>()
         const open = (topic: Topic, index: number) =>
           Effect.map(call.client.topics.openOrCode(topic, index), (opened) => {
@@ -481,7 +488,9 @@ export const produce = api(
         const opening = forEachInTurns(call, closed, ([topic, index]) =>
           mayWrite(quietly(call.client), topic) ? open(topic, index) : Effect.void
         )
-        return beginAfter(runtime, call, opening, () => begin(request, call, unopenable))
+        return beginAfter(runtime, call, Effect.zipRight(opening, forwarded ?? Effect.void), () =>
+          begin(request, call, unopenable)
+        )
       }
     }
   ),

@@ -72,7 +72,7 @@ const readStable = (partition: Partition, offset: number, limit: number, bytesMa
 }
 
 const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<EntryRead> => {
-  const { offset, partition } = entry
+  const { isCommittedOnly, offset, partition } = entry
   if (partition === undefined || partition.isClosed) return Effect.succeed(failed(ErrorCode.unknownTopicOrPartition))
   if (!mayRead(call.client, partition.topic)) return Effect.succeed(failed(ErrorCode.topicAuthorizationFailed))
   const { shard } = partition
@@ -85,7 +85,7 @@ const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<En
   if (offset > endOffset)
     return Effect.map(codeIfLeading(partition, ErrorCode.offsetOutOfRange, call), (code) => failed(code, startOffset, endOffset))
   const stableOffset = partition.stableOffset()
-  const limit = entry.isCommittedOnly ? stableOffset : endOffset
+  const limit = isCommittedOnly ? stableOffset : endOffset
   if (offset >= limit || bytesMax <= 0) {
     const hasMore = offset < limit
     return Effect.succeed({
@@ -98,13 +98,13 @@ const read = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effect<En
       hasMore
     })
   }
-  const reading = entry.isCommittedOnly
+  const reading = isCommittedOnly
     ? readStable(partition, offset, limit, bytesMax, call)
     : readRecords(shard, offset, limit, bytesMax, call)
   return Effect.match(reading, {
     onSuccess: (result): EntryRead => {
       const { aborted, nextOffset } = result
-      const { batches, hasMore, sizeBytes } = answeredBatches(result, offset, limit)
+      const { batches, hasMore, sizeBytes } = answeredBatches(result, { isCommittedOnly, offset }, limit)
       // Records that were committed during the read must not lie beyond the high watermark.
       const highWatermark = Math.max(endOffset, nextOffset)
       return {
@@ -137,7 +137,7 @@ const readView = (entry: FetchEntry, call: Call, bytesMax: number): Effect.Effec
   const [startOffset, endOffset] = [shard.startOffset(), shard.committedOffset()]
   if (entry.offset < startOffset || entry.offset > endOffset)
     return Effect.succeed(failed(ErrorCode.offsetOutOfRange, startOffset, endOffset))
-  return Effect.match(readViewedLog(shard, entry.offset, bytesMax, call), {
+  return Effect.match(readViewedLog(shard, entry, bytesMax, call), {
     onSuccess: (found) => ({ errorCode: ErrorCode.none, startOffset, endOffset: shard.committedOffset(), ...found }),
     onFailure: (error) => failed(error._tag === "OffsetOutOfRange" ? ErrorCode.offsetOutOfRange : storageErrorCode(error))
   })

@@ -19,16 +19,23 @@ type Appender = Pick<Shard, "append" | "isCongested">
 interface Lane {
   readonly appender: Appender
   pendingCount: number
+  /** The number of batches that were ever given to the appender. It stores them in order. */
+  givenCount: number
 }
+
+type Place = Pick<Topic, "topicId"> & { readonly index: number }
 
 /** Each new appender is another producer in its partition, so idle ones are kept, up to this number. */
 const idleLanesMax = 10_000
 /** Each appender slows its own producers long before all of them together reach this. */
 const pendingBytesMax = 128 * 1024 * 1024
 
+/** A connection that has rested is read again within this time. */
+const resumeMs = 25
+
 const damaged = definiteError({ reason: "malformed", message: "the batch has an invalid checksum" })
 
-const keyOf = ({ topicId }: Topic, index: number): string => `${topicId}/${index}`
+const keyOf = ({ topicId }: Pick<Topic, "topicId">, index: number): string => `${topicId}/${index}`
 
 export class BatchForwarder {
   pendingCount = 0
@@ -41,7 +48,7 @@ export class BatchForwarder {
     readonly reaches: (topic: Topic, index: number) => boolean
   ) {}
 
-  isCongested(topic: Topic, index: number): boolean {
+  isCongested(topic: Pick<Topic, "topicId">, index: number): boolean {
     return this.pendingBytes > pendingBytesMax || this.lanesByKey.get(keyOf(topic, index))?.appender.isCongested?.() === true
   }
 
@@ -57,7 +64,7 @@ export class BatchForwarder {
     if (batchRecordCount(given) === 0) return done(undefined, -1)
     const [batch, key] = [Buffer.from(given), keyOf(topic, index)]
     setPartitionLeaderEpoch(batch, noEpoch)
-    const lane = this.lanesByKey.get(key) ?? { appender: this.appenderOf(topic, index), pendingCount: 0 }
+    const lane = this.lanesByKey.get(key) ?? { appender: this.appenderOf(topic, index), pendingCount: 0, givenCount: 0 }
     this.lanesByKey.set(key, lane)
     const sizeBytes = batch.length
     const count = (change: 1 | -1): void => {
@@ -66,10 +73,33 @@ export class BatchForwarder {
       this.pendingBytes += change * sizeBytes
     }
     count(1)
+    lane.givenCount++
     lane.appender.append(batch, (error, baseOffset) => {
       count(-1)
       if (this.lanesByKey.size > idleLanesMax + 2 * this.pendingCount) this.forgetIdle()
       done(error, baseOffset)
+    })
+  }
+
+  /** Ends when the batches that this node has received for the partitions are stored, including those that it has not read yet. */
+  finish(places: ReadonlyArray<Place>): Effect.Effect<void> {
+    return Effect.forEach(places, (place) => this.finishLane(place), { concurrency: "unbounded", discard: true })
+  }
+
+  private finishLane(place: Place): Effect.Effect<void> {
+    const lane = this.lanesByKey.get(keyOf(place, place.index))
+    if (lane === undefined) return Effect.void
+    return Effect.gen(this, function* () {
+      // While the lane is congested, its producers' connections are not read, so more batches can wait in their sockets.
+      for (let mayHaveUnread = true; mayHaveUnread; ) {
+        mayHaveUnread = this.isCongested(place, place.index)
+        yield* Effect.sleep(resumeMs)
+        const { givenCount } = lane
+        while (lane.givenCount - lane.pendingCount < givenCount) {
+          mayHaveUnread ||= this.isCongested(place, place.index)
+          yield* Effect.sleep(resumeMs)
+        }
+      }
     })
   }
 

@@ -1,13 +1,15 @@
 /**
  * Reads the batches of a fetch from a shard, for leaders and followers.
  */
-import { batchBaseOffset, batchIsControl, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchRecordCount, setBaseOffset, setPartitionLeaderEpoch } from "@effectmq/schemas/record/RecordBatch"
+import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import type { AbortedRange } from "@effectmq/storage/shards/TransactionIndex"
 import * as Effect from "effect/Effect"
 import type { Call } from "../Api.js"
 import { emptyBatch } from "../fetch/emptyBatch.js"
+import type { FetchEntry } from "../fetch/FetchSet.js"
 import type { Partition } from "../topics/Partition.js"
 import { charge } from "./turns.js"
 
@@ -36,31 +38,37 @@ export const before = (limit: number, result: ReadResult): ReadResult =>
     ? result
     : { batches: result.batches.filter((batch) => batchBaseOffset(batch) < limit), nextOffset: limit }
 
-/** If a read has passed over everything up to a marker, the marker is returned, because kafkajs does not move past an empty batch. */
-const orLastMarker = (shard: Shard, offset: number, result: ReadResult): Reading => {
-  const { batches, nextOffset } = result
-  if (batches.length > 0 || nextOffset <= offset) return Effect.succeed(result)
-  return Effect.map(shard.read(nextOffset - 1, { bytesMax: 1 }), (last) => ({
-    batches: last.batches.filter((batch) => batchIsControl(batch) && batchBaseOffset(batch) === nextOffset - 1),
-    nextOffset
-  }))
-}
-
 /** Reads up to `limit`, without the batches of aborted transactions. */
 export const readSifted = (
-  { committed, shard }: Pick<Partition, "committed" | "shard">,
+  { committed }: Pick<Partition, "committed">,
   offset: number,
   limit: number,
   bytesMax: number,
   call: Call
-): Reading =>
-  Effect.flatMap(readRecords(committed, offset, limit, bytesMax, call), (result) =>
-    orLastMarker(shard, offset, before(limit, result))
-  )
+): Reading => Effect.map(readRecords(committed, offset, limit, bytesMax, call), (result) => before(limit, result))
 
-/** An empty batch stands for a range without records, so that the consumer moves past it. */
-export const answeredBatches = ({ batches: found, nextOffset }: ReadResult, offset: number, limit: number) => {
-  const batches = found.length === 0 && nextOffset > offset ? [emptyBatch(nextOffset - 1)] : found
+/**
+ * A transaction marker of no producer, which moves a consumer past `offset`. An answer with only an empty batch does not do that for
+ * kafkajs, and it makes librdkafka raise its fetch size until it reports `MSG_SIZE_TOO_LARGE`.
+ */
+const skipMarker = (offset: number): Buffer => {
+  const batch = Buffer.from(markerBatch({ producerId: -1, producerEpoch: -1, isCommit: true, coordinatorEpoch: 0 }, 0))
+  setBaseOffset(batch, offset)
+  setPartitionLeaderEpoch(batch, -1)
+  return batch
+}
+
+/**
+ * Adds a batch that moves the consumer past a range without records. A `read_uncommitted` fetch gets an empty batch, as from Kafka,
+ * because mirrors copy what they fetch, and clients without transactions show markers as records.
+ */
+export const answeredBatches = (
+  { batches: found, nextOffset }: ReadResult,
+  { isCommittedOnly, offset }: Pick<FetchEntry, "isCommittedOnly" | "offset">,
+  limit: number
+) => {
+  const hasOnlySkipped = nextOffset > offset && (isCommittedOnly ? found.every(isEmpty) : found.length === 0)
+  const batches = hasOnlySkipped ? [(isCommittedOnly ? skipMarker : emptyBatch)(nextOffset - 1)] : found
   let sizeBytes = 0
   for (const batch of batches) sizeBytes += batch.length
   return { batches, sizeBytes, hasMore: nextOffset > offset && nextOffset < limit }

@@ -9,7 +9,8 @@ import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
-import { emptyBatch } from "../../fetch/emptyBatch.js"
+import type { FetchEntry } from "../../fetch/FetchSet.js"
+import { answeredBatches } from "../fetchBatches.js"
 import { decodeOffset, encodeOffset, type GroupKey, readGroupKey } from "../../groups/core/GroupRecords.js"
 import { offsetsTopic } from "../../groups/GroupSlots.js"
 import { mayDoWithGroup } from "../../groups/groupRights.js"
@@ -62,7 +63,12 @@ const shownValueOf = (client: Client, { key, value }: RecordCursor): Buffer | un
 }
 
 /** Each run of shown records becomes one batch. It reads on until it has one, because some clients do not move past an empty batch. */
-export const readViewedLog = Effect.fnUntraced(function* (shard: Shard, from: number, bytesMax: number, call: Call) {
+export const readViewedLog = Effect.fnUntraced(function* (
+  shard: Shard,
+  { isCommittedOnly, offset: from }: Pick<FetchEntry, "isCommittedOnly" | "offset">,
+  bytesMax: number,
+  call: Call
+) {
   const [client, builder, endOffset] = [quietly(call.client), new RecordBatchBuilder(), shard.committedOffset()]
   const batches: Array<Buffer> = []
   let [offset, baseOffset] = [from, from]
@@ -83,6 +89,8 @@ export const readViewedLog = Effect.fnUntraced(function* (shard: Shard, from: nu
     if (read.nextOffset <= offset) break
     offset = read.nextOffset
   }
-  if (batches.length === 0 && offset > from) batches.push(emptyBatch(offset - 1))
-  return { batches, sizeBytes: batches.reduce((sum, { length }) => sum + length, 0), hasMore: offset < endOffset }
+  return {
+    ...answeredBatches({ batches, nextOffset: offset }, { isCommittedOnly, offset: from }, endOffset),
+    hasMore: offset < endOffset
+  }
 })

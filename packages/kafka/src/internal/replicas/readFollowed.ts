@@ -42,7 +42,11 @@ export const readFollowed = (
       // The leader counts a transaction as ended, and the replica has all records but finds no marker.
       const isStuck = result.nextOffset <= offset && localEnd >= endOffset
       if (isStuck || !partition.isIntact || offset < diskStartOf(shard)) return undefined
-      return { errorCode: ErrorCode.none, ...offsets, ...answeredBatches(before(limit, result), offset, limit) }
+      return {
+        errorCode: ErrorCode.none,
+        ...offsets,
+        ...answeredBatches(before(limit, result), { isCommittedOnly, offset }, limit)
+      }
     },
     onFailure: (error) => {
       if (error._tag === "StorageError" && partition.isIntact)
