@@ -42,6 +42,23 @@ it("clients of running nodes notice no restart, drain, balancing, or added or re
     expect(sum(name), name).toBeGreaterThan(0)
 })
 
+it("consumers get the same promises on one node, on three, and through planned moves", {
+  timeout: sized({ test: 900_000, full: 3_600_000 })
+}, async () => {
+  const { sum } = await expectSeedsToPass("consumers", sized({ test: 4, full: 40 }))
+  const happenings = [
+    "shared messages that a member left to another",
+    "queue messages that a consumer left to another",
+    "refusals of a second exclusive consumer",
+    "priority queues read",
+    "dead letters",
+    "share acknowledgements",
+    "commits of orderly consumers",
+    "restart"
+  ]
+  for (const name of happenings) expect(sum(name), name).toBeGreaterThan(0)
+})
+
 it.runIf(isFull)("a group that moves on at once still receives the messages for its queues", { timeout: 900_000 }, async () => {
   for (const seed of [1068, 1140]) await expectSeedsToPass("planned", 1, seed)
 })

@@ -31,6 +31,18 @@ export const formerOwnerScenarioOf = (seed: number): Scenario => ({
   ]
 })
 
+/** Of four seeds, the first has one node, the second has three, and the others have three with planned operations. */
+export const consumerScenarioOf = (seed: number): Scenario => {
+  if (seed % 4 < 2) return { seed, nodes: nodesOf(seed % 4 === 0 ? 1 : 3), faults: [], warmUpMs: 10_000 }
+  const random = new SeededRandom(seed, 33)
+  const operations = Array.from({ length: random.int(2, 3) }, () => ({
+    kind: random.pick(["restart", "restart", "drain", "balance"] as const),
+    node: random.int(0, 2),
+    durationMs: random.pick([20, 500, 3000])
+  }))
+  return { seed, nodes: nodesOf(3), faults: [], operations }
+}
+
 export const rackScenarioOf = (seed: number): Scenario => scenarioOf(seed, nodesOf(seed % 3 === 0 ? 5 : 3))
 
 /** Inserts a crash and a pause during merges, and an outage of the bucket. The longer pauses outlast a takeover. */
@@ -85,6 +97,14 @@ export const simulateRacks = async (seed: number) => {
     )
   const options = { protocols: ["kafka", "transactions"], clientRacks, lowersThresholds: true } as const
   const { counts, simulatedMs, violations, ...traced } = await simulateCluster(inRacks, rackScenarioOf(seed), options)
+  return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
+}
+
+export const simulateConsumers = async (seed: number) => {
+  const composition = Presets.simulated({ settings: { "rocketmq.enabled": true, "cluster.groupsPerNode": seed % 8 < 4 ? 1 : 2 } })
+  const { counts, simulatedMs, violations, ...traced } = await simulateCluster(composition, consumerScenarioOf(seed), {
+    protocols: ["consumers"]
+  })
   return { seed, faults: violations, ...traced, stats: { ...counts, simulatedMs } }
 }
 

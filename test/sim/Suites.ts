@@ -13,9 +13,11 @@ import { simulateBroker } from "./broker/BrokerSimulation.js"
 import { simulateKafka } from "./kafka/KafkaSimulation.js"
 import { simulateQueue } from "./queues/QueueSimulation.js"
 import {
+  consumerScenarioOf,
   formerOwnerScenarioOf,
   rackScenarioOf,
   serverScenarioOf,
+  simulateConsumers,
   simulateRacks,
   simulateServer,
   simulateMirrorOfServer
@@ -47,6 +49,8 @@ export const suites = {
   /** The same with only planned operations, which clients of running nodes must not notice. Every fourth seed adds Kafka and internal hops. */
   planned: (seed: number) =>
     simulateServer(seed, seed % 4 === 0 ? ["residents", "kafka", "hops"] : ["residents"], plannedScenarioOf(seed)),
+  /** Consumers that join, stall and leave: on one node, on three, and on three with planned moves. */
+  consumers: simulateConsumers,
   /** A broker that crashes. */
   node: simulate,
   /** The same with Kafka clients. */
@@ -80,6 +84,7 @@ export const hasNodes = (suite: SuiteName, seed: number, count: number): boolean
   if (suite === "node" || suite === "kafka" || suite === "queue") return count === 1
   if (suite === "server" || suite === "transactions") return serverScenarioOf(seed).nodes.length === count
   if (suite === "planned") return plannedScenarioOf(seed).nodes.length === count
+  if (suite === "consumers") return consumerScenarioOf(seed).nodes.length === count
   if (suite === "racks") return rackScenarioOf(seed).nodes.length === count
   if (suite === "s3") return scenarioOf(seed).nodes.length === count
   if (suite === "mirror") return mirrorScenarioOf(seed).nodes.length === count

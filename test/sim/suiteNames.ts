@@ -4,6 +4,7 @@
 export const suiteNames = [
   "server",
   "planned",
+  "consumers",
   "node",
   "kafka",
   "transactions",

@@ -8,6 +8,7 @@ import type { Application } from "./Application.js"
 import { ApplicationRun, withHostNames } from "./internal/application/ApplicationRun.js"
 import { amqpWorkload } from "./internal/cluster/amqpWorkload.js"
 import { compareReplicas } from "./internal/cluster/compareReplicas.js"
+import { consumerWorkload } from "./internal/cluster/consumers/consumerWorkload.js"
 import { hopWorkload } from "./internal/cluster/hopWorkload.js"
 import { kafkaWorkload } from "./internal/cluster/kafkaWorkload.js"
 import { lowerThresholds } from "./internal/cluster/lowerThresholds.js"
@@ -29,6 +30,7 @@ const workloads = {
   amqp: amqpWorkload,
   transactions: transactionWorkload,
   residents: residentWorkload,
+  consumers: consumerWorkload,
   hops: hopWorkload,
   s3: s3Workload
 }
@@ -40,6 +42,8 @@ export interface ClusterSimulationOptions {
    * The protocols for which the simulation runs its own clients. Default: MQTT, Kafka and AMQP, or none with an `application`.
    * `transactions` adds transactional Kafka clients. `hops` adds dead letters and delayed messages of AMQP and Kafka.
    * `residents` adds MQTT and AMQP clients that must not notice any move. It is for `plannedScenarioOf`.
+   * `consumers` adds consumers of all protocols that join, stall and leave. It is for scenarios without faults, on up to three nodes
+   * that are neither added nor removed. The composition must set `rocketmq.enabled`.
    * `s3` adds a bucket, and Kafka clients of topics in it. The composition must set `storage.s3.bucket`, `storage.s3.endpoint` and a tier.
    */
   readonly protocols?: ReadonlyArray<Protocol> | undefined
@@ -85,6 +89,7 @@ const drive = async (
   const processFaults = application?.injectFaults()
   if (bucket !== undefined) bucket.failureChance = bucketFailureChance
   run.hasHadFault ||= bucket !== undefined
+  if (scenario.warmUpMs !== undefined) await world.sleep(scenario.warmUpMs)
   if (scenario.operations !== undefined) await operate(run, scenario.operations)
   for (const fault of scenario.faults) await nemesis.inject(fault)
   await run.until("the faults end", () => nemesis.troubles())

@@ -78,6 +78,8 @@ export interface Scenario {
   readonly nodes: ReadonlyArray<ReadonlyArray<NodeRole>>
   /** Only one disk with replicas is lost or damaged in a run. Later faults of that kind are power losses. */
   readonly faults: ReadonlyArray<Fault>
+  /** How long the clients work before the first operation or fault. */
+  readonly warmUpMs?: number
   /** Planned operations, which precede the faults. */
   readonly operations?: ReadonlyArray<Operation>
 }

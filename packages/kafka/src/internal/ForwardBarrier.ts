@@ -10,11 +10,11 @@ import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import { versionHas } from "@effectmq/schemas/Features"
+import { timeoutOption } from "@effectmq/schemas/limits/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { KafkaForwardRpcs, kafkaForwardChannel } from "@effectmq/schemas/rpc/KafkaForwardRpcs"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Option from "effect/Option"
 import type { Session } from "../Session.js"
 import type { BatchForwarder } from "./BatchForwarder.js"
 
@@ -29,12 +29,12 @@ export type ForwardBarrier = (
 
 export const makeForwardBarrier = Effect.fnUntraced(function* (forwarder: BatchForwarder | undefined) {
   const { transport } = yield* ClusterContext
-  const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
-  if (forwarder === undefined || transport === undefined || metadata === undefined) return undefined
+  if (forwarder === undefined || transport === undefined) return undefined
+  const metadata = yield* Metadata
   const handlers = yield* Layer.build(
     KafkaForwardRpcs.toLayer({
       FinishForwarding: ({ partitions }) =>
-        Effect.asVoid(Effect.timeoutOption(Effect.interruptible(forwarder.finish(partitions)), waitMsMax))
+        Effect.asVoid(timeoutOption(Effect.interruptible(forwarder.finish(partitions)), waitMsMax))
     })
   )
   const peers = yield* Effect.provide(NodeRpc.serve(KafkaForwardRpcs, kafkaForwardChannel), handlers).pipe(

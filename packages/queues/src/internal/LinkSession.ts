@@ -13,18 +13,10 @@ import { Wire, type WireHandler } from "../Wire.js"
 import type { WritePressure } from "../WritePressure.js"
 import { FanOut, type LinkedPublish, type PublishIds } from "./LinkedPublish.js"
 import type { Call } from "./LinkTypes.js"
-import { LinkedDelivery, type OpenDeliveries } from "./OpenDeliveries.js"
+import { type DeliverySession, type LinkedConsumer, LinkedDelivery, type OpenDeliveries } from "./OpenDeliveries.js"
 
 /** `answer` undefined: the stream has ended first. */
 export type Answered = (answer: QueueAnswer | undefined, message?: QueueMessage) => void
-
-export interface LinkedConsumer {
-  readonly number: number
-  readonly hasTimedOut: boolean
-  arrived(delivery: LinkedDelivery): void
-  settled(delivery: LinkedDelivery): void
-  cancelled(reason: "deleted" | "timeout"): void
-}
 
 export interface SessionOwner {
   readonly ids: PublishIds
@@ -40,7 +32,7 @@ const releaseMs = 250
 /** What a publish costs beside its bytes while it is under way. */
 export const publishBytes = 128
 
-export class LinkSession implements WireHandler<QueueNotice> {
+export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
   readonly wire: Wire<QueueRequest, QueueNotice>
   readonly consumers = new Map<number, LinkedConsumer>()
   /** Cancelled consumers whose deliveries the queue can still time out. */

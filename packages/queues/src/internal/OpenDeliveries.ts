@@ -2,24 +2,47 @@
  * The deliveries that the clients of a node have from the queues of one shard group. A delivery is open from when its consumer gets it
  * until the group has confirmed its settlement. A resumable link claims the open deliveries in each new session. See docs/adr/0027.
  */
-import { type QueueAnswer, QueueOperation, QueueSettlement } from "@effectmq/schemas/rpc/QueueLink"
+import {
+  type QueueAnswer,
+  type QueueNotice,
+  QueueOperation,
+  type QueueRequest,
+  QueueSettlement
+} from "@effectmq/schemas/rpc/QueueLink"
 import type { Delivery } from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { Turns } from "../Turns.js"
-import type { LinkedConsumer, LinkSession } from "./LinkSession.js"
-import { unsettled } from "./LinkTypes.js"
+import type { Wire } from "../Wire.js"
+import { type Call, unsettled } from "./LinkTypes.js"
 
 /** A confirmation costs the group a sync, so it is requested after this time or this number of settlements. */
 const confirmAfter = { ms: 1000, count: 4096 }
 /** Further settlements are sent only once. Their messages may be delivered again after a failover. */
 const unconfirmedMax = 200_000
 
+export interface LinkedConsumer {
+  readonly number: number
+  readonly hasTimedOut: boolean
+  arrived(delivery: LinkedDelivery): void
+  settled(delivery: LinkedDelivery): void
+  cancelled(reason: "deleted" | "timeout"): void
+}
+
+/** A session of a link, as its deliveries use it. */
+export interface DeliverySession {
+  readonly wire: Wire<QueueRequest, QueueNotice>
+  readonly consumers: Map<number, LinkedConsumer>
+  readonly formerConsumers: Map<number, LinkedConsumer>
+  readonly ownerEpoch: number | undefined
+  call(call: Call, answered: (answer: QueueAnswer | undefined) => void): void
+}
+
 /** The proxy of the queue that a delivery has come from. */
 export interface DeliveringQueue {
   readonly handle: number
   /** False for a stream, and for a proxy that is closed. */
   readonly isResumable: boolean
-  resume(session: LinkSession): void
+  resume(session: DeliverySession): void
 }
 
 export class LinkedDelivery implements Delivery {
@@ -38,7 +61,7 @@ export class LinkedDelivery implements Delivery {
 
   constructor(
     /** The session in which it has arrived. */
-    readonly session: LinkSession,
+    readonly session: DeliverySession,
     readonly id: number,
     readonly deliveryCount: number,
     readonly failures: number,
@@ -58,7 +81,7 @@ export class LinkedDelivery implements Delivery {
 
 export class OpenDeliveries {
   /** The latest session that has had the claims. It may have ended. */
-  private session: LinkSession | undefined
+  private session: DeliverySession | undefined
   /** The unsettled deliveries form a list, which costs less for each than a set does. */
   private first: LinkedDelivery | undefined
   private last: LinkedDelivery | undefined
@@ -90,7 +113,7 @@ export class OpenDeliveries {
   settle(delivery: LinkedDelivery, settlement: number): void {
     if (delivery.settlement !== unsettled) return
     const { holder, queue } = delivery
-    const { wire } = queue === undefined ? delivery.session : (this.session as LinkSession)
+    const { wire } = queue === undefined ? delivery.session : (this.session as DeliverySession)
     delivery.settlement = settlement
     if (!wire.isClosed && !delivery.isLost) {
       const writer = wire.begin(QueueOperation.settle)
@@ -121,7 +144,7 @@ export class OpenDeliveries {
   }
 
   /** Sends the resumption of a new session. `subscribed` are the queues that have consumers. */
-  resume(session: LinkSession, subscribed: Iterable<Partial<DeliveringQueue>>): void {
+  resume(session: DeliverySession, subscribed: Iterable<Partial<DeliveringQueue>>): void {
     this.session = session
     this.lose(({ isLost, queue }) => isLost || queue?.isResumable !== true)
     const deliveries = this.all()

@@ -7,8 +7,8 @@ import { Fifo } from "../core/Fifo.js"
 import type { ConsumeOptions, Consumer, Subscription } from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { Turns, TurnTaker } from "../Turns.js"
-import type { LinkedConsumer, LinkSession } from "./LinkSession.js"
-import type { DeliveringQueue, LinkedDelivery, OpenDeliveries } from "./OpenDeliveries.js"
+import type { LinkSession } from "./LinkSession.js"
+import type { LinkedConsumer, DeliveringQueue, LinkedDelivery, OpenDeliveries } from "./OpenDeliveries.js"
 
 const aheadCountMax = 4096
 /** What the consumers of a link may have waiting together, and the least and most of each. */

@@ -19,7 +19,6 @@ const header = (protocol: number) => concat(Buffer.from("AMQP"), int8(protocol, 
 
 const [publishing, consuming, coordinating] = [0, 1, 2]
 const window = 1_000_000
-const prefetch = 20
 const acceptedCode = 0x24
 
 /** A described value is its descriptor and its value; a list or a map is its elements. */
@@ -47,6 +46,7 @@ export class Amqp10Connection {
   /** Of the last disposition, those that are still to be told. */
   private untold = { from: 1, to: 0, isAck: false }
   private committedCount = 0
+  private credit = 0
 
   private constructor(private readonly socket: ClientSocket) {}
 
@@ -80,7 +80,8 @@ export class Amqp10Connection {
   }
 
   /** With `inTransactions`, acknowledgements count from `commit` on. */
-  async consume(queue: string, inTransactions: boolean): Promise<void> {
+  async consume(queue: string, inTransactions: boolean, { prefetch = 20 } = {}): Promise<void> {
+    this.credit = prefetch
     if (inTransactions) {
       await this.attachSender(coordinating, composite(0x30))
       await this.declare()
@@ -144,7 +145,7 @@ export class Amqp10Connection {
   private giveCredit(): void {
     const { receivedCount, sentCount } = this
     const session = [uint(receivedCount), uint(window), uint(sentCount), uint(window)]
-    this.send(code.flow, ...session, uint(consuming), uint(receivedCount), uint(prefetch))
+    this.send(code.flow, ...session, uint(consuming), uint(receivedCount), uint(this.credit))
   }
 
   private transfer(handle: number, ...message: ReadonlyArray<Bytes>): void {

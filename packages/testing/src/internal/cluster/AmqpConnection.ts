@@ -19,13 +19,17 @@ const reserved = int16(0)
 const field = (name: string, type: string, value: Bytes) => concat(text8(name), Buffer.from(type), value)
 const clientProperties = sized(int32, field("capabilities", "F", sized(int32, field("consumer_cancel_notify", "t", int8(1)))))
 
-type Table = Readonly<Record<string, string | number>>
+type Table = Readonly<Record<string, string | number | boolean>>
 
 const tableOf = (table: Table) =>
   sized(
     int32,
     Object.entries(table).map(([name, value]) =>
-      typeof value === "number" ? field(name, "I", int32(value)) : field(name, "S", sized(int32, Buffer.from(value)))
+      typeof value === "string"
+        ? field(name, "S", sized(int32, Buffer.from(value)))
+        : typeof value === "number"
+          ? field(name, "I", int32(value))
+          : field(name, "t", int8(Number(value)))
     )
   )
 
@@ -104,11 +108,13 @@ export class AmqpConnection {
     await this.call(id(85, 10), int8(0))
   }
 
-  publish(key: string, text: string, exchange = "", headers?: Table): void {
+  publish(key: string, text: string, exchange = "", headers?: Table, priority?: number): void {
     const body = Buffer.from(text)
     const properties = [
-      headers === undefined ? int16(0x1000) : [int16(0x3000), tableOf(headers)],
-      int8(this.isPersistent ? 2 : 1)
+      int16(0x1000 | (headers === undefined ? 0 : 0x2000) | (priority === undefined ? 0 : 0x800)),
+      headers === undefined ? [] : tableOf(headers),
+      int8(this.isPersistent ? 2 : 1),
+      priority === undefined ? [] : int8(priority)
     ]
     this.send(id(60, 40), reserved, text8(exchange), text8(key), int8(0))
     this.socket.write(concat(frame(2, 1, int16(60), reserved, int64(body.length), properties), frame(3, 1, body)))
@@ -120,10 +126,14 @@ export class AmqpConnection {
   }
 
   /** With `inTransactions`, acknowledgements count from `commit` on. */
-  async consume(queue: string, inTransactions: boolean): Promise<void> {
+  async consume(
+    queue: string,
+    inTransactions: boolean,
+    { isExclusive = false, more = {} as Table, prefetch = 20 } = {}
+  ): Promise<void> {
     if (inTransactions) await this.call(id(90, 10))
-    await this.call(id(60, 10), int32(0), int16(20), int8(0))
-    await this.call(id(60, 20), reserved, text8(queue), text8("consumer"), int8(0), noTable)
+    await this.call(id(60, 10), int32(0), int16(prefetch), int8(0))
+    await this.call(id(60, 20), reserved, text8(queue), text8("consumer"), int8(isExclusive ? 4 : 0), tableOf(more))
   }
 
   async cancel(): Promise<void> {

@@ -149,6 +149,11 @@ export class KafkaConnection {
     this.send(0, 3, none, int16(-1), timeout, only(partition), sized(int32, batch))
   }
 
+  /** With acks=0. */
+  produceUnanswered(partition: Partition, batch: Uint8Array): void {
+    this.send(0, 3, none, int16(0), timeout, only(partition), sized(int32, batch))
+  }
+
   async produced(): Promise<{ readonly errorCode: number; readonly baseOffset: number }> {
     const reader = await this.answer()
     skipPartition(reader)

@@ -15,11 +15,11 @@ export interface Packet {
   readonly code: number
   readonly qos: number
   readonly payload: string
+  readonly isRetained: boolean
   readonly hasSession: boolean
 }
 
 const noProperties = int8(0)
-const neverExpires = sized(int8, int8(0x11), int32(-1))
 const varint = (value: number) => (value < 128 ? int8(value) : int8(value | 128, value >> 7))
 
 const frameSize: FrameSize = (bytes) => {
@@ -31,7 +31,15 @@ const decode = (frame: Buffer): Packet => {
   const reader = new ByteReader(frame)
   const first = reader.uint8()
   const length = reader.unsignedVarint()
-  const packet = { type: first >> 4, id: 0, code: 0, qos: (first >> 1) & 3, payload: "", hasSession: false }
+  const packet = {
+    type: first >> 4,
+    id: 0,
+    code: 0,
+    qos: (first >> 1) & 3,
+    payload: "",
+    isRetained: (first & 1) === 1,
+    hasSession: false
+  }
   const rest = () => {
     reader.skip(reader.unsignedVarint())
     return frame.subarray(reader.position)
@@ -63,15 +71,25 @@ export class MqttConnection {
     options: {
       readonly isClean: boolean
       readonly isKept: boolean
+      /** The expiry of a session that is not kept for ever. */
+      readonly expirySeconds?: number
+      readonly receiveMaximum?: number
       readonly username?: string
-      readonly will?: { readonly topic: string; readonly payload: string }
+      readonly will?: { readonly topic: string; readonly payload: string; readonly isRetained?: boolean }
     }
   ) {
     const socket = client.connect(1883, frameSize)
     const username = options.username === undefined ? [] : [text16(options.username)]
     const will = options.will === undefined ? [] : [noProperties, text16(options.will.topic), text16(options.will.payload)]
-    const flags = (options.isClean ? 2 : 0) | (will.length > 0 ? 4 : 0) | (username.length << 7)
-    const header = [text16("MQTT"), int8(5, flags), int16(0), options.isKept ? neverExpires : noProperties]
+    const { expirySeconds = options.isKept ? -1 : 0, receiveMaximum } = options
+    const properties = [
+      expirySeconds === 0 ? [] : [int8(0x11), int32(expirySeconds)],
+      receiveMaximum === undefined ? [] : [int8(0x21), int16(receiveMaximum)]
+    ]
+    // A retained will has QoS 1.
+    const willFlags = options.will === undefined ? 0 : options.will.isRetained === true ? 0x2c : 4
+    const flags = (options.isClean ? 2 : 0) | willFlags | (username.length << 7)
+    const header = [text16("MQTT"), int8(5, flags), int16(0), sized(int8, properties)]
     new MqttConnection(socket, false).send(0x10, header, text16(clientId), will, username)
     const { code, hasSession } = decode(await socket.next())
     if (code !== 0) throw new Disconnected(`CONNACK ${code}`)
@@ -99,6 +117,25 @@ export class MqttConnection {
       noProperties,
       Buffer.from(payload)
     )
+  }
+
+  /** For a connection that receives nothing else meanwhile. */
+  async publishAndWait(
+    id: number,
+    topic: string,
+    payload: string,
+    options: { qos?: number; isRetained?: boolean }
+  ): Promise<void> {
+    this.publish(id, topic, payload, options)
+    const { code, type } = await this.next()
+    if (code >= 0x80) throw new Disconnected(`${payload} is refused with ${code}`)
+    if (type !== packetTypes.pubrec) return
+    this.acknowledge(packetTypes.pubrel, id)
+    await this.next()
+  }
+
+  close(): void {
+    this.socket.close()
   }
 
   acknowledge(type: number, id: number): void {

@@ -9,17 +9,8 @@ import { AmqpConnection } from "./AmqpConnection.js"
 import { Disconnected } from "./ClientSocket.js"
 import { type Message, Receiver } from "./Ledger.js"
 import { MqttConnection, packetTypes } from "./MqttConnection.js"
-import type { Client, Run, Workload } from "./Run.js"
-
-/** One connection of a client. */
-interface Stay {
-  readonly name: string
-  readonly client: Client
-  /** False from the moment at which its node begins to stop or to be removed. */
-  isNodeUp(): boolean
-  /** False from the moment at which its node begins to be removed. */
-  isNodeMember(): boolean
-}
+import type { Run, Workload } from "./Run.js"
+import { type Stay, stayOn } from "./Stay.js"
 
 /** The archives are read only at the end, so a message that arrives twice was stored twice. */
 const queues = [
@@ -66,26 +57,15 @@ class Residents implements Workload {
 
   /** The client prefers the broker with the index `slot`, and takes another while that is down. */
   private reside(name: string, slot: number, use: (stay: Stay) => Promise<void>): void {
-    const { run } = this
-    let count = 0
-    run.client(name, async (client) => {
-      const brokers = run.nodes.filter(({ roles, services }) => roles.includes("broker") && services !== undefined)
-      const node = brokers[slot % brokers.length]
-      if (node === undefined) return
-      const { nodeId, services } = node
-      const stay: Stay = {
-        name: `${name}-${++count}`,
-        client: { ...client, connect: (port, frameSize) => client.connect(port, frameSize, nodeId) },
-        isNodeMember: () => run.nodes.includes(node),
-        isNodeUp: () => node.services === services && stay.isNodeMember()
+    stayOn(
+      this.run,
+      name,
+      (brokers) => brokers[slot % brokers.length],
+      (stay) => {
+        this.staysByName.set(stay.name, stay)
+        return use(stay)
       }
-      this.staysByName.set(stay.name, stay)
-      await use(stay).catch((error) => {
-        if (error instanceof Disconnected && stay.isNodeUp())
-          run.violation(`${stay.name} on running node ${nodeId}: ${error.message}`)
-        throw error
-      })
-    })
+    )
   }
 
   private async declare({ client }: Stay): Promise<AmqpConnection> {

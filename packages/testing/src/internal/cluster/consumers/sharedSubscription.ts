@@ -1,0 +1,109 @@
+/**
+ * A shared subscription of MQTT. Two members keep up, on two nodes, while others join, stall and leave on any node.
+ *
+ * Every acknowledged message is done by a member, and does not wait for a stalled one. At QoS 1, it reaches a second member only if the
+ * first has left without acknowledging it. At QoS 2, it reaches one member.
+ */
+import { Disconnected } from "../ClientSocket.js"
+import type { Message } from "../Ledger.js"
+import { MqttConnection, packetTypes } from "../MqttConnection.js"
+import type { Run, Workload } from "../Run.js"
+import { pinTo, type Stay, visit } from "../Stay.js"
+
+const receiveMaximum = 2
+const stallMs = 5_000
+/** A message that is later than this has waited for a stalled member. Moves may take longer. */
+const delayMsMax = 2_500
+
+interface Job {
+  readonly message: Message
+  holder: Stay | undefined
+  /** The holder has acknowledged it, or has received it at QoS 2. */
+  isDone: boolean
+}
+
+export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
+  const { random, world } = run
+  const topic = `jobs-${qos}`
+  const jobs = new Map<string, Job>()
+  const steadyMembers = new Set<string>()
+
+  const take = (stay: Stay, label: string): Job => {
+    const job = jobs.get(label) as Job
+    const { holder, isDone, message } = job
+    const waitMs = Math.round(world.nowMs - message.sentMs)
+    if (holder === undefined && waitMs > delayMsMax && run.scenario.operations === undefined)
+      run.violation(`${label} of ${topic} waited ${waitMs} ms, although members were idle`)
+    // A node that stops may not have read the acknowledgement.
+    if (holder !== undefined && (qos === 2 || holder.isPresent() || (isDone && holder.isNodeUp())))
+      run.violation(`${label} of ${topic} went to ${holder.name}, and then to ${stay.name}`)
+    if (holder !== undefined) run.count("shared messages that a member left to another")
+    job.holder = stay
+    job.isDone ||= qos === 2
+    return job
+  }
+
+  const join = async (stay: Stay, expirySeconds: number) => {
+    const connection = await MqttConnection.open(stay.client, stay.name, {
+      isClean: true,
+      isKept: false,
+      expirySeconds,
+      receiveMaximum
+    })
+    connection.subscribe([`$share/workers/${topic}`], qos)
+    return connection
+  }
+
+  /** Handles at most one packet. Returns true if it was a message. */
+  const work = async (stay: Stay, connection: MqttConnection, isStalled: boolean): Promise<boolean> => {
+    const packet = await connection.poll(250)
+    if (packet === undefined) return false
+    if (packet.code >= 0x80) throw new Disconnected(`packet ${packet.type} has the reason code ${packet.code}`)
+    if (packet.type === packetTypes.suback) {
+      if (stay.name.includes("steady")) steadyMembers.add(stay.client.name)
+      stay.client.succeeded("joins of shared subscriptions")
+    }
+    if (packet.type === packetTypes.pubrel) connection.acknowledge(packetTypes.pubcomp, packet.id)
+    if (packet.type !== packetTypes.publish) return false
+    const job = take(stay, packet.payload)
+    if (isStalled) return true
+    connection.acknowledge(qos === 1 ? packetTypes.puback : packetTypes.pubrec, packet.id)
+    job.isDone = true
+    stay.client.succeeded("shared messages")
+    return true
+  }
+
+  for (const index of [0, 1]) {
+    pinTo(run, `${topic}-steady${index}`, world.seed + index, async (stay) => {
+      const connection = await join(stay, 0)
+      for (;;) await work(stay, connection, false)
+    })
+    visit(run, `${topic}-visitor${index}`, async (stay) => {
+      const connection = await join(stay, random.pick([0, 2, 300]))
+      for (const untilMs = world.nowMs + random.pick([100, 1500]); world.nowMs < untilMs; ) await work(stay, connection, false)
+      // It leaves only with a full window, so that no message is on its way to it.
+      for (let held = 0; held < receiveMaximum; ) if (await work(stay, connection, run.isWriting)) held += Number(run.isWriting)
+      await world.sleep(random.pick([0, 400, stallMs]))
+    })
+  }
+
+  visit(run, `${topic}-publisher`, async ({ client, name }) => {
+    const connection = await MqttConnection.open(client, name, { isClean: true, isKept: false })
+    for (let id = 1; ; await run.pause([1, 1, 1, 250])) {
+      if (!run.isWriting || steadyMembers.size < 2) continue
+      const message = run.ledger.send(name, { destination: topic })
+      jobs.set(message.label, { message, holder: undefined, isDone: false })
+      await connection.publishAndWait(++id, topic, message.label, { qos })
+      message.isAcknowledged = true
+      client.succeeded("publishes to shared subscriptions")
+    }
+  })
+
+  return {
+    missing: () =>
+      [...jobs.values()].flatMap(({ isDone, message }) =>
+        message.isAcknowledged && !isDone ? [`${message.label} is not done`] : []
+      ),
+    judge: () => {}
+  }
+}
