@@ -34,6 +34,8 @@ const { values: options, positionals } = parseOrExit({
     minutes: { type: "string" },
     nodes: { type: "string" },
     slow: { type: "string" },
+    "sync-ms": { type: "string" },
+    "link-ms": { type: "string" },
     processes: { type: "boolean" },
     "per-node": { type: "boolean" },
     set: { type: "string", multiple: true }
@@ -83,6 +85,8 @@ const benchmarksByOption = {
   minutes: ["soak"],
   nodes: ["soak"],
   slow: ["scale"],
+  "sync-ms": ["amqp", "cluster", "kafka", "mqtt", "replication", "rocketmq", "rules"],
+  "link-ms": ["replication"],
   processes: ["scale"],
   "per-node": ["scale"],
   set: ["bounds", "scale", "size"]
@@ -99,6 +103,16 @@ for (const [option, names] of Object.entries(benchmarksByOption)) {
   const reason = option === "write" ? "has no page to write to and only prints its table" : `does not take --${option}`
   say(`The benchmark "${positionals.join()}" ${reason}. --${option} is an option of: ${names.join(", ")}.`)
   process.exit(2)
+}
+const [syncMs, linkMs] = [Number(options["sync-ms"] ?? 0), Number(options["link-ms"] ?? 0)]
+if (![syncMs, linkMs].every((ms) => ms >= 0 && ms <= 10_000)) {
+  say("--sync-ms and --link-ms take a number from 0 to 10000.")
+  process.exit(2)
+}
+if (syncMs + linkMs > 0) {
+  const { setDelays } = await import("./delays/delays.mjs")
+  setDelays({ linkMs, syncMs })
+  say(`Each sync takes ${syncMs} ms longer, and each message between nodes ${linkMs} ms.`)
 }
 const machine = `${cpus().length} cores (${cpus()[0]?.model.trim() ?? "unknown"}), Node ${process.versions.node}`
 const bench = await others[positionals.join()]()

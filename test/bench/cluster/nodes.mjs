@@ -5,6 +5,7 @@
 import { writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { install, installed } from "../../peers/installs.mjs"
+import { delayLinks } from "../delays/delays.mjs"
 import { folderUntilExit, startKafkaNodes } from "../kafka/brokers.mjs"
 import { startEffectmq } from "../peers.mjs"
 import { freePort, start, stop, untilReady } from "../processes.mjs"
@@ -15,6 +16,7 @@ export const withNodes = async (count, more, use, isPinned = true) => {
   const all = []
   for (let id = 1; id <= count; id++) all.push({ id, rpc: await freePort(), kafka: await freePort(), amqp: await freePort() })
   const cluster = count === 1 ? {} : { "cluster.nodes": all.map(({ id, rpc }) => `${id}@127.0.0.1:${rpc}`).join(","), ...more }
+  const links = await delayLinks(all.map(({ rpc }) => rpc))
   const nodes = await Promise.all(
     all.map(async (one) => {
       const settings = {
@@ -24,22 +26,25 @@ export const withNodes = async (count, more, use, isPinned = true) => {
         "kafka.tcp.port": one.kafka,
         "amqp.tcp.port": one.amqp
       }
-      return { ...one, ...(await startEffectmq({ settings, isPinned })) }
+      return { ...one, ...(await startEffectmq({ settings, isPinned, env: links.env })) }
     })
   )
   try {
     return await use(nodes)
   } finally {
     await Promise.all(nodes.map((node) => node.stop(process.env.BENCH_PROFILES === undefined ? "SIGKILL" : "SIGTERM")))
+    await links.stop()
   }
 }
 
 export const withKafka = async (use) => {
-  const nodes = await startKafkaNodes(3)
+  let links
+  const nodes = await startKafkaNodes(3, async (ports) => (links = await delayLinks(ports)).env)
   try {
     return await use(nodes)
   } finally {
     await Promise.all(nodes.map((node) => node.stop()))
+    await links.stop()
   }
 }
 
@@ -49,7 +54,9 @@ export const withRabbit = async (use) => {
   const [root, folder, mapperPort, children, nodes] = [installed("rabbitmq"), folderUntilExit(), await freePort(), [], []]
   for (let id = 1; id <= 3; id++) nodes.push({ name: `bench${id}@localhost`, amqp: await freePort(), link: await freePort() })
   writeFileSync(join(folder, "plugins"), "[].")
+  const links = await delayLinks(nodes.map(({ link }) => link))
   const shared = {
+    ...links.env,
     PATH: `${join(root, "bin")}:${process.env.PATH}`,
     HOME: folder,
     LANG: "C.UTF-8",
@@ -82,5 +89,6 @@ export const withRabbit = async (use) => {
     return await use(nodes)
   } finally {
     await Promise.all(children.map((child) => stop(child, "SIGKILL")))
+    await links.stop()
   }
 }

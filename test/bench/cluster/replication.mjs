@@ -15,6 +15,7 @@ import { largeBatches, produce, syncsEveryBatch } from "../kafka/cases.mjs"
 import { startDriver } from "../kafka/driver.mjs"
 import { cpuSeconds, peakResidentBytes, start, writtenBytes } from "../processes.mjs"
 import { median, number, table } from "../report.mjs"
+import { kafkaLatency, quorumLatency } from "./latencies.mjs"
 import { withKafka, withNodes, withRabbit } from "./nodes.mjs"
 
 const here = (path) => fileURLToPath(new URL(path, import.meta.url))
@@ -271,7 +272,36 @@ const writeRow = ({ batchBytes, ratioMax }, _hasBeside, _runs, timing) =>
     }
   })
 
-export const replicationCases = Object.keys({ ...rates, ...writes, ...pauses })
+/** The nodes of all brokers share one core. */
+const latencies = {
+  "kafka-latency": {
+    title: "Kafka: median time of one write, acks=all; beside Apache Kafka, which syncs every batch",
+    peer: "kafka",
+    measure: kafkaLatency,
+    beside: withKafka
+  },
+  "amqp-latency": {
+    title: "AMQP: median time of one confirm from a quorum queue; beside RabbitMQ",
+    peer: "rabbitmq",
+    measure: quorumLatency,
+    beside: withRabbit
+  }
+}
+const latencyRatioMax = 0.8
+
+const latencyRow = async ({ beside, measure }, hasBeside, runs, timing) => {
+  const own = median(await withNodes(3, {}, measure(runs, timing)))
+  const other = hasBeside ? median(await beside(measure(runs, timing))) : undefined
+  return {
+    EffectMQ: `${own.toFixed(2)} ms`,
+    beside: hasBeside ? `${other.toFixed(2)} ms` : "",
+    ratio: hasBeside ? `${(own / other).toFixed(2)}x` : "",
+    goal: `${latencyRatioMax}x or less`,
+    met: hasBeside ? (own / other <= latencyRatioMax ? "yes" : "no") : ""
+  }
+}
+
+export const replicationCases = Object.keys({ ...rates, ...latencies, ...writes, ...pauses })
 
 const rateRow = async (
   { beside, mebibytesMax, must, mustUnsynced, ours, peer = "beside" },
@@ -319,10 +349,10 @@ export const benchReplication = async ({ chosen = replicationCases, asked, onCas
   const timing = { warmUpMs: 2000, durationMs: seconds * 1000 }
   const rows = []
   for (const name of chosen) {
-    const one = rates[name] ?? writes[name] ?? pauses[name]
+    const one = rates[name] ?? latencies[name] ?? writes[name] ?? pauses[name]
     const hasBeside = one.beside !== undefined && (one.peer === undefined || asked?.includes(one.peer) !== false)
     try {
-      const row = await (name in rates ? rateRow : name in writes ? writeRow : pauseRow)(
+      const row = await (name in rates ? rateRow : name in latencies ? latencyRow : name in writes ? writeRow : pauseRow)(
         one,
         hasBeside,
         runs,

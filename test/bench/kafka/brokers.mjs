@@ -36,19 +36,22 @@ log.segment.delete.delay.ms=0
 log.initial.task.delay.ms=0
 `
 
-/** So many nodes of Apache Kafka, each broker and controller. */
-export const startKafkaNodes = async (count) => {
+/** So many nodes of Apache Kafka, each broker and controller. `envFor` gets the ports of all nodes, and returns their environment. */
+export const startKafkaNodes = async (count, envFor = () => ({})) => {
   const nodes = []
   for (let id = 1; id <= count; id++) {
     nodes.push({ id, kafka: await freePort(), controller: await freePort(), folder: folderUntilExit() })
   }
+  const env = await envFor(nodes.flatMap(({ controller, kafka }) => [controller, kafka]))
   const startNode = async (node) => {
     const file = join(node.folder, "server.properties")
     writeFileSync(file, propertiesOf(node, nodes))
     const format = ["kafka.tools.StorageTool", "format", "-t", "ZWZmZWN0bXEtcGVlci0wMQ", "-c", file]
     const formatting = start(undefined, "java", ["-XX:TieredStopAtLevel=1", "-cp", classPath(), ...format])
     if ((await formatting.ended) !== 0) throw new Error(`Kafka's folder could not be formatted: ${formatting.errors}`)
-    const child = start(brokerCore, "java", [...jvmOptions, "-XX:MaxInlineLevel=15", "-cp", classPath(), "kafka.Kafka", file])
+    const child = start(brokerCore, "java", [...jvmOptions, "-XX:MaxInlineLevel=15", "-cp", classPath(), "kafka.Kafka", file], {
+      env
+    })
     await untilAccepts(child, node.kafka)
     return { ...node, pid: child.pid, stop: () => stop(child, "SIGKILL").then(() => remove(node.folder)) }
   }
