@@ -10,6 +10,7 @@ import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { groupBy } from "effect/Array"
 import * as Effect from "effect/Effect"
 import type { CopyPosition } from "../../core/copyPositions.js"
+import { slicesOf } from "@effectmq/schemas/Ticks"
 import { awaitsCleanup, isCopyBy } from "../../core/copyMarks.js"
 import { attempt, type Connector, Outage } from "../Connector.js"
 import type { CopyTarget } from "../CopyTarget.js"
@@ -21,6 +22,8 @@ import { type Connection, kafkaLink, leaderOf, leadersMsMax, partitionFor, refre
 
 /** Records and headers that are stored here in one turn. */
 const partsPerTurnMax = 2000
+/** So many partitions of a fetch are stored at once, and share a sync. */
+const partitionsAtOnce = 8
 const headersMax = 10_000
 /** Kafka forgets the offsets of a group without members some time after their last commit. */
 const commitEveryMs = 10 * 60_000
@@ -112,12 +115,17 @@ export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: st
           partitions.push(partitions.shift() as number)
           const moved = new Map<number, CopyPosition>()
           const offsets = partitions.map((partition) => [partition, positionOf(partition).next] as const)
-          for (const fetched of await connection.cluster.fetch(leader, offsets)) {
+          const takeOne = async (fetched: Fetched) => {
             const before = positionOf(fetched.partition)
             const after = await take(connection, intoTopic, fetched, before)
             positions.set(fetched.partition, after)
             lags.set(fetched.partition, Math.max(0, fetched.stableOffset - after.next))
             if (after.next !== before.next) moved.set(fetched.partition, after)
+          }
+          const answers = await connection.cluster.fetch(leader, offsets)
+          for (const some of slicesOf(answers, partitionsAtOnce)) {
+            for (const result of await Promise.allSettled(some.map(takeOne)))
+              if (result.status === "rejected") throw result.reason
           }
           await stored.save(moved)
           working()

@@ -29,6 +29,7 @@ import {
 } from "../Connector.js"
 import type { Job } from "../Job.js"
 import type { Placement } from "../serveGroup.js"
+import { InboundWindow, windowMessagesMax } from "./InboundWindow.js"
 import { limitPackets, mqttLength } from "./limitPackets.js"
 import { Link } from "./Link.js"
 
@@ -89,6 +90,31 @@ const headersOf = ({ properties = {} }: IPublishPacket, payload: Buffer) =>
     )
   })
 
+const acknowledgedLater = new Error("the bridge acknowledges the message once it is stored")
+
+/**
+ * MQTT.js reads the next packet only after `handleMessage` has called back, and then acknowledges at once unless it is given an error.
+ * So the bridge calls back with an error, and writes each PUBACK itself. Those four bytes are the same in both versions [MQTT5 3.4.2.1].
+ */
+const receiveInWindow = (
+  client: MqttClient,
+  receive: (packet: IPublishPacket) => Promise<void>,
+  broken: (error: unknown) => void
+): void => {
+  const window = new InboundWindow(broken)
+  client.handleMessage = (packet, done) => {
+    const { messageId = 0, payload, qos } = packet
+    // The bridge subscribes with QoS 1, so only a faulty broker sends QoS 2.
+    if (qos === 2) return void receive(packet).then(() => done(), broken)
+    const acknowledge = () => {
+      if (qos === 1 && client.stream.writable) client.stream.write(Buffer.of(0x40, 2, messageId >> 8, messageId & 0xff))
+    }
+    window.add(packet.length ?? payload.length, receive(packet), acknowledge, () =>
+      done(qos === 1 ? acknowledgedLater : undefined)
+    )
+  }
+}
+
 export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHome }: Placement) =>
   Effect.gen(function* () {
     const { clientId = `effectmq-${job.name}-${job.settings.run}`, localPrefix = "", remotePrefix = "", subscribe = [] } = options
@@ -118,7 +144,7 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
         clientId: isHome ? clientId : `${clientId}-${groupId}`,
         protocolVersion: isVersion5 ? 5 : 4,
         clean: !isHome,
-        ...(isVersion5 && isHome && { properties: { sessionExpiryInterval: sessionSeconds } }),
+        ...(isVersion5 && isHome && { properties: { sessionExpiryInterval: sessionSeconds, receiveMaximum: windowMessagesMax } }),
         keepalive: 30,
         connectTimeout: 15_000,
         reconnectPeriod: 0,
@@ -127,7 +153,7 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       })
       // The limit is not sent as Maximum Packet Size, because the other broker would then discard larger messages [MQTT-3.1.2-25].
       limitPackets(client.stream, mqttLength, packetBytesMax, broken)
-      client.handleMessage = (packet, acknowledge) => void receive(packet).then(() => acknowledge(), broken)
+      receiveInWindow(client, receive, broken)
       client.on("error", broken).on("close", () => broken("the other broker closed the connection"))
       // It subscribes before it sends: else its own retained messages would come back with the subscription.
       const ready = new Promise<IConnackPacket>((resolve) => client.once("connect", resolve)).then(
