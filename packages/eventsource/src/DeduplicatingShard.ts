@@ -8,6 +8,8 @@
 import { batchEndOffset, batchLayout, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
+import { decompressBatch } from "@effectmq/storage/DecompressBatch"
+import { compressBatch } from "@effectmq/storage/topics/TopicCompression"
 import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
@@ -35,18 +37,21 @@ interface Waiting {
   readonly sourced: SourcedAppend | undefined
 }
 
+const codecBits = 7
 const waitingBytesMax = 64 * 1024 * 1024
 const tooManyWaiting = definiteError({ reason: "full", message: "too many records are waiting for their source ids" })
 
-/** The batch must not be compressed. Returns undefined if no record is left. */
+/** Returns undefined if no record is left. */
 const without = (batch: Uint8Array, indexes: ReadonlySet<number>): Uint8Array | undefined => {
   const builder = new RecordBatchBuilder()
   let index = 0
-  forEachRecord(batch, (record) => {
+  forEachRecord(decompressBatch(batch), (record) => {
     if (!indexes.has(index++)) builder.append(record.timestampMs, record.key, record.value, record.encodedHeaders())
   })
-  const attributes = (batch[batchLayout.attributes] << 8) | batch[batchLayout.attributes + 1]
-  return builder.count === 0 ? undefined : builder.finish({ ...readBatchHeader(batch), attributes })
+  if (builder.count === 0) return undefined
+  const attributes = (batch[batchLayout.attributes] << 8) | (batch[batchLayout.attributes + 1] & ~codecBits)
+  const header = readBatchHeader(batch)
+  return compressBatch(builder.finish({ ...header, attributes }), { codec: header.compression, level: undefined })
 }
 
 export class DeduplicatingShard extends ForwardingShard implements SourcedShard {

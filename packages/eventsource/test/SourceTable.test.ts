@@ -1,12 +1,15 @@
 /**
  * A destination recognises the repeats of what it has stored, and of nothing else.
  */
+import { batchCompression } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
+import { decompressBatch } from "@effectmq/storage/DecompressBatch"
+import { compressBatch } from "@effectmq/storage/topics/TopicCompression"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, vi } from "vitest"
 import { DeduplicatingShard } from "../src/DeduplicatingShard.js"
@@ -53,7 +56,7 @@ const open = async (
       forEachRecord(batch, ({ value }) => void (text += String(value)))
     return text
   }
-  return { answers, append, data, ids, settle, table, time, values }
+  return { answers, append, data, ids, settle, shard, table, time, values }
 }
 
 it("a repeat is left out of its batch, and is answered only when its first copy is stored", async () => {
@@ -65,6 +68,19 @@ it("a repeat is left out of its batch, and is answered only when its first copy 
   expect(answers).toEqual([])
   await settle()
   expect([values(), answers.sort()]).toEqual(["abXc", ["aXc stored", "ab stored", "b stored"]])
+})
+
+it("a repeat is also left out of a compressed batch, which stays compressed", async () => {
+  const { append, data, settle, shard } = await open()
+  append("a")
+  const builder = new RecordBatchBuilder()
+  for (const value of "ab") builder.append(1, undefined, Buffer.from(value.repeat(500)))
+  shard.append(compressBatch(builder.finish(), { codec: "gzip", level: undefined }), () => {}, [sourceIdOf("a"), sourceIdOf("b")])
+  await settle()
+  const [stored] = Effect.runSync(data.read(1, { bytesMax: 1e6 })).batches
+  const values: Array<string> = []
+  forEachRecord(decompressBatch(stored), ({ value }) => void values.push(String(value)))
+  expect([batchCompression(stored), values]).toEqual(["gzip", ["b".repeat(500)]])
 })
 
 it("a refused write fails its repeats, and does not make the retry a repeat", async () => {

@@ -21,6 +21,7 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import * as Context from "effect/Context"
 import { nextTurnOf, sleepUntilTick } from "@effectmq/schemas/Ticks"
 import { logTopic } from "@effectmq/schemas/ReservedTopics"
+import { ownCompressionOf } from "@effectmq/topics/ownCompressionOf"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
@@ -248,7 +249,9 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         delayed.catchUp = (done) => run(Effect.map(Effect.isSuccess(metadata.sync), done))
         const groupStore = yield* GroupStore.open(yield* shard("__groups"), time)
         const positions = yield* StreamPositions.open(yield* shard("__streams"), time)
-        const streams = new Streams(tenant, engines, routes, time, { positions, run }, elsewhere)
+        const streams = new Streams(tenant, engines, routes, time, { positions, run }, elsewhere, (topic) =>
+          ownCompressionOf(metadata.image(), topic)
+        )
         const space: TenantSpace = new TenantSpace(
           tenant,
           routes,

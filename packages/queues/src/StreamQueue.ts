@@ -10,6 +10,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
+import { compressBatch, type TopicCompression } from "@effectmq/storage/topics/TopicCompression"
 import type { AppendCallback } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -136,7 +137,10 @@ export class StreamQueue implements Queue, TurnTaker {
       /** Bytes on their way to the disk, of all queues together. */
       readonly pressure?: WritePressure
       /** The topic that the stream is. */
-      readonly topic?: Pick<Queue, "configure" | "foreignTopic" | "ownTopic"> & { mqttFilter(): string | undefined }
+      readonly topic?: Pick<Queue, "configure" | "foreignTopic" | "ownTopic"> & {
+        mqttFilter(): string | undefined
+        compression?(): TopicCompression | undefined
+      }
     } = {}
   ) {
     this.name = declaration.name
@@ -197,7 +201,7 @@ export class StreamQueue implements Queue, TurnTaker {
     this.publishers = []
     this.tags = []
     this.writer.forget()
-    const batch = this.builder.finish()
+    const batch = compressBatch(this.builder.finish(), this.more.topic?.compression?.())
     const tell = (accepted: boolean) => {
       for (const [index, publisher] of publishers.entries()) publisher.settled(tags[index] as number, accepted)
     }

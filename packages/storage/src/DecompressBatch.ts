@@ -2,16 +2,9 @@
  * Makes the records of a compressed batch readable. All functions throw `BytesError` where they cannot be unpacked.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import {
-  batchCompression,
-  batchHeaderSizeBytes,
-  batchLayout,
-  batchRecordCount,
-  batchSizeBytes,
-  type Compression,
-  sealBatch
-} from "@effectmq/schemas/record/RecordBatch"
+import { batchCompression, batchHeaderSizeBytes, batchSizeBytes, type Compression } from "@effectmq/schemas/record/RecordBatch"
 import { codecOf } from "./batches/internal/Codecs.js"
+import { withPackedRecords } from "./batches/internal/withPackedRecords.js"
 
 /** The maximum decompressed size of a batch's records. */
 export const unpackedBytesMax = 64 * 1024 * 1024
@@ -78,10 +71,7 @@ export const unpackRecordsAsync = async (batch: Uint8Array): Promise<Buffer | un
 
 const withRecords = (batch: Uint8Array, records: Buffer | undefined): Buffer => {
   if (records === undefined) throw new BytesError(`the records of a batch decompress to more than ${unpackedBytesMax} bytes`)
-  const plain = Buffer.concat([batch.subarray(0, batchHeaderSizeBytes), records])
-  plain[batchLayout.attributes + 1] &= ~7
-  sealBatch(plain, 0, plain.length, batchRecordCount(batch))
-  return plain
+  return withPackedRecords(batch, records, "none")
 }
 
 /** Returns the batch without compression, or the same batch if it has none. Throws if the result would exceed `unpackedBytesMax`. */
@@ -94,8 +84,6 @@ export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Arra
     ? batch
     : withRecords(batch, unpackRecords(batch, unpackedInlineBytesMax) ?? (await unpackRecordsAsync(batch)))
 
-const codecNumbers: ReadonlyArray<Compression> = ["none", "gzip", "snappy", "lz4", "zstd"]
-
 /** Replaces the records of a batch with the same number of other records. By default, it uses the batch's compression. */
 export const repackBatch = async (
   batch: Uint8Array,
@@ -104,8 +92,5 @@ export const repackBatch = async (
   level?: number
 ): Promise<Buffer> => {
   const packed = compression === "none" ? records : await codecOf(compression).pack(records, level)
-  const changed = Buffer.concat([batch.subarray(0, batchHeaderSizeBytes), packed])
-  changed[batchLayout.attributes + 1] = (changed[batchLayout.attributes + 1] & ~7) | codecNumbers.indexOf(compression)
-  sealBatch(changed, 0, changed.length, batchRecordCount(batch))
-  return changed
+  return withPackedRecords(batch, packed, compression)
 }

@@ -128,9 +128,7 @@ export class ManualShard implements Shard {
       if (bytes > 0 && bytes + batch.length > options.bytesMax) break
       nextOffset = batchEndOffset(batch)
       let wanted = options.keyFilter === undefined
-      forEachRecord(batch, (record) => {
-        if (options.keyFilter?.(record.key as Buffer) === true) wanted = true
-      })
+      if (!wanted) forEachRecord(batch, (record) => void (wanted ||= options.keyFilter?.(record.key as Buffer) === true))
       if (!wanted) continue
       found.push(batch)
       bytes += batch.length

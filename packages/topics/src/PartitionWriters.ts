@@ -11,11 +11,13 @@ import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBui
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import type { TopicCompression } from "@effectmq/storage/topics/TopicCompression"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import { withinReserve } from "@effectmq/storage/disk/withinReserve"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import { latestOf } from "./internal/latestOf.js"
+import { ownCompressionOf } from "./ownCompressionOf.js"
+import { latestOf, optionalMetadata } from "./internal/latestOf.js"
 import { ShardWriter } from "./ShardWriter.js"
 import { systemTime } from "@effectmq/queues/Time"
 import { byTopicId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
@@ -76,7 +78,8 @@ export class PartitionWriters {
       partition: number,
       isUnawaited: () => boolean
     ) => Effect.Effect<Shard, StorageError>,
-    private readonly run: (effect: Effect.Effect<void>) => void
+    private readonly run: (effect: Effect.Effect<void>) => void,
+    private readonly compressionOf?: (topic: Topic) => TopicCompression | undefined
   ) {}
 
   /** There must be at least one record, and exactly one with `sourceId`. Such a record is stored once, and its offset is not reported. */
@@ -163,6 +166,7 @@ export class PartitionWriters {
             undefined,
             ({ sourceId }) => sourceId
           )
+          writer.compression = () => this.compressionOf?.(topic)
           lane.target = writer
           for (const append of waiting) write(lane, writer, append)
         }
@@ -191,5 +195,7 @@ export const makePartitionWriters = Effect.gen(function* () {
             () => isUnawaited() && partitions.isOffline?.(topic, partition) !== true
           )
         )
-  return new PartitionWriters(open, yield* FiberSet.makeRuntime<never>())
+  const metadata = yield* optionalMetadata
+  const compressionOf = metadata && ((topic: Topic) => ownCompressionOf(metadata.image(), topic))
+  return new PartitionWriters(open, yield* FiberSet.makeRuntime<never>(), compressionOf)
 })

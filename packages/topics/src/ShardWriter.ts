@@ -11,10 +11,13 @@ import { type BatchLimits, batchLimitsOf } from "@effectmq/storage/batches/batch
 import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import type { AppendCallback } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import { compressBatch, type TopicCompression } from "@effectmq/storage/topics/TopicCompression"
 import { type FinishOptions, RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/queues/Time"
 
 export class ShardWriter<T> {
+  /** Asked for each batch. */
+  compression: (() => TopicCompression | undefined) | undefined
   private readonly builder = new RecordBatchBuilder()
   private items: Array<T> = []
   /** Read again for each batch, because the shard may move to another engine. */
@@ -60,7 +63,7 @@ export class ShardWriter<T> {
     const items = this.items
     this.items = []
     this.limits = undefined
-    const batch = asLent(records, this.shard)
+    const batch = asLent(compressBatch(records, this.compression?.()), this.shard)
     const done: AppendCallback = (error, baseOffset) => this.onCommitted(items, baseOffset, error)
     const { shard, sourceIdOf } = this
     const hasSourceIds = sourceIdOf !== undefined && items.some((item) => sourceIdOf(item) !== undefined)

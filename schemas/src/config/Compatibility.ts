@@ -206,6 +206,11 @@ const changesByName = {
     level: 11,
     description:
       "A Kafka connector can have the logins of a mirror, and a Parquet connector can write to Azure. Releases before 0.10.0 cannot run such connectors."
+  },
+  "compressed-records": {
+    level: 11,
+    description:
+      "The compression.type of a topic also applies to records from MQTT, AMQP, RocketMQ, rules and connectors. Kafka consumers of such a topic need its codec."
   }
 } satisfies Readonly<Record<string, Change>>
 

@@ -22,9 +22,11 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import type { TopicCompression } from "@effectmq/storage/topics/TopicCompression"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import * as TopicShards from "@effectmq/storage/topics/TopicShards"
 import { checkText } from "@effectmq/metadata/core/validate"
+import { ownCompressionOf } from "@effectmq/topics/ownCompressionOf"
 import { type TopicPartitionsService, topicPartitions } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -53,6 +55,7 @@ export interface OpenStream {
   readonly ownTopic?: string | undefined
   /** The filter whose MQTT messages come into the topic. */
   mqttFilter(): string | undefined
+  compression?(): TopicCompression | undefined
   /** Its arguments or policies say otherwise now. */
   configure(settings: QueueSettings): void
   readonly remove: Effect.Effect<void, StorageError>
@@ -202,6 +205,7 @@ export class StreamTopics {
         foreignTopic: isMadeFor(topic, queue) ? undefined : topic.name,
         ownTopic: isMadeFor(topic, queue) ? topic.name : undefined,
         mqttFilter: () => handle.latest.mqttFilter,
+        compression: () => ownCompressionOf(this.metadata.image(), handle.latest),
         configure: (now) => {
           const change = retentionChange(last, now)
           last = now

@@ -19,7 +19,8 @@ import {
   setting,
   settingOf
 } from "./ConfigDefinition.js"
-import { compressionConfigs, compressionOf, type TopicCompression } from "../internal/compressionConfigs.js"
+import { compressionOf, type TopicCompression } from "@effectmq/storage/topics/TopicCompression"
+import { compressionConfigs } from "../internal/compressionConfigs.js"
 import { durabilityFor, flushMessagesName, flushMsName } from "./flushConfigs.js"
 import { passiveConfigs } from "./passiveConfigs.js"
 

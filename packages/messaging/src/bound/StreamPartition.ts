@@ -130,7 +130,8 @@ export class StreamPartition implements Acknowledger {
     readonly isRemote = false,
     private readonly takers?: Takers,
     /** What appends go through. */
-    readonly target: Shard = shard
+    readonly target: Shard = shard,
+    compression?: ShardWriter<Append>["compression"]
   ) {
     this.writer = new ShardWriter<Append>(
       withinReserve(target),
@@ -141,6 +142,7 @@ export class StreamPartition implements Acknowledger {
       { attributes: routedAttribute },
       sourceIdOfAppend
     )
+    this.writer.compression = compression
   }
 
   /** Whether appends go through an appender that finds the partition's owner, which may be this node again. */

@@ -9,6 +9,7 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import type { PartitionHistory } from "@effectmq/storage/topics/PartitionHistory"
+import type { TopicCompression } from "@effectmq/storage/topics/TopicCompression"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
 import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -94,7 +95,8 @@ export class Streams {
     readonly following?: StreamFollowing,
     /** Partitions that other nodes have. */
     private readonly elsewhere?: Pick<TopicPartitionsService, "has" | "appender"> &
-      Partial<Pick<TopicPartitionsService, "look" | "deduplicate">>
+      Partial<Pick<TopicPartitionsService, "look" | "deduplicate">>,
+    private readonly compressionOf?: (topic: Topic) => TopicCompression | undefined
   ) {
     this.takers = new Takers(routes)
   }
@@ -454,6 +456,7 @@ export class Streams {
     const { binding } = before ?? (opening as OpeningTopic)
     const partitions = before?.partitions ?? []
     const positions = this.following?.positions
+    const compression = () => this.compressionOf?.(this.latest(topic) ?? topic)
     // What was in a topic before it was bound is not for subscribers.
     const wasBound = this.newTopicIds.delete(topicId) || positions?.get(topicId, 0) !== undefined
     for (const [index, { isRemote, replayFrom, shard }] of opened.entries()) {
@@ -464,7 +467,7 @@ export class Streams {
       if (known?.settled !== undefined) positions?.set(topicId, index, known.settled)
       // An append that is still on its way to the owner must not be overtaken or given up, so its appender stays through all later moves.
       const forwarding = known?.isForwarding === true ? known : undefined
-      const partition = new StreamPartition(shard, this.time, binding, isRemote, this.takers, forwarding?.target)
+      const partition = new StreamPartition(shard, this.time, binding, isRemote, this.takers, forwarding?.target, compression)
       partition.sourceName = `${topicId}/${topic.createdAtMs}/${index}`
       partition.index = index
       if (this.following !== undefined) partition.changed = this.changed

@@ -7,7 +7,8 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 
+/** A composition without metadata has fixed topics. */
+export const optionalMetadata = Effect.map(Effect.serviceOption(Metadata), Option.getOrUndefined)
+
 export const latestOf = (topic: Topic): Effect.Effect<Topic> =>
-  Effect.map(Effect.serviceOption(Metadata), (metadata) =>
-    Option.isSome(metadata) ? new TopicHandle(metadata.value, topic).latest : topic
-  )
+  Effect.map(optionalMetadata, (metadata) => (metadata === undefined ? topic : new TopicHandle(metadata, topic).latest))

@@ -21,6 +21,8 @@ export interface Codec {
   unpackPooled?(bytes: Buffer, bytesMax: number): Buffer | undefined
   /** Only gzip and zstd have levels. */
   pack(bytes: Buffer, level?: number): Promise<Buffer>
+  /** The same on the calling thread. */
+  packNow(bytes: Buffer, level?: number): Buffer
 }
 
 type Convert = (bytes: Buffer) => Buffer
@@ -48,10 +50,12 @@ const gzip: Codec = {
     }
   },
   unpackAsync: (bytes, bytesMax) => promisify(zlib.gunzip)(bytes, gunzipOptions(bytes, bytesMax)).catch(unlessTooLarge),
-  pack: (bytes, level = -1) => promisify(zlib.gzip)(bytes, { level })
+  pack: (bytes, level = -1) => promisify(zlib.gzip)(bytes, { level }),
+  packNow: (bytes, level = -1) => zlib.gzipSync(bytes, { level })
 }
 
-const snappyLibrary = () => load("snappy") as { uncompressSync: Convert; uncompress: ConvertAsync; compress: ConvertAsync }
+const snappyLibrary = () =>
+  load("snappy") as { uncompressSync: Convert; uncompress: ConvertAsync; compress: ConvertAsync; compressSync: Convert }
 
 /** A magic of 8 bytes, then version and oldest compatible version. */
 const xerialHeader = Buffer.from("82534e41505059000000000100000001", "hex")
@@ -89,6 +93,21 @@ const snappyBlocks = (bytes: Buffer, bytesMax: number): ReadonlyArray<Buffer> | 
 
 const joined = (parts: ReadonlyArray<Buffer>): Buffer => (parts.length === 1 ? parts[0] : Buffer.concat(parts))
 
+const xerialPieces = (bytes: Buffer): ReadonlyArray<Buffer> =>
+  Array.from({ length: Math.ceil(bytes.length / xerialBlockBytes) }, (_, at) =>
+    bytes.subarray(at * xerialBlockBytes, (at + 1) * xerialBlockBytes)
+  )
+
+const xerialFrame = (blocks: ReadonlyArray<Buffer>): Buffer => {
+  const parts: Array<Buffer> = [xerialHeader]
+  for (const block of blocks) {
+    const length = Buffer.allocUnsafe(4)
+    length.writeUInt32BE(block.length)
+    parts.push(length, block)
+  }
+  return Buffer.concat(parts)
+}
+
 const snappy: Codec = {
   unpack: (bytes, bytesMax) => {
     const { uncompressSync } = snappyLibrary()
@@ -103,15 +122,11 @@ const snappy: Codec = {
     return joined(parts)
   },
   pack: async (bytes) => {
-    const parts: Array<Buffer> = [xerialHeader]
-    for (let at = 0; at < bytes.length; at += xerialBlockBytes) {
-      const block = await snappyLibrary().compress(bytes.subarray(at, at + xerialBlockBytes))
-      const length = Buffer.allocUnsafe(4)
-      length.writeUInt32BE(block.length)
-      parts.push(length, block)
-    }
-    return Buffer.concat(parts)
-  }
+    const blocks: Array<Buffer> = []
+    for (const piece of xerialPieces(bytes)) blocks.push(await snappyLibrary().compress(piece))
+    return xerialFrame(blocks)
+  },
+  packNow: (bytes) => xerialFrame(xerialPieces(bytes).map((piece) => snappyLibrary().compressSync(piece)))
 }
 
 const lz4Library = () =>
@@ -119,6 +134,7 @@ const lz4Library = () =>
     decompressFrameSync: Convert
     decompressFrame: ConvertAsync
     compressFrame: ConvertAsync
+    compressFrameSync: Convert
   }
 
 const lz4Magic = 0x184d2204
@@ -156,13 +172,14 @@ const lz4: Codec = {
     return memory.subarray(0, decoded.length)
   },
   unpackAsync: async (bytes, bytesMax) => (lz4Bound(bytes) > bytesMax ? undefined : lz4Library().decompressFrame(bytes)),
-  pack: (bytes) => lz4Library().compressFrame(bytes)
+  pack: (bytes) => lz4Library().compressFrame(bytes),
+  packNow: (bytes) => lz4Library().compressFrameSync(bytes)
 }
 
 const zstdLibrary = () =>
   load("@toondepauw/node-zstd") as {
     Decoder: new () => { decodeSync: Convert; decode: ConvertAsync }
-    Encoder: new (level: number) => { encode: ConvertAsync }
+    Encoder: new (level: number) => { encode: ConvertAsync; encodeSync: Convert }
   }
 
 const zstdMagic = 0xfd2fb528
@@ -200,7 +217,8 @@ const zstdBound = (bytes: Buffer): number => {
 const zstd: Codec = {
   unpack: (bytes, bytesMax) => (zstdBound(bytes) > bytesMax ? undefined : new (zstdLibrary().Decoder)().decodeSync(bytes)),
   unpackAsync: async (bytes, bytesMax) => (zstdBound(bytes) > bytesMax ? undefined : new (zstdLibrary().Decoder)().decode(bytes)),
-  pack: (bytes, level = 3) => new (zstdLibrary().Encoder)(level).encode(bytes)
+  pack: (bytes, level = 3) => new (zstdLibrary().Encoder)(level).encode(bytes),
+  packNow: (bytes, level = 3) => new (zstdLibrary().Encoder)(level).encodeSync(bytes)
 }
 
 const codecs: Partial<Record<Compression, Codec>> = { gzip, snappy, lz4, zstd }

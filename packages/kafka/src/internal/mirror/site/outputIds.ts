@@ -6,6 +6,7 @@
  */
 import { sourceIdBytes } from "@effectmq/eventsource/SourceId"
 import { batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
+import { compressionOf } from "@effectmq/storage/topics/TopicCompression"
 import * as Schema from "effect/Schema"
 import type { Partition } from "../../../topics/Partition.js"
 import { checksumIfRouted } from "../batches.js"
@@ -20,8 +21,9 @@ const SiteSources = Schema.Array(Schema.Tuple(Schema.Int, Schema.Int, Schema.Str
 /** Every output of a job has one of these headers. Searching for them saves the question for all other batches. */
 const outputHeaders = [Buffer.from("effectmq-rules"), Buffer.from("dead-letter-by")]
 
-const mayHaveOutputs = (batch: Buffer): boolean =>
-  readBatchHeader(batch).compression === "none" && outputHeaders.some((name) => batch.includes(name))
+/** The source compresses outputs only in a topic with `compression.type`, and such a batch cannot be searched. */
+const mayHaveOutputs = (batch: Buffer, isCompressedTopic: boolean): boolean =>
+  readBatchHeader(batch).compression === "none" ? outputHeaders.some((name) => batch.includes(name)) : isCompressedTopic
 
 /** Records wait this long for their ids. After that they are copied without, because a missing record is worse than a repeated one. */
 const waitMsMax = 10_000
@@ -68,7 +70,8 @@ export const readOutputIds = async (
   batches: ReadonlyArray<Buffer>
 ): Promise<(() => void) | undefined> => {
   const isOfOtherBroker = context.copiedTopics().get(partition.topic.name)?.state.hasOwnFilter === true
-  const outputs = isOfOtherBroker ? [] : batches.filter(mayHaveOutputs)
+  const isCompressedTopic = compressionOf(partition.topic) !== undefined
+  const outputs = isOfOtherBroker ? [] : batches.filter((batch) => mayHaveOutputs(batch, isCompressedTopic))
   if (outputs.length === 0) return undefined
   const [firstEnd, lastEnd] = [batchEndOffset(outputs[0]), batchEndOffset(outputs[outputs.length - 1])]
   const path = `/sources/${partition.topic.name}/${partition.index}/${firstEnd}/${lastEnd}`
