@@ -23,7 +23,7 @@ export abstract class Lanes implements LaneOwner {
 
   constructor(
     readonly declaration: QueueDeclaration,
-    private readonly budget: MemoryBudget,
+    protected readonly budget: MemoryBudget,
     protected readonly storage: QueueStorage
   ) {
     this.settings = declaration.settings
