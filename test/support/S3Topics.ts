@@ -32,10 +32,14 @@ export const s3Settings = ({ accessKeyId, bucket, endpoint, secretAccessKey }: S
 })
 
 /** A topic that clients of all protocols fill is found by a broker that knows nothing but the bucket. */
-export const survivesItsBroker = async (access: S3Access, prefix: string, away?: (isAway: boolean) => void): Promise<void> => {
+export const survivesItsBroker = (access: S3Access, prefix: string, away?: (isAway: boolean) => void): Promise<void> =>
+  survivesWith(s3Settings(access, prefix), away)
+
+/** The same in the object store that the settings name. */
+export const survivesWith = async (store: Settings, away?: (isAway: boolean) => void): Promise<void> => {
   const [kafkaPort, amqpPort] = [await freePort(), await freePort()]
   const settings = {
-    ...s3Settings(access, prefix),
+    ...store,
     "kafka.tcp.port": kafkaPort,
     "amqp.tcp.port": amqpPort,
     "kafka.groups.initialDelayMs": 0

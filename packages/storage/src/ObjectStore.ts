@@ -1,6 +1,6 @@
 /**
  * The port of an object store: whole objects under keys, read by range and replaced under a condition. Adapters:
- * `MemoryObjectStore.layer`, `S3ObjectStore.layer`.
+ * `MemoryObjectStore.layer`, `S3ObjectStore.layer`, `AzureObjectStore.layer`, `HdfsObjectStore.layer`.
  *
  * Invariants
  * - An object is there whole or not at all. Whoever reads after a `put` has succeeded reads what it put, and so does `list`.

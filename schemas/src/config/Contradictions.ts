@@ -79,6 +79,14 @@ export const contradictions = ({ settings, sources }: Resolved): ReadonlyArray<C
   if (settings["storage.s3.bucket"] !== undefined && settings["storage.s3.endpoint"] === undefined) {
     refuse("storage.s3.bucket", "storage.s3.endpoint to be set as well")
   }
+  if (settings["storage.azure.container"] !== undefined) {
+    if (settings["storage.azure.endpoint"] === undefined)
+      refuse("storage.azure.container", "storage.azure.endpoint to be set as well")
+    if (settings["storage.s3.bucket"] !== undefined) refuse("storage.azure.container", "this or storage.s3.bucket, not both")
+    if (settings["storage.s3.prefix"] !== undefined) refuse("storage.s3.prefix", "storage.azure.prefix instead, with a container")
+  }
+  if (settings["storage.azure.accountKey"] !== undefined && settings["storage.azure.sasToken"] !== undefined)
+    refuse("storage.azure.sasToken", "this or storage.azure.accountKey, not both")
   if ((settings["storage.s3.accessKeyId"] === undefined) !== (settings["storage.s3.secretAccessKey"] === undefined)) {
     refuse("storage.s3.accessKeyId", "to be set together with storage.s3.secretAccessKey")
   }

@@ -1,5 +1,5 @@
 /**
- * Keys of the S3 bucket in which topics of engine s3 are kept.
+ * Keys of the S3 bucket or the Azure container in which topics of engine s3 are kept.
  */
 import { flag, integer, optionalText, secretText, text } from "./Key.js"
 
@@ -55,5 +55,14 @@ export const s3Keys = {
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
     doc: "Size of the disk cache, in `data.dir`, for data read from the bucket. 0 disables it."
-  })
+  }),
+  "storage.azure.container": optionalText({
+    doc: "Container of Azure Blob Storage that takes the place of `storage.s3.bucket`; it must exist. See [Azure](../how-to/azure.md)."
+  }),
+  "storage.azure.endpoint": optionalText({ doc: "Address of the account, such as `https://ACCOUNT.blob.core.windows.net`." }),
+  "storage.azure.prefix": optionalText({ doc: "Folder in the container. Two clusters must not share one. Unset: its root." }),
+  "storage.azure.accountKey": secretText({
+    doc: "Key of the account. Without it or a SAS token, the node uses its workload identity."
+  }),
+  "storage.azure.sasToken": secretText({ doc: "SAS token that may read, write, delete and list the container's blobs." })
 }

@@ -113,6 +113,17 @@ const Parquet = Schema.Struct({
       usesNodeIdentity: optional(Schema.Boolean)
     })
   ),
+  /** A container of Azure Blob Storage, with one of the three credentials. */
+  azure: optional(
+    Schema.Struct({
+      endpoint: filled(2048),
+      container: filled(63),
+      prefix: optional(text(512)),
+      accountKey: optional(secret),
+      sasToken: optional(secret),
+      usesNodeIdentity: optional(Schema.Boolean)
+    })
+  ),
   /** With it, the files are appended to a table, whose location is below the folder or the bucket's prefix. */
   iceberg: optional(Iceberg),
   /** The subject that gives the columns. Absent: that of the topic. */
@@ -204,8 +215,9 @@ export const releaseNeededBy = (options: AnyConnectorOptions): string | undefine
 
 /** Whether release 0.9.0 would misread these options. They need the compatibility change `connector-options`. */
 export const needsConnectorOptions = (options: AnyConnectorOptions): boolean =>
-  options.type === "kafka" &&
-  (options.mechanism === "OAUTHBEARER" || (options.tokenUrl ?? options.iamRegion ?? options.tls) !== undefined)
+  options.type === "kafka"
+    ? options.mechanism === "OAUTHBEARER" || (options.tokenUrl ?? options.iamRegion ?? options.tls) !== undefined
+    : options.type === "parquet" && options.azure !== undefined
 
 export const ownTopicPrefix = "connector."
 

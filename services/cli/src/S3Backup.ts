@@ -1,5 +1,5 @@
 /**
- * `effectmq backup` and `effectmq restore` with an `s3://` URL.
+ * `effectmq backup` and `effectmq restore` with an `s3://` or `az://` URL.
  */
 import { join, resolve } from "node:path"
 import process from "node:process"
@@ -24,7 +24,7 @@ const originFile = "restored-from"
 /** Below the longest time that a timer can wait. */
 const intervalMsMax = 24 * 86_400_000
 
-export const isS3Url = (target: string): boolean => target.startsWith("s3://")
+export const isS3Url = (target: string): boolean => /^(s3|az):\/\//.test(target)
 
 const asFailure = Effect.mapError(({ message }: { readonly message: string }) => failed(message))
 

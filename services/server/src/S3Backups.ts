@@ -1,5 +1,5 @@
 /**
- * Backups in a folder of an S3 bucket. Each has the archives of one or more nodes, and is named after the time at which it began.
+ * Backups in a folder of an S3 bucket or an Azure container. Each has the archives of one or more nodes, and is named after the time at which it began.
  *
  * | object | content |
  * | --- | --- |
@@ -279,16 +279,29 @@ export interface BackupFolder {
   readonly name: string | undefined
 }
 
-/** `url` is `s3://BUCKET/FOLDER` or `s3://BUCKET/FOLDER/NAME`. Endpoint and credentials are those of the settings `storage.s3`. */
+const placeOf = (isAzure: boolean, bucket: string): Partial<Settings> =>
+  isAzure
+    ? { "storage.azure.container": bucket, "storage.azure.prefix": undefined, "storage.s3.bucket": undefined }
+    : { "storage.s3.bucket": bucket, "storage.s3.prefix": undefined, "storage.azure.container": undefined }
+
+/**
+ * `url` is `s3://BUCKET/FOLDER` or `az://CONTAINER/FOLDER`, perhaps followed by `/NAME`. The endpoint and the credentials are those of the
+ * settings `storage.s3` or `storage.azure`.
+ */
 export const open = (settings: Settings, url: string): Effect.Effect<BackupFolder, S3BackupError, Scope> =>
   Effect.gen(function* () {
-    const [bucket = "", ...parts] = url.slice("s3://".length).replace(/\/$/, "").split("/")
+    const isAzure = url.startsWith("az://")
+    const [scheme, holder, server, keys] = isAzure
+      ? ["az://", "CONTAINER", "Azure account", "azure"]
+      : ["s3://", "BUCKET", "S3 server", "s3"]
+    const [bucket = "", ...parts] = url.slice(scheme.length).replace(/\/$/, "").split("/")
     const name = isBackupName(parts.at(-1) ?? "") ? parts.pop() : undefined
     const folder = parts.join("/")
     if (!/^[a-z0-9][a-z0-9.-]*$/.test(bucket) || folder === "" || keyProblem(folder) !== undefined)
-      return yield* failed(`${url}: expected s3://BUCKET/FOLDER, where the folder has parts of A-Za-z0-9._=-`)
-    const layer = S3Storage.store({ ...settings, "storage.s3.bucket": bucket, "storage.s3.prefix": undefined }, folder)
-    if (layer === undefined) return yield* failed("the address of the S3 server is missing: add --set storage.s3.endpoint=URL")
+      return yield* failed(`${url}: expected ${scheme}${holder}/FOLDER, where the folder has parts of A-Za-z0-9._=-`)
+    const layer = S3Storage.store({ ...settings, ...placeOf(isAzure, bucket) }, folder)
+    if (layer === undefined)
+      return yield* failed(`the address of the ${server} is missing: add --set storage.${keys}.endpoint=URL`)
     const store = Context.get(yield* asOwn(Layer.build(layer)), ObjectStore)
-    return { backups: new S3Backups(store), url: `s3://${bucket}/${folder}`, name }
+    return { backups: new S3Backups(store), url: `${scheme}${bucket}/${folder}`, name }
   })

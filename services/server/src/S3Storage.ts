@@ -1,5 +1,5 @@
 /**
- * S3 as the settings say: the engine s3, and a store for others. Its client is loaded only where a bucket is set.
+ * The engine s3, and a store for others, in the S3 bucket or the Azure container of the settings. A client is loaded only if one of them is set.
  */
 import { join } from "node:path"
 import process from "node:process"
@@ -19,6 +19,21 @@ export { credentialsOf }
 
 const refused = (error: ObjectStoreError): StorageError =>
   definiteError({ reason: "io", message: `the S3 bucket cannot be used: ${error.message}`, cause: error })
+
+const azureStore = (settings: Settings, folder: string): Layer.Layer<ObjectStore, StorageError> | undefined => {
+  const [container, endpoint] = [settings["storage.azure.container"], settings["storage.azure.endpoint"]]
+  if (container === undefined || endpoint === undefined) return undefined
+  const prefix = `${settings["storage.azure.prefix"] ?? ""}/${folder}`
+  const unusable = (reason: "io" | "unsupported", problem: string, cause?: unknown) =>
+    definiteError({ reason, message: `the Azure container cannot be used: ${problem}`, cause })
+  return Effect.gen(function* () {
+    const { nodeAzureCredentials } = yield* Effect.promise(() => import("@effectmq/storage/objectStores/AzureCredentials"))
+    const adapter = yield* Effect.promise(() => import("@effectmq/storage/objectStores/AzureObjectStore"))
+    const credentials = yield* Effect.mapError(nodeAzureCredentials(settings), (problem) => unusable("unsupported", problem))
+    const options = { endpoint, container, prefix, credentials, certificateAuthorityPath: settings["storage.s3.caFile"] }
+    return Layer.mapError(adapter.layer(options), (error) => unusable("io", error.message, error))
+  }).pipe(Layer.unwrapEffect)
+}
 
 const remoteStore = (
   settings: Settings,
@@ -57,7 +72,7 @@ export const store = (
   folder: string,
   environment: Environment = process.env
 ): Layer.Layer<ObjectStore, StorageError> | undefined => {
-  const remote = remoteStore(settings, folder, environment)
+  const remote = azureStore(settings, folder) ?? remoteStore(settings, folder, environment)
   return remote && Machine.adapter(({ bucket }) => bucket?.store(folder) ?? remote)
 }
 

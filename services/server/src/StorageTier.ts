@@ -49,7 +49,7 @@ export const withTier = (
   }
   const store = storeOf(settings, `tier/node-${settings["node.id"]}`)
   if (store === undefined) {
-    const missing = where === "s3" ? "storage.s3.bucket" : "storage.hdfs.url"
+    const missing = where === "s3" ? "storage.s3.bucket or storage.azure.container" : "storage.hdfs.url"
     return Layer.fail(definiteError({ reason: "unsupported", message: `storage.tier.store is ${where}: set ${missing} as well` }))
   }
   const tiered = (disk: DiskService, writers: TierWriters) =>

@@ -1,9 +1,10 @@
 /**
- * A node for merging.test.ts: the object engine over an S3 server, appending to its topics until it is fenced or killed.
+ * A node for mergingKills.ts: the object engine over S3 or Azure, appending to its topics until it is fenced or killed.
  * It reports each acknowledged record, and each request that belongs to a merge.
  */
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
+import * as AzureObjectStore from "@effectmq/storage/objectStores/AzureObjectStore"
 import * as S3ObjectStore from "@effectmq/storage/objectStores/S3ObjectStore"
 import { append, idOf, run, start } from "@effectmq/testing/EngineHarness"
 import * as Context from "effect/Context"
@@ -25,7 +26,8 @@ const reported = (store) => {
     ...Object.fromEntries(["putLarge", "get", "head", "list"].map((verb) => [verb, store[verb].bind(store)]))
   }
 }
-const store = Layer.map(S3ObjectStore.layer(storeOptions), (context) =>
+const adapter = "container" in storeOptions ? AzureObjectStore : S3ObjectStore
+const store = Layer.map(adapter.layer(storeOptions), (context) =>
   Context.make(ObjectStore, reported(Context.get(context, ObjectStore)))
 )
 const running = await start(Layer.provide(ObjectEngine.layer(engineOptions), store))

@@ -15,6 +15,7 @@ export const connectorInWords = (options: AnyConnectorOptions): Pick<AnyConnecto
       return { source, target: options.url }
     case "parquet":
       if (options.iceberg !== undefined) return { source, target: `table ${options.iceberg.table} at ${options.iceberg.catalog}` }
+      if (options.azure !== undefined) return { source, target: `az://${options.azure.container}/${options.azure.prefix ?? ""}` }
       return { source, target: options.folder ?? `s3://${options.s3?.bucket}/${options.s3?.prefix ?? ""}` }
     case "postgres":
       return { source, target: `table ${options.table} at ${options.url}` }

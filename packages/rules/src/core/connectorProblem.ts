@@ -6,6 +6,7 @@ import { hasWildcard } from "@effectmq/messaging/core/TopicFilter"
 import type { AnyConnectorOptions, IcebergOptions, OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { loginProblem } from "@effectmq/schemas/metadata/KafkaLogin"
 import { keyProblem } from "@effectmq/storage/ObjectStore"
+import { azureProblem, ownAzureCredentials } from "@effectmq/storage/objectStores/AzureCredentials"
 import { loginOf } from "./kafkaAccess.js"
 import { parsePostgresUrl } from "./PostgresUrl.js"
 import { compileColumns } from "./Query.js"
@@ -118,7 +119,20 @@ const checkKeys = (
     fail("the session token must be printable ASCII without spaces")
 }
 
-const checkParquet = ({ folder, iceberg, s3 }: OptionsOf<"parquet">): void => {
+const checkAzure = (azure: NonNullable<OptionsOf<"parquet">["azure"]>): void => {
+  const { accountKey, container, endpoint, prefix = "", sasToken, usesNodeIdentity } = azure
+  if ([accountKey, sasToken, usesNodeIdentity || undefined].filter((one) => one !== undefined).length !== 1)
+    fail("a target in Azure needs one of an account key, a SAS token and the node's identity")
+  if (container.includes("/")) fail("the name of a container has no slash")
+  const problem =
+    azureProblem(endpoint, ownAzureCredentials(azure)) ?? keyProblem([container, ...prefix.split("/").filter(Boolean)].join("/"))
+  if (problem !== undefined) fail(problem)
+}
+
+const checkParquet = ({ azure, folder, iceberg, s3 }: OptionsOf<"parquet">): void => {
+  if (azure !== undefined && (folder ?? s3) !== undefined) fail("Parquet goes to one of a folder, S3 and Azure")
+  if (azure !== undefined && iceberg !== undefined) fail("an Iceberg table cannot be in Azure")
+  if (azure !== undefined) return checkAzure(azure)
   if (iceberg !== undefined) checkIceberg(iceberg)
   if ((folder === undefined) === (s3 === undefined)) fail("Parquet goes to either a folder or S3")
   if (folder !== undefined && !isAbsolute(folder)) fail("the folder must be an absolute path")

@@ -51,6 +51,10 @@ const mapSecrets = (options: AnyConnectorOptions, map: (text: string, field: Fie
       return { ...options, from: options.from && ofEnd(options.from), to: ofEnd(options.to) }
     case "parquet": {
       const iceberg = options.iceberg && ofCatalog(options.iceberg)
+      if (options.azure !== undefined) {
+        const [accountKey, sasToken] = [options.azure.accountKey, options.azure.sasToken].map((one) => one && map(one, "text"))
+        return { ...options, iceberg, azure: { ...options.azure, accountKey, sasToken } }
+      }
       if (options.s3 === undefined) return { ...options, iceberg }
       const keys = [options.s3.accessKeyId, options.s3.secretAccessKey, options.s3.sessionToken]
       const [accessKeyId = "", secretAccessKey = "", sessionToken] = keys.map((key) => key && map(key, "text"))

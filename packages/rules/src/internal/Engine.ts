@@ -26,7 +26,7 @@ import { connectorProblem } from "../core/connectorProblem.js"
 import { RuleError } from "../core/Values.js"
 import { tryRule, tryRuleWithJq } from "../core/tryRule.js"
 import { attempt, Outage, outageOf } from "./Connector.js"
-import { credentialsFor, nodeIdentity } from "./connectors/openBucket.js"
+import { azureCredentialsFor, credentialsFor, nodeIdentity } from "./connectors/openBucket.js"
 import { Job, type JobHost } from "./Job.js"
 import { inboundIdOf, sharedIdOfConnector, sharedIdOfRule } from "./jobIdentity.js"
 import { runJq } from "./jq/runJq.js"
@@ -106,6 +106,8 @@ const usable = ({ nodeSettings }: JobHost, options: AnyConnectorOptions): Effect
     const problem = connectorProblem(resolved)
     if (problem !== undefined) return Effect.fail(new Outage(problem))
     if (resolved.type === "kafka" && resolved.iamRegion !== undefined) return Effect.as(nodeIdentity(nodeSettings), resolved)
+    if (resolved.type === "parquet" && resolved.azure !== undefined)
+      return Effect.as(azureCredentialsFor(nodeSettings, resolved.azure), resolved)
     const s3 = resolved.type === "parquet" ? resolved.s3 : undefined
     return s3 === undefined ? Effect.succeed(resolved) : Effect.as(credentialsFor(nodeSettings, s3), resolved)
   })

@@ -43,7 +43,9 @@ const targetOf = (options: AnyConnectorOptions): ReadonlyArray<string | undefine
     case "parquet":
       return [
         address,
-        options.iceberg === undefined ? options.s3 && withoutLogin(options.s3.endpoint) : options.iceberg.warehouse
+        options.iceberg === undefined
+          ? (options.azure?.endpoint ?? (options.s3 && withoutLogin(options.s3.endpoint)))
+          : options.iceberg.warehouse
       ]
     case "kafka":
       return [address]
@@ -74,7 +76,7 @@ const relativeHost = /\/\/([\w-]+|127(\.\d+){3}|\[::1\]|[\w.-]+\.(svc|local|loca
 
 /** A reference to a secret is either shown as it is, or hidden. */
 const isRelative = (address = ""): boolean =>
-  !address.startsWith("s3://") && (relativeHost.test(address) || /\$\{(env|file):|\*\*\*/.test(address))
+  !/^(s3|az):\/\//.test(address) && (relativeHost.test(address) || /\$\{(env|file):|\*\*\*/.test(address))
 
 /** Whether the same address can name another target at each site: a folder, a local host name, or a reference to a secret. */
 export const hasRelativeTarget = (options: AnyConnectorOptions): boolean =>

@@ -2,7 +2,7 @@
  * Signs requests to services of AWS other than S3, such as Glue or MSK, and renews temporary keys as the S3 client does.
  */
 import { Agent } from "undici"
-import { plainFetch } from "./internal/s3/S3Client.js"
+import { plainFetch } from "./internal/StoreClient.js"
 import { encodePath, type PlainRequest, signed, signedQuery } from "./internal/s3/Signature.js"
 import * as NodeDisk from "../NodeDisk.js"
 import { credentialsProblem, KeyRing, type S3Credentials } from "./S3Credentials.js"

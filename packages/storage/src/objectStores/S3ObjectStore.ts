@@ -8,10 +8,10 @@
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
-import { Agent } from "undici"
-import { Disk, readWhole } from "../disk/Disk.js"
+import { Disk } from "../disk/Disk.js"
 import { element, elements } from "./internal/s3/Answer.js"
-import { plainFetch, S3Client, type S3ClientOptions, S3Failure, type S3Request } from "./internal/s3/S3Client.js"
+import { S3Client, type S3ClientOptions } from "./internal/s3/S3Client.js"
+import { afterConditionalPut, makeAgent, plainFetch, StoreFailure, type StoreRequest } from "./internal/StoreClient.js"
 import * as NodeDisk from "../NodeDisk.js"
 import {
   keyProblem,
@@ -76,7 +76,7 @@ class S3Bucket implements ObjectStoreService {
       : Effect.fail(new ObjectStoreError({ reason: "refused", message: problem }))
   }
 
-  private send(key: string, request: Omit<S3Request, "key">) {
+  private send(key: string, request: Omit<StoreRequest, "key">) {
     return Effect.flatMap(this.named(key), (named) => this.client.request({ ...request, key: named }))
   }
 
@@ -107,28 +107,8 @@ class S3Bucket implements ObjectStoreService {
     bytes: Uint8Array,
     headers: Readonly<Record<string, string>>
   ): Effect.Effect<ObjectVersion, ObjectStoreError> {
-    const isConditional = Object.keys(headers).length > 0
-    return Effect.catchAll(
-      Effect.map(this.send(key, { method: "PUT", body: bytes, headers }), (answer) => answer.headers["etag"] ?? ""),
-      (error) => {
-        // Under a condition on a version that was removed.
-        if (error.reason === "absent" && isConditional)
-          return Effect.fail(new ObjectStoreError({ reason: "conflict", message: error.message }))
-        const mayBeOurs = isConflict(error) && error instanceof S3Failure && error.attempts > 1
-        return mayBeOurs ? this.compare(key, bytes, error) : Effect.fail(error)
-      }
-    )
-  }
-
-  /** An earlier attempt may have put the object. */
-  private compare(key: string, bytes: Uint8Array, conflict: ObjectStoreError): Effect.Effect<ObjectVersion, ObjectStoreError> {
-    return this.get(key).pipe(
-      Effect.catchIf(
-        ({ reason }) => reason === "absent",
-        () => Effect.fail(conflict)
-      ),
-      Effect.flatMap((found) => (found.bytes.equals(bytes) ? Effect.succeed(found.version) : Effect.fail(conflict)))
-    )
+    const put = Effect.map(this.send(key, { method: "PUT", body: bytes, headers }), (answer) => answer.headers["etag"] ?? "")
+    return Object.keys(headers).length > 0 ? Effect.catchAll(put, afterConditionalPut(this, key, bytes)) : put
   }
 
   putLarge<E>(key: string, source: ObjectSource<E>): Effect.Effect<ObjectVersion, ObjectStoreError | E> {
@@ -174,7 +154,7 @@ class S3Bucket implements ObjectStoreService {
           : Effect.map(this.head(key), ({ version }) => version)
       }),
       Effect.catchIf(
-        (error) => error.reason === "absent" && error instanceof S3Failure && error.attempts > 1,
+        (error) => error.reason === "absent" && error instanceof StoreFailure && error.attempts > 1,
         (error) =>
           // The upload is gone where an earlier attempt has completed it.
           Effect.flatMap(this.head(key), (found) =>
@@ -278,22 +258,8 @@ export const make = (options: S3ObjectStoreOptions) =>
     if (!URL.canParse(options.endpoint)) return yield* Effect.fail(refused(`invalid S3 endpoint: ${options.endpoint}`))
     const problem = credentialsProblem(options.credentials)
     if (problem !== undefined) return yield* Effect.fail(refused(problem))
-    const { certificateAuthorityPath: path, timeoutMs = 10_000 } = options
-    const authority = path === undefined ? undefined : yield* Effect.promise(() => readWhole(disk, path))
-    if (path !== undefined && authority === undefined) return yield* Effect.fail(refused(`there is no file ${path}`))
-    const agent = yield* Effect.acquireRelease(
-      Effect.sync(
-        () =>
-          new Agent({
-            connections: options.connectionsMax ?? 32,
-            connect: { timeout: timeoutMs, ...(authority === undefined ? {} : { ca: authority.toString() }) },
-            // Each attempt has a limit of its own.
-            headersTimeout: 0,
-            bodyTimeout: 0
-          })
-      ),
-      (agent) => Effect.promise(() => agent.destroy())
-    )
+    const { timeoutMs = 10_000 } = options
+    const agent = yield* makeAgent(timeoutMs, options.connectionsMax ?? 32, options.certificateAuthorityPath)
     const now = () => clock.unsafeCurrentTimeMillis()
     const run = Runtime.runFork(yield* Effect.runtime<never>())
     const warn = (error: unknown) =>

@@ -43,7 +43,9 @@ const s3Options = {
 export const backup = Command.make(
   "backup",
   {
-    directory: directory.pipe(Args.withDescription("target directory, which must not exist, or s3://BUCKET/FOLDER")),
+    directory: directory.pipe(
+      Args.withDescription("target directory, which must not exist, or s3://BUCKET/FOLDER, or az://CONTAINER/FOLDER")
+    ),
     speed,
     nodes,
     ...s3Options,
@@ -68,7 +70,9 @@ export const backup = Command.make(
 export const restore = Command.make(
   "restore",
   {
-    directory: directory.pipe(Args.withDescription("a backup: a directory, or s3://BUCKET/FOLDER/NAME")),
+    directory: directory.pipe(
+      Args.withDescription("a backup: a directory, s3://BUCKET/FOLDER/NAME or az://CONTAINER/FOLDER/NAME")
+    ),
     nodeIds: Flags.optionalText(
       "node-ids",
       "S3: refuse a backup that does not have exactly these nodes, such as 1,2,3; default: any nodes"

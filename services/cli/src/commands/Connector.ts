@@ -9,6 +9,7 @@ import * as Effect from "effect/Effect"
 import { adminOptions, call } from "../AdminClient.js"
 import { usage } from "../CliFailure.js"
 import { awsKeys, awsLocationOf } from "../internal/awsEnvironment.js"
+import { azureTargetOf } from "../internal/azureEnvironment.js"
 import * as Flags from "../internal/Flags.js"
 import { kafkaLoginOf, kafkaLoginOptions } from "../internal/kafkaLoginOptions.js"
 import { done, list, record } from "../Output.js"
@@ -183,11 +184,17 @@ const parquet = Command.make(
   {
     name,
     target: Flags.argument(
-      "folder|s3://bucket/prefix",
-      "where the files go, or s3:// to let an Iceberg catalog choose; S3 credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN"
+      "folder|s3://bucket/prefix|az://container/prefix",
+      "where the files go, or s3:// to let an Iceberg catalog choose; S3 credentials come from AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and AWS_SESSION_TOKEN, and those for Azure from AZURE_STORAGE_KEY or AZURE_STORAGE_SAS_TOKEN"
     ),
-    usesNodeIdentity: Flags.flag("node-identity", "use each node's own AWS credentials, such as its role, instead of keys"),
-    endpoint: text("endpoint", "S3 endpoint; default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, or AWS in the region"),
+    usesNodeIdentity: Flags.flag(
+      "node-identity",
+      "use each node's own AWS or Azure credentials, such as its role, instead of keys"
+    ),
+    endpoint: text(
+      "endpoint",
+      "endpoint of S3 or of the Azure account; default: AWS_ENDPOINT_URL_S3, AWS_ENDPOINT_URL, AWS in the region, or that of AZURE_STORAGE_ACCOUNT"
+    ),
     region: text("region", "S3 region; default: AWS_REGION, AWS_DEFAULT_REGION, or us-east-1"),
     schema: text("schema", "the subject that gives the columns; default: that of the topic"),
     partitionBy: choice("partition-by", ["hour", "day"], "start a new folder for each hour or day; default: hour"),
@@ -223,11 +230,13 @@ const parquet = Command.make(
         credential: credential || undefined
       }
     const own = { type: "parquet" as const, schema, partitionBy, flushSeconds, ...(iceberg && { iceberg }) }
+    if (target.startsWith("az://"))
+      return Effect.flatMap(azureTargetOf(target, options), (azure) => put(options, { ...own, azure }))
     const [, bucket = "", prefix] = /^s3:\/\/([^/]+)\/?(.*)$/.exec(target) ?? []
     const { usesNodeIdentity } = options
     if (bucket === "" && target !== "s3://")
       return usesNodeIdentity
-        ? Effect.fail(usage("--node-identity needs a target in S3"))
+        ? Effect.fail(usage("--node-identity needs a target in S3 or Azure"))
         : put(options, { ...own, folder: resolve(target) })
     const needsKeys = !usesNodeIdentity && (!isVended || signingName !== undefined)
     return Effect.gen(function* () {

@@ -1,5 +1,5 @@
 /**
- * Writes a topic as Parquet files to a folder or S3, each record exactly once.
+ * Writes a topic as Parquet files to a folder, S3 or Azure, each record exactly once.
  *
  *     _format                                                        1 if the target has files of release 0.6.0, else 2
  *     _ranges/<topic>-<id>-<partition>/<from>                        the end of the batch that begins at that offset
@@ -28,7 +28,7 @@ import {
   type Partition
 } from "../Connector.js"
 import type { Job } from "../Job.js"
-import { asOutage, credentialsFor, openBucket, type S3Target } from "./openBucket.js"
+import { asOutage, type Bucket, credentialsFor, openBucket, openContainer } from "./openBucket.js"
 
 interface Target {
   /** False where it exists. */
@@ -60,33 +60,35 @@ const inFolder = (folder: string): Target => {
   }
 }
 
-const inBucket = (job: Job, s3: S3Target) =>
-  Effect.gen(function* () {
-    const { store, upload } = yield* openBucket({
-      ...s3,
-      credentials: yield* credentialsFor(job.host.nodeSettings, s3)
-    })
-    const unless = (reason: string, effect: ReturnType<typeof store.head> | ReturnType<typeof store.put>) =>
-      asOutage(
-        Effect.catchIf(
-          Effect.as(effect as ReturnType<typeof store.put>, true),
-          (error) => error.reason === reason,
-          () => Effect.succeed(false)
-        )
+const inBucket = ({ store, upload }: Bucket): Target => {
+  const unless = (reason: string, effect: ReturnType<typeof store.head> | ReturnType<typeof store.put>) =>
+    asOutage(
+      Effect.catchIf(
+        Effect.as(effect as ReturnType<typeof store.put>, true),
+        (error) => error.reason === reason,
+        () => Effect.succeed(false)
       )
-    const target: Target = {
-      create: (key, bytes) => unless("conflict", upload(key, bytes, "absent")),
-      has: (key) => unless("absent", store.head(key)),
-      read: (key) => asOutage(Effect.map(store.get(key), ({ bytes }) => bytes)),
-      isEmpty: (directory) =>
-        asOutage(Effect.map(store.list(`${directory}/`, { countMax: 1 }), ({ objects }) => objects.length === 0)),
-      last: (directory, after) =>
-        Effect.flatMap(asOutage(store.list(`${directory}/`, { after: `${directory}/${after}` })), ({ next, objects }) => {
-          const last = objects.at(-1)?.key.slice(directory.length + 1) ?? after
-          return next === undefined ? Effect.succeed(last) : target.last(directory, last)
-        })
-    }
-    return target
+    )
+  const target: Target = {
+    create: (key, bytes) => unless("conflict", upload(key, bytes, "absent")),
+    has: (key) => unless("absent", store.head(key)),
+    read: (key) => asOutage(Effect.map(store.get(key), ({ bytes }) => bytes)),
+    isEmpty: (directory) =>
+      asOutage(Effect.map(store.list(`${directory}/`, { countMax: 1 }), ({ objects }) => objects.length === 0)),
+    last: (directory, after) =>
+      Effect.flatMap(asOutage(store.list(`${directory}/`, { after: `${directory}/${after}` })), ({ next, objects }) => {
+        const last = objects.at(-1)?.key.slice(directory.length + 1) ?? after
+        return next === undefined ? Effect.succeed(last) : target.last(directory, last)
+      })
+  }
+  return target
+}
+
+const openTarget = ({ host: { nodeSettings } }: Job, { azure, folder = "", s3 }: OptionsOf<"parquet">) =>
+  Effect.gen(function* () {
+    if (azure !== undefined) return inBucket(yield* openContainer(nodeSettings, azure))
+    if (s3 === undefined) return inFolder(folder)
+    return inBucket(yield* openBucket({ ...s3, credentials: yield* credentialsFor(nodeSettings, s3) }))
   })
 
 /** An error of the encoder can quote a value. */
@@ -141,9 +143,9 @@ export const byPeriod = <A extends Pick<LogRecord, "timestampMs">>(records: Read
 
 export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
   Effect.gen(function* () {
-    const { flushSeconds = 60, folder = "", partitionBy = "hour", s3, schema } = options
+    const { flushSeconds = 60, partitionBy = "hour", schema } = options
     const metadata = yield* Metadata
-    const target = s3 === undefined ? inFolder(folder) : yield* inBucket(job, s3)
+    const target = yield* openTarget(job, options)
     let keepsBaseTypes: boolean | undefined
     /** It precedes the first range. The connector opens without it, so that its partitions record their openings during an outage. */
     const readFormat = Effect.gen(function* () {

@@ -13,7 +13,7 @@ import * as Exit from "effect/Exit"
 import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Scope from "effect/Scope"
 import { attempt, Outage } from "../../Connector.js"
-import { asOutage, credentialsFor, openBucket, type S3Target } from "../openBucket.js"
+import { asOutage, type Bucket, credentialsFor, openBucket, type S3Target } from "../openBucket.js"
 import type { Catalog } from "./RestCatalog.js"
 import { type BucketAccess, VendedCredentials } from "./VendedCredentials.js"
 
@@ -53,8 +53,6 @@ export const inFolder = (folder: string): Warehouse => {
     remove: (uris) => Effect.forEach(uris, (uri) => at(uri, (key) => files.remove(key)))
   }
 }
-
-type Bucket = Effect.Effect.Success<ReturnType<typeof openBucket>>
 
 const clientsMax = 8
 
