@@ -98,6 +98,7 @@ export const extended = [
   "test/conformance/engineRestarts.test.ts",
   "test/conformance/fuzz/",
   "test/conformance/guards.test.ts",
+  "test/conformance/httpLogins.test.ts",
   "test/conformance/kafka/administration.test.ts",
   "test/conformance/kafka/clients.test.ts",
   "test/conformance/kafka/cluster.test.ts",

@@ -28,6 +28,7 @@ import {
   raisedWithElements,
   requestElementsMaxOf
 } from "./internal/limits.js"
+import { learnRights } from "./internal/learnRights.js"
 import { openNamed, openWaiting } from "./internal/openNamed.js"
 import { noteDropped } from "./internal/noteDropped.js"
 import { noMemoryForRequest, SteppedRequest } from "./internal/SteppedRequest.js"
@@ -72,9 +73,13 @@ export class KafkaConnection implements ConnectionHandler {
   private begun: Array<Exchange> = []
   /** The first waiting request, while it is being decoded. */
   private stepped: SteppedRequest | undefined = undefined
+  /** The first waiting request, once it has had to wait for its client's rights. */
+  private parked: { readonly frame: Buffer; readonly request: RequestOf<ApiTable>; readonly elements: number } | undefined =
+    undefined
   private isAdvancing = false
   private hasYielded = false
   private isStopping = false
+  /** Set while requests wait for a login, or for the client's rights. */
   private stopLogin: (() => void) | undefined = undefined
   private readonly onFrame = (frame: Buffer): void => {
     if (!this.session.takeMemory(frame.length)) throw new BytesError(noMemoryForRequest)
@@ -239,7 +244,8 @@ export class KafkaConnection implements ConnectionHandler {
       this.login()
       if (this.session.client === undefined) return false
     }
-    if (this.stepped === undefined) served.requests++
+    const parked = this.parked?.frame === frame ? this.parked : undefined
+    if (this.stepped === undefined && parked === undefined) served.requests++
     // Clients open connections ahead and leave them silent: it may stay for as long as any other.
     if (apiKey === apiVersionsKey) this.connection.established()
     reader.elementsMax = requestElementsMaxOf(
@@ -249,14 +255,31 @@ export class KafkaConnection implements ConnectionHandler {
       groups.partitionsPerGroupMax
     )
     if (version >= served.table.flexibleSince) reader.begin(version, true).skipTags()
-    const request = this.readRequest(served, version, frame.length)
+    if (parked !== undefined) reader.elements = parked.elements
+    const request = parked?.request ?? this.readRequest(served, version, frame.length)
     if (request === undefined) {
       this.yieldTurn()
       return false
     }
+    this.parked = undefined
+    if (parked === undefined && !(request instanceof TooManyElements) && this.awaitsRights(served, frame, request)) return false
     const exchange = new Exchange(this, served, version, correlationId, clientId)
     if (request instanceof TooManyElements) this.refuse(exchange, request, frame.length)
     else this.handle(served, exchange, request, frame.length)
+    return true
+  }
+
+  private awaitsRights({ table }: ServedApi, frame: Buffer, request: RequestOf<ApiTable>): boolean {
+    const learning = this.session.client && learnRights(this.session.client, table.name, request)
+    if (learning === undefined) return false
+    this.parked = { frame, request, elements: this.reader.elements }
+    let isStopped = false
+    this.stopLogin = () => (isStopped = true)
+    void learning.then(() => {
+      if (isStopped) return
+      this.stopLogin = undefined
+      this.advance()
+    })
     return true
   }
 

@@ -238,7 +238,7 @@ class AclPermissions implements Permissions {
     this.aclIdentity = objectIdOf(acl)
     this.tenant = tenant
     this.user = user
-    this.allowedByDefault = (tenant?.aclDefault ?? options.defaultEffect) === "allow"
+    this.allowedByDefault = (this.subject.defaultEffect ?? tenant?.aclDefault ?? options.defaultEffect) === "allow"
     const { address, clientId, isAnybody, isAway, virtualHost } = this.subject
     // A right that was taken away is gone at once; one that was given holds from the next login.
     this.superuser = isAway === true ? user?.superuser === true : principal.superuser && (user === undefined || user.superuser)

@@ -58,6 +58,8 @@ export interface Principal {
   readonly expiresAtMs?: number | undefined
   /** Set if an identity provider authenticated the user. */
   readonly external?: ExternalIdentity | undefined
+  /** The provider's own description of the client's rights. It lasts as long as the connection, and is not stored. */
+  readonly grant?: string | undefined
 }
 
 /** The reason `bad-credentials` covers both an unknown user and a wrong password. `not-authorized` refuses a client that is known. */

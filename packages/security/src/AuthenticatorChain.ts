@@ -94,7 +94,7 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
       name !== undefined && userOf(metadata.image(), tenant, name) !== undefined
 
     const principalOf = (provider: IdentityProvider, identity: Identity): Effect.Effect<Principal, AuthenticationFailed> => {
-      const { expiresAtMs, groups, roles, tenant, user } = identity
+      const { expiresAtMs, grant, groups, roles, tenant, user } = identity
       if (!isName(user)) return notAuthorized("invalid user name: use 1 to 256 characters, without control characters")
       if (!metadata.image().tenantsById.has(tenant))
         return notAuthorized("there is no such tenant", `tenant ${tenant.slice(0, 128)}`)
@@ -102,7 +102,8 @@ const make = <E, R>(options: AuthenticatorChainOptions<E, R>) =>
       if ([...groups, ...roles].reduce((sum, each) => sum + each.length + 1, 0) > membershipsLengthMax) {
         return notAuthorized(`the user has too many groups and roles: their names can have ${membershipsLengthMax} characters`)
       }
-      return Effect.succeed({ tenant, user, superuser: false, expiresAtMs, external: { provider: provider.name, groups, roles } })
+      const external = { provider: provider.name, groups, roles }
+      return Effect.succeed({ tenant, user, superuser: false, expiresAtMs, external, ...(grant !== undefined && { grant }) })
     }
 
     const principalsOf = (provider: IdentityProvider, found: Effect.Effect<Identity | undefined, AuthenticationFailed>) =>

@@ -17,7 +17,11 @@ export interface Subject {
   readonly isAway?: boolean
   /** The subject may act for any client, so all deny rules apply to it, whichever user or client they name. */
   readonly isAnybody?: boolean
+  /** Replaces the tenant's default for this subject. */
+  readonly defaultEffect?: "allow" | "deny"
 }
+
+export type NameKind = "queue" | "exchange"
 
 /** The rights of one connected client. The object reflects later changes of the rules. */
 export interface Permissions {
@@ -44,7 +48,7 @@ export interface Permissions {
    * Checks an exchange or a queue by its name. `publish` means writing to it, and `subscribe` means reading from it. Without this
    * member, the name is checked as a topic: by `subscribe` for reading, and by `publish` for writing and configuring.
    */
-  name?(action: "publish" | "subscribe" | "configure", name: string): boolean
+  name?(action: "publish" | "subscribe" | "configure", name: string, kind?: NameKind): boolean
   /** For wrappers, which always have `name`: whether the permissions that they wrap have it. */
   readonly judgesNames?: boolean
   /**
@@ -76,7 +80,25 @@ export interface Permissions {
   allowsByDefault?(): boolean
   /** Whether the client may publish to every topic that the filter matches. Absent: false. */
   publishesAll?(filter: string): boolean
+  /** The permissions for MQTT's packets with this quality of service. Absent: it makes no difference. */
+  atQos?(qos: number): Permissions
+  /** Whether the client may use its virtual host, if the login has not decided that. Absent: true. */
+  entersHost?(): boolean
+  /**
+   * Present if an outside service is asked for rights. A right whose answer is not known counts as denied. This runs `check`, and returns a promise
+   * if it has met such a right. The caller then waits and checks again. The promise gives false if the service has not answered, and never rejects.
+   */
+  readonly learn?: ((check: () => void) => Promise<boolean> | undefined) | undefined
 }
+
+/** A check stops at its first denial, so each round may find further rights to ask for. */
+const roundsMax = 8
+
+/** Repeats `check`, which must have no effects, until all its answers are known. Returns undefined if they are known already. */
+export const whenKnown = (permissions: Permissions, check: () => void, rounds = roundsMax): Promise<boolean> | undefined =>
+  permissions
+    .learn?.(check)
+    ?.then((isAnswered) => isAnswered && rounds > 1 && (whenKnown(permissions, check, rounds - 1) ?? true))
 
 export const deniesTopic = (permissions: Permissions, action: "publish" | "subscribe", topic: string): boolean =>
   permissions.deniesTopic?.(action, topic) ??
@@ -85,8 +107,14 @@ export const deniesTopic = (permissions: Permissions, action: "publish" | "subsc
 /** Returns false if exchanges and queues are checked as topics. */
 export const judgesNames = (permissions: Permissions): boolean => permissions.judgesNames ?? permissions.name !== undefined
 
-export const mayUseName = (permissions: Permissions, action: "publish" | "subscribe" | "configure", name: string): boolean =>
-  permissions.name?.(action, name) ?? (action === "subscribe" ? permissions.subscribe(name) : permissions.publish(name, false))
+export const mayUseName = (
+  permissions: Permissions,
+  action: "publish" | "subscribe" | "configure",
+  name: string,
+  kind?: NameKind
+): boolean =>
+  permissions.name?.(action, name, kind) ??
+  (action === "subscribe" ? permissions.subscribe(name) : permissions.publish(name, false))
 
 export const deniesName = (permissions: Permissions, action: "publish" | "subscribe", name: string): boolean =>
   permissions.deniesName?.(action, name) ?? !mayUseName(permissions, action, name)

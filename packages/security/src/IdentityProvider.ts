@@ -1,5 +1,5 @@
 /**
- * Something outside the broker that says who a client is: a link of `AuthenticatorChain`. Adapters: `TokenProvider`, `LdapProvider`.
+ * Something outside the broker that says who a client is: a link of `AuthenticatorChain`. Adapters: `TokenProvider`, `LdapProvider`, `HttpProvider`.
  */
 import type * as Effect from "effect/Effect"
 import type { AuthenticationFailed, Credentials, SignOn } from "./Authenticator.js"
@@ -13,6 +13,8 @@ export interface Identity {
   readonly roles: ReadonlyArray<string>
   /** Wall-clock ms; absent: never. */
   readonly expiresAtMs?: number | undefined
+  /** Becomes the principal's `grant`. */
+  readonly grant?: string | undefined
 }
 
 export interface IdentityProvider {

@@ -2,7 +2,7 @@
  * Permissions that remember what a client has recently been allowed, so that `acl try` can tell whom a new rule would shut out.
  */
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
-import { deniesName, deniesTopic, judgesNames, mayUseName, type Permissions } from "./Authorizer.js"
+import { deniesName, deniesTopic, judgesNames, mayUseName, type NameKind, type Permissions } from "./Authorizer.js"
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 
 type Action = "publish" | "subscribe"
@@ -16,7 +16,11 @@ type KeysByTarget = Partial<Record<UsedRight["kind"], Map<string, string | undef
 export class RecordingPermissions implements Permissions {
   private readonly recorded: Record<Action, KeysByTarget> = { publish: {}, subscribe: {} }
 
-  constructor(public inner: Permissions) {}
+  readonly learn: Permissions["learn"]
+
+  constructor(public inner: Permissions) {
+    this.learn = inner.learn && ((check) => (this.inner.learn === undefined ? void check() : this.inner.learn(check)))
+  }
 
   get quietly(): NonNullable<Permissions["quietly"]> {
     return this.inner.quietly ?? this.inner
@@ -34,8 +38,8 @@ export class RecordingPermissions implements Permissions {
     return this.inner.subscribe(filter) && this.record("subscribe", "topic", filter)
   }
 
-  name(action: Action | "configure", name: string): boolean {
-    return mayUseName(this.inner, action, name) && (action === "configure" || this.record(action, "name", name))
+  name(action: Action | "configure", name: string, kind?: NameKind): boolean {
+    return mayUseName(this.inner, action, name, kind) && (action === "configure" || this.record(action, "name", name))
   }
 
   key(action: Action, exchange: string, key: string): boolean {

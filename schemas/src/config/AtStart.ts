@@ -82,7 +82,8 @@ export const atStartGroups: ReadonlyArray<Group> = [
       "storage.s3.caFile",
       "storage.s3.gatherMs",
       "storage.s3.memoryCacheBytes",
-      "storage.s3.diskCacheBytes"
+      "storage.s3.diskCacheBytes",
+      ...keyNames.filter((key) => key.startsWith("storage.azure."))
     ]
   },
   {
@@ -116,7 +117,7 @@ export const atStartGroups: ReadonlyArray<Group> = [
   { reason: "it decides what the ports may listen on", keys: ["auth.allowAnonymous", "auth.required"] },
   {
     reason: "each node decides by itself which identity providers it trusts",
-    keys: keyNames.filter((key) => /^auth\.(token\.|ldap\.|chain$|listeners$|timeoutMs$|cacheSeconds$)/.test(key))
+    keys: keyNames.filter((key) => /^auth\.(token\.|ldap\.|http\.|chain$|listeners$|timeoutMs$|cacheSeconds$)/.test(key))
   },
   { reason: "it is about the network that this node is in", keys: ["admin.signIn.plainHttp"] },
   { reason: "secrets are not stored in the cluster's metadata", keys: ["admin.token"] },

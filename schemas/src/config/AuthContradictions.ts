@@ -15,8 +15,17 @@ export const isPrivateUrl = (text: string): boolean => {
 export const configuredAuthenticators = (settings: Settings): ReadonlyArray<string> => [
   ...(settings["auth.token.issuer"] === undefined ? [] : ["token"]),
   "users",
-  ...(settings["auth.ldap.urls"].length === 0 ? [] : ["ldap"])
+  ...(settings["auth.ldap.urls"].length === 0 ? [] : ["ldap"]),
+  ...(settings["auth.http.userUrl"] === undefined ? [] : ["http"])
 ]
+
+const isJsonObject = (text: string): boolean => {
+  try {
+    return text.trimStart().startsWith("{") && typeof JSON.parse(text) === "object"
+  } catch {
+    return false
+  }
+}
 
 const needs: ReadonlyArray<readonly [KeyName, KeyName]> = [
   ["auth.token.issuer", "auth.token.audience"],
@@ -26,7 +35,8 @@ const needs: ReadonlyArray<readonly [KeyName, KeyName]> = [
   ["auth.token.dashboard.clientSecret", "auth.token.dashboard.clientId"],
   ["auth.ldap.urls", "auth.ldap.userBase"],
   ["auth.ldap.bindDn", "auth.ldap.bindPassword"],
-  ["auth.ldap.bindPassword", "auth.ldap.bindDn"]
+  ["auth.ldap.bindPassword", "auth.ldap.bindDn"],
+  ["auth.http.topicBody", "auth.http.topicUrl"]
 ]
 
 export const authContradictions = ({ settings }: Resolved, refuse: (key: KeyName, expected: string) => void): void => {
@@ -36,7 +46,8 @@ export const authContradictions = ({ settings }: Resolved, refuse: (key: KeyName
   const given = (Object.keys(settings) as Array<KeyName>).filter((key) => key.startsWith("auth.") && isChanged(key))
   for (const [prefix, main] of [
     ["auth.token.", "auth.token.issuer"],
-    ["auth.ldap.", "auth.ldap.urls"]
+    ["auth.ldap.", "auth.ldap.urls"],
+    ["auth.http.", "auth.http.userUrl"]
   ] as const) {
     const first = given.find((key) => key.startsWith(prefix))
     if (first !== undefined && !isSet(main)) refuse(first, `${main} to be set as well`)
@@ -63,10 +74,22 @@ export const authContradictions = ({ settings }: Resolved, refuse: (key: KeyName
     refuse("auth.ldap.urls", "addresses such as ldaps://ldap.example.com")
   }
 
+  const isForRabbit = settings["auth.http.format"] === "rabbitmq"
+  const foreign: ReadonlyArray<KeyName> = isForRabbit
+    ? ["auth.http.userBody", "auth.http.topicBody"]
+    : ["auth.http.vhostUrl", "auth.http.resourceUrl"]
+  for (const key of foreign) if (isSet(key)) refuse(key, `auth.http.format to be ${isForRabbit ? "emqx" : "rabbitmq"}`)
+  if (isSet("auth.http.vhostUrl") && isChanged("auth.http.tenant"))
+    refuse("auth.http.tenant", "this or auth.http.vhostUrl, not both")
+  for (const key of ["auth.http.headers", "auth.http.userBody", "auth.http.topicBody"] as const)
+    if (isSet(key) && !isJsonObject(settings[key] ?? "")) refuse(key, "a string with a JSON object")
+
   const configured = configuredAuthenticators(settings)
   const isEmpty = (chain: ReadonlyArray<string>) => !chain.some((name) => configured.includes(name))
   if (isEmpty(settings["auth.chain"])) refuse("auth.chain", "at least one authenticator that is configured")
   const listeners = settings["auth.listeners"]
+  if (isSet("auth.http.userUrl") && ![settings["auth.chain"], ...listeners.map(({ chain }) => chain)].flat().includes("http"))
+    refuse("auth.http.userUrl", "http to be in auth.chain or auth.listeners as well")
   if (listeners.some(({ chain }) => isEmpty(chain))) refuse("auth.listeners", "a configured authenticator in every chain")
   if (new Set(listeners.map(({ listener }) => listener)).size < listeners.length) refuse("auth.listeners", "each listener once")
 }

@@ -1,11 +1,11 @@
 /**
- * Keys of identity providers: tokens, LDAP, and the chains that ask them.
+ * Keys of identity providers: tokens, LDAP, an HTTP service, and the chains that ask them.
  */
 import * as Schema from "effect/Schema"
 import { defaultTenant } from "../Ids.js"
-import { integer, list, optionalText, secretText, someOf, text, textList } from "./Key.js"
+import { integer, list, oneOf, optionalText, secretText, someOf, text, textList } from "./Key.js"
 
-export const authenticatorNames = ["token", "users", "ldap"] as const
+export const authenticatorNames = ["token", "users", "ldap", "http"] as const
 
 /** A protocol with all its listeners, or one of them. */
 export const ListenerName = Schema.String.pipe(
@@ -24,7 +24,7 @@ const ListenerChain = Schema.Struct({
 
 export const authKeys = {
   "auth.chain": someOf(authenticatorNames, {
-    fallback: authenticatorNames,
+    fallback: ["token", "users", "ldap"],
     doc: "The authenticators to try, in order. Those that are not configured are skipped."
   }),
   "auth.listeners": list(ListenerChain, {
@@ -38,7 +38,7 @@ export const authKeys = {
     min: 100,
     max: 30_000,
     unit: "ms",
-    doc: "How long a token provider or an LDAP server may take to answer."
+    doc: "How long a token provider, an LDAP server or an HTTP service may take to answer."
   }),
   "auth.waitingLoginsMax": integer({
     fallback: 5000,
@@ -59,7 +59,7 @@ export const authKeys = {
     min: 0,
     max: 3600,
     unit: "seconds",
-    doc: "How long a login accepted by LDAP or introspection is cached."
+    doc: "How long a login accepted by LDAP, introspection or an HTTP service is cached, and after which time that service is asked for a right again."
   }),
 
   "auth.token.issuer": optionalText({
@@ -138,5 +138,34 @@ export const authKeys = {
     max: 525_600,
     unit: "minutes",
     doc: "How long an LDAP login lasts. The client must then log in again, which applies changes in the directory. 0 means no limit."
+  }),
+
+  "auth.http.userUrl": optionalText({
+    doc: "URL of the HTTP service that checks logins. Add `http` to a chain as well. See [HTTP logins](../how-to/http-logins.md)."
+  }),
+  "auth.http.format": oneOf(["rabbitmq", "emqx"], { fallback: "rabbitmq", doc: "The broker for which the service was written." }),
+  "auth.http.method": oneOf(["POST", "GET"], { fallback: "POST", doc: "Method of all requests to the service." }),
+  "auth.http.headers": secretText({ doc: "Further headers of all requests, as a string with a JSON object." }),
+  "auth.http.vhostUrl": optionalText({
+    doc: "RabbitMQ's `vhost_path`. With it, a client can be in any tenant that the service allows."
+  }),
+  "auth.http.resourceUrl": optionalText({ doc: "RabbitMQ's `resource_path`, which is asked for queues and exchanges." }),
+  "auth.http.topicUrl": optionalText({ doc: "RabbitMQ's `topic_path`, or the URL of EMQX's authorization." }),
+  "auth.http.userBody": optionalText({
+    doc: "With the format `emqx`: the template of a login's body, as a string with a JSON object. By default it has `username` and `password`."
+  }),
+  "auth.http.topicBody": optionalText({
+    doc: "The same for `auth.http.topicUrl`. By default it has `username`, `topic` and `action`."
+  }),
+  "auth.http.tenant": text({
+    fallback: defaultTenant,
+    doc: "The tenant of the service's users, unless `auth.http.vhostUrl` is set."
+  }),
+  "auth.http.grantMinutes": integer({
+    fallback: 60,
+    min: 0,
+    max: 525_600,
+    unit: "minutes",
+    doc: "The longest time for a login whose answer has `acl` or `is_superuser`, and no `expire_at`. The client must then log in again. 0 means no limit."
   })
 }

@@ -65,12 +65,13 @@ export const bannerLines = (
   const certificates = authentication === "users" && settings["auth.certificateUsers"] ? ", or a certificate" : ""
   const token = settings["auth.token.issuer"] === undefined ? "" : `, or a token of ${settings["auth.token.issuer"]}`
   const ldap = settings["auth.ldap.urls"].length === 0 ? "" : ", or an LDAP account"
+  const http = settings["auth.http.userUrl"] === undefined ? "" : ", or an account of the HTTP service"
   const admin = state.listeners.find(({ name }) => name === "admin.http")
   if (admin !== undefined) rows.push(["Dashboard", `http://${reachable(admin.host)}:${admin.port}`])
   if (hasSomeRoles(settings)) rows.push(["Roles", rolesOf(settings).join(", ")])
   rows.push(["Data", resolve(settings["data.dir"])])
   if (settings["node.roles"].includes("broker"))
-    rows.push(["Who may connect", `${authenticationLine[authentication]}${certificates}${token}${ldap}`])
+    rows.push(["Who may connect", `${authenticationLine[authentication]}${certificates}${token}${ldap}${http}`])
   const width = Math.max(...rows.map(([name]) => name.length))
   const lines = [
     `EffectMQ ${version} serves (node ${settings["node.id"]}, ready after ${state.startMs} ms)`,

@@ -1,5 +1,5 @@
 /**
- * Tokens and LDAP around the broker's own users, from the settings. What is not configured is not loaded.
+ * Tokens, LDAP and an HTTP service around the broker's own users, from the settings. What is not configured is not loaded.
  */
 import type { PasswordHash } from "@effectmq/security/PasswordHash"
 import type { Meters } from "@effectmq/metrics/Meters"
@@ -8,6 +8,8 @@ import type { Audit } from "@effectmq/security/Audit"
 import { configuredAuthenticators } from "@effectmq/schemas/config/AuthContradictions"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { Authenticator } from "@effectmq/security/Authenticator"
+import { Authorizer } from "@effectmq/security/Authorizer"
+import type { HttpProviderOptions } from "@effectmq/security/HttpProvider"
 import type { IdentityProvider } from "@effectmq/security/IdentityProvider"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as FileSystem from "@effect/platform/FileSystem"
@@ -87,6 +89,33 @@ const ldap = (settings: Settings): Effect.Effect<IdentityProvider> =>
     })
   })
 
+const httpOptions = (settings: Settings, userUrl: string): HttpProviderOptions => {
+  const objectOf = (text: string | undefined) => (text === undefined ? undefined : JSON.parse(text))
+  return {
+    ...remote(settings),
+    format: settings["auth.http.format"],
+    method: settings["auth.http.method"],
+    headers: objectOf(settings["auth.http.headers"]),
+    userUrl,
+    vhostUrl: settings["auth.http.vhostUrl"],
+    resourceUrl: settings["auth.http.resourceUrl"],
+    topicUrl: settings["auth.http.topicUrl"],
+    userBody: objectOf(settings["auth.http.userBody"]),
+    topicBody: objectOf(settings["auth.http.topicBody"]),
+    tenant: settings["auth.http.tenant"],
+    grantMinutes: settings["auth.http.grantMinutes"]
+  }
+}
+
+const loadHttp = Effect.promise(() => import("@effectmq/security/HttpProvider"))
+
+/** Around the `Authorizer` beneath it. */
+export const layerRights = (settings: Settings): Layer.Layer<Authorizer, never, Audit | Authorizer> => {
+  const userUrl = settings["auth.http.userUrl"]
+  if (userUrl === undefined) return Layer.effect(Authorizer, Authorizer)
+  return Layer.unwrapEffect(Effect.map(loadHttp, ({ layerAuthorizer }) => layerAuthorizer(httpOptions(settings, userUrl))))
+}
+
 /** What would make a provider useless, for the start and for `effectmq config validate`. No server is asked. */
 export const providerProblems = (settings: Settings): Effect.Effect<ReadonlyArray<string>> =>
   Effect.gen(function* () {
@@ -113,6 +142,14 @@ export const providerProblems = (settings: Settings): Effect.Effect<ReadonlyArra
       const hasKeys = Effect.filterOrFail(readText(file), (text) => Array.isArray(JSON.parse(text).keys))
       yield* check("auth.token.jwksFile", 'a readable file with a JWK set, as in {"keys": [...]}', hasKeys)
     }
+    const userUrl = settings["auth.http.userUrl"]
+    if (userUrl !== undefined) {
+      const { make } = yield* loadHttp
+      const made = yield* Effect.either(
+        Effect.try({ try: () => make(httpOptions(settings, userUrl)), catch: (error) => error as Error })
+      )
+      if (made._tag === "Left") problems.push(`auth.http: ${made.left.message}`)
+    }
     return problems
   })
 
@@ -128,11 +165,12 @@ export const layer = (
       const AuthenticatorChain = yield* Effect.promise(() => import("@effectmq/security/AuthenticatorChain"))
       const configured = configuredAuthenticators(settings)
       const linksOf = (chain: ReadonlyArray<string>) => chain.filter((name) => configured.includes(name))
-      const issuer = settings["auth.token.issuer"]
+      const [issuer, userUrl] = [settings["auth.token.issuer"], settings["auth.http.userUrl"]]
       return AuthenticatorChain.layer({
         providers: [
           ...(issuer === undefined ? [] : [tokens(settings, issuer)]),
-          ...(configured.includes("ldap") ? [ldap(settings)] : [])
+          ...(configured.includes("ldap") ? [ldap(settings)] : []),
+          ...(userUrl === undefined ? [] : [Effect.map(loadHttp, ({ make }) => make(httpOptions(settings, userUrl)))])
         ],
         chain: linksOf(settings["auth.chain"]),
         chainsByListener: Object.fromEntries(settings["auth.listeners"].map(({ chain, listener }) => [listener, linksOf(chain)]))

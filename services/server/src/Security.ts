@@ -77,7 +77,10 @@ const flapping = (settings: Settings) => ({
 export const layer = (live: Live<Settings>): Layer.Layer<SecurityParts, never, Metadata | Controller | Meters> =>
   Layer.mergeAll(
     authenticator(live),
-    AclAuthorizer.layer(live.map((settings) => ({ defaultEffect: settings["auth.defaultAcl"] }))),
+    Layer.provide(
+      IdentityProviders.layerRights(live.current),
+      AclAuthorizer.layer(live.map((settings) => ({ defaultEffect: settings["auth.defaultAcl"] })))
+    ),
     FlappingDetector.layer(live.map(flapping)),
     Tenancy.layer(live.map((settings) => ({ tenantInUsername: settings["mqtt.tenantInUsername"] }))),
     TenantQuotas.layer(live.map(quotas), live.map(clientRates))

@@ -9,14 +9,21 @@ import { startPeer } from "../PeerProcess.js"
 
 const managementPlugins = ["management", "shovel", "shovel_management", "event_exchange", "prometheus"]
 
-/** `statisticsMs`: with the plugins for operators, whose figures are so old at most. */
-export const startRabbit = async ({ statisticsMs }: { readonly statisticsMs?: number } = {}) => {
+interface RabbitOptions {
+  /** With it, the plugins for operators run, and their figures are at most this old. */
+  readonly statisticsMs?: number
+  readonly morePlugins?: ReadonlyArray<string>
+  /** Lines of rabbitmq.conf. */
+  readonly moreSettings?: ReadonlyArray<string>
+}
+
+export const startRabbit = async ({ morePlugins = [], moreSettings = [], statisticsMs }: RabbitOptions = {}) => {
   const [httpPort, metricsPort] = [await freePort(), await freePort()]
   const [port, distributionPort, mapperPort] = [await freePort(), await freePort(), await freePort()]
   const root = installed("rabbitmq")
   const { stop } = await startPeer("rabbitmq", (folder) => {
     const isManaged = statisticsMs !== undefined
-    const plugins = ["consistent_hash_exchange", ...(isManaged ? managementPlugins : [])]
+    const plugins = ["consistent_hash_exchange", ...(isManaged ? managementPlugins : []), ...morePlugins]
     writeFileSync(join(folder, "plugins"), `[${plugins.map((name) => `rabbitmq_${name}`)}].`)
     const settings = [
       "management.tcp.ip = 127.0.0.1",
@@ -25,7 +32,8 @@ export const startRabbit = async ({ statisticsMs }: { readonly statisticsMs?: nu
       `prometheus.tcp.port = ${metricsPort}`,
       `collect_statistics_interval = ${statisticsMs}`
     ]
-    if (isManaged) writeFileSync(join(folder, "managed.conf"), `${settings.join("\n")}\n`)
+    const lines = [...(isManaged ? settings : []), ...moreSettings]
+    if (lines.length > 0) writeFileSync(join(folder, "peer.conf"), `${lines.join("\n")}\n`)
     const env = {
       PATH: `${join(root, "bin")}:${process.env.PATH}`,
       ERL_EPMD_PORT: String(mapperPort),
@@ -36,7 +44,7 @@ export const startRabbit = async ({ statisticsMs }: { readonly statisticsMs?: nu
       RABBITMQ_DIST_PORT: String(distributionPort),
       RABBITMQ_MNESIA_BASE: join(folder, "data"),
       RABBITMQ_LOG_BASE: join(folder, "log"),
-      RABBITMQ_CONFIG_FILE: join(folder, isManaged ? "managed.conf" : "none"),
+      RABBITMQ_CONFIG_FILE: join(folder, lines.length > 0 ? "peer.conf" : "none"),
       RABBITMQ_ENABLED_PLUGINS_FILE: join(folder, "plugins"),
       RABBITMQ_PID_FILE: join(folder, "pid"),
       RABBITMQ_SERVER_ADDITIONAL_ERL_ARGS: "+S 1 +sbwt none -kernel inet_dist_use_interface {127,0,0,1}"

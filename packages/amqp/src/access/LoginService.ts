@@ -4,6 +4,7 @@
  */
 import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import type { Principal } from "@effectmq/security/Authenticator"
+import { whenKnown } from "@effectmq/security/Authorizer"
 import { type ClientLogin, Login, type LoginPorts, LoginRefused } from "@effectmq/security/Login"
 import type { RecentErrorsService } from "@effectmq/security/RecentErrors"
 import * as Effect from "effect/Effect"
@@ -113,6 +114,15 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       return yield* Effect.delay(elsewhere(tenant, principal, untilMs), againMs)
     })
 
+  /** An outside service may decide who uses a virtual host, which the client names only after its login. */
+  const entersHost = ({ address, clientId }: LoginRequest, principal: Principal, virtualHost: string): Effect.Effect<boolean> =>
+    Effect.promise(async () => {
+      const permissions = parts.authorizer.permissions({ principal, clientId, address, virtualHost })
+      const check = () => permissions.entersHost?.() !== false
+      await whenKnown(permissions, check)
+      return check()
+    })
+
   const open = (
     request: LoginRequest,
     first: Principal,
@@ -125,6 +135,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       const principal = first.tenant === tenant ? first : Option.getOrUndefined(yield* authenticate(tenant, request))
       const refused = refusalOf(request, name)
       if (principal?.tenant !== tenant) return { refused }
+      if (principal.grant !== undefined && !(yield* entersHost(request, principal, name))) return { refused }
       const there = yield* elsewhere(tenant, principal)
       if (there !== undefined) return there
       const host = yield* parts.host(tenant)

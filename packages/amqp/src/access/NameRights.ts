@@ -34,9 +34,11 @@ export const nameRights = (
   }
   return {
     actor,
-    configure: (name) => mayUseName(permissions, "configure", name),
-    write: (name) => (!byName && (name === "" || name === sharedExchange)) || mayUseName(permissions, "publish", name),
-    read: (name) => (!byName && name === sharedExchange) || mayUseName(permissions, "subscribe", name),
+    learn: permissions.learn?.bind(permissions),
+    configure: (name, kind) => mayUseName(permissions, "configure", name, kind),
+    write: (name, kind) =>
+      (!byName && (name === "" || name === sharedExchange)) || mayUseName(permissions, "publish", name, kind),
+    read: (name, kind) => (!byName && name === sharedExchange) || mayUseName(permissions, "subscribe", name, kind),
     ...(!byName && { writeQueue: (name: string) => permissions.publish(name, false) }),
     writeTopic: (exchange, routingKey) => mayWrite(permissions, exchange, routingKey),
     readTopic: (exchange, pattern) => exchange !== sharedExchange || permissions.subscribe(filterOfKey(pattern)),

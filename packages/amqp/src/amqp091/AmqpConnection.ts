@@ -22,7 +22,7 @@ import { afterCancels, remoteAutoDeleteQueuesOf } from "../cluster/internal/afte
 import { Channel } from "./Channel.js"
 import type { ConnectionContext, OpenedHost, RelayedClient } from "../server/ConnectionContext.js"
 import { Handshake } from "./Handshake.js"
-import { methodHandlers } from "./methodHandlers.js"
+import { handleMethod } from "./internal/handleMethod.js"
 import type { PublishTarget } from "./publish.js"
 import { type ConnectionBudget, budgetOf } from "@effectmq/network/ConnectionBudget"
 import { Intake, waitsFor } from "../server/internal/Intake.js"
@@ -418,15 +418,11 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     if (channel.publishing.isOpen)
       throw new AmqpError("unexpectedFrame", "expected content header for class 60, got a method frame instead")
     work.units += workUnits.method + ((end - start) >> 3)
-    const method = readMethod(reader.reset(bytes, start, end))
-    if (this.isClosing && !settlements.has(method.name)) return
-    const handler = methodHandlers[method.name] as ((channel: Channel, method: Method) => void) | undefined
-    if (handler === undefined) throw new AmqpError("commandInvalid", `unexpected method ${method.name} on a channel`, method.name)
-    try {
-      handler(channel, method)
-    } catch (error) {
-      this.failed(channel, error, method.name)
-    }
+    // A method that may have to wait for rights must not refer to the received chunk.
+    const own =
+      channel.rights.learn === undefined ? reader.reset(bytes, start, end) : reader.reset(Buffer.from(bytes.subarray(start, end)))
+    const method = readMethod(own)
+    if (!this.isClosing || settlements.has(method.name)) handleMethod(this, channel, method)
   }
 
   /** Of channel 0, of a channel that is closing, or of none. */
@@ -482,7 +478,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   }
 
   /** @throws what is a bug */
-  private failed(channel: Channel | undefined, error: unknown, culprit: MethodName | undefined): void {
+  failed(channel: Channel | undefined, error: unknown, culprit: MethodName | undefined): void {
     if (error instanceof AmqpError) this.fail(channel, error, error.culprit ?? culprit)
     else if (error instanceof UnknownMethod) this.fail(undefined, new AmqpError("commandInvalid", error.message), undefined)
     else if (error instanceof BrokenFrame) this.fail(undefined, new AmqpError("frameError", error.message), undefined)

@@ -16,7 +16,15 @@ import { type PublishingConnection, PublishTarget, type RoutingChannel } from ".
 import { noteUnroutableOf } from "../exchanges/internal/unroutable.js"
 import type { Confirms } from "./Confirms.js"
 import { replyAddress } from "./replies.js"
-import { awaitSubscribers, checkCopies, decide, exchangeToPublish, give, pass } from "../messages/internal/hostPublish.js"
+import {
+  awaitSubscribers,
+  checkCopies,
+  decide,
+  exchangeToPublish,
+  give,
+  learnToPublish,
+  pass
+} from "../messages/internal/hostPublish.js"
 
 export { give, PublishTarget, replyAddress }
 
@@ -66,6 +74,11 @@ export const publish = (
   pipeline = channel.connection.context.pipeline
 ): void => {
   const { connection } = channel
+  if (channel.rights.learn !== undefined) {
+    const learning = learnToPublish(channel, given, header.hasHeaders && mayHaveCopies(given))
+    if (learning !== undefined) return publishAfterWait(channel, head, given, header, pipeline, learning)
+    connection.lastTarget = undefined
+  }
   const { exchange, limitsKeys } = targetOf(channel, head)
   if (header.hasHeaders && mayHaveCopies(given)) checkCopies(channel, given, limitsKeys)
   const wait = head.mandatory && connection.intake.isStopping !== true ? awaitSubscribers(channel, exchange, given) : undefined
@@ -119,7 +132,7 @@ const publishAfterWait = (
   given: AmqpMessage,
   { hasHeaders, replyTo, userId }: HeaderFacts,
   pipeline: Pipeline | undefined,
-  wait: Promise<void>
+  wait: Promise<unknown>
 ): void =>
   publishLater(
     channel,

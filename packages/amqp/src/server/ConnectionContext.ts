@@ -23,9 +23,12 @@ import type { PacketWatches } from "@effectmq/network/PacketTraces"
 
 /** What a client may do with exchanges and queues, by their names, and with the topics of a topic exchange. */
 export interface NameRights extends PublisherRights {
-  configure(name: string): boolean
-  write(name: string): boolean
-  read(name: string): boolean
+  /** The name is that of a queue, unless `kind` says otherwise. */
+  configure(name: string, kind?: "queue" | "exchange"): boolean
+  write(name: string, kind?: "queue" | "exchange"): boolean
+  read(name: string, kind?: "queue" | "exchange"): boolean
+  /** As in `Permissions`. */
+  readonly learn?: ((check: () => void) => Promise<boolean> | undefined) | undefined
   /** May it publish with this routing key to a topic exchange? */
   writeTopic(exchange: string, routingKey: string): boolean
   /** Present if a publish to the default exchange needs a right to each queue that it names. */

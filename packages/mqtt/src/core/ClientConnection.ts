@@ -5,7 +5,7 @@ import type { Message } from "@effectmq/messaging/Message"
 import { DeliveryTrace, traceParentOf, withoutTraceParent } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { CloseReason } from "@effectmq/network/Connection"
 import { yieldUntil } from "@effectmq/network/ConnectionBudget"
-import type { ControlPacket } from "../codec/Packets.js"
+import type { ControlPacket, SubscribePacket } from "../codec/Packets.js"
 import type { ParsedPublish } from "../codec/ParsedPublish.js"
 import { encodePingresp } from "../codec/Ping.js"
 import { ReasonCode } from "../codec/ReasonCode.js"
@@ -14,12 +14,13 @@ import { resumeParser } from "../internal/resumeParser.js"
 import { reviewRights } from "./ClientRights.js"
 import { ConnectionMachine, pauseFor } from "./ConnectionMachine.js"
 import { awaitsSubscriptionAnswer } from "./inSubscriptionOrder.js"
+import { learnToSubscribe } from "./learnRights.js"
 import { handleAuth } from "./packets/Auth.js"
 import { handleConnect } from "./packets/Connect.js"
 import { handleDisconnect } from "./packets/Disconnect.js"
 import { handlePuback } from "./packets/Puback.js"
 import { handlePubcomp } from "./packets/Pubcomp.js"
-import { handlePublish } from "./packets/Publish.js"
+import { handlePublish, type RemainingWork } from "./packets/Publish.js"
 import { handlePubrec } from "./packets/Pubrec.js"
 import { handlePubrel } from "./packets/Pubrel.js"
 import { handleSubscribe } from "./packets/Subscribe.js"
@@ -123,15 +124,16 @@ export class ClientConnection extends ConnectionMachine {
     else this.awaitInterceptor(rest)
   }
 
-  private awaitInterceptor(rest: Promise<() => void>): void {
+  private awaitInterceptor(rest: Promise<RemainingWork>): void {
     this.awaitsInterceptor = true
     this.parser.stop()
     yieldUntil(this.budget, rest, (finish) => {
       this.awaitsInterceptor = false
       if (!this.isConnected()) return
       this.context.receivedAtMs = this.context.nowMs()
+      const further = finish()
+      if (further !== undefined) return this.awaitInterceptor(further)
       this.chunkMessages++
-      finish()
       this.parseHeld()
     })
   }
@@ -175,9 +177,15 @@ export class ClientConnection extends ConnectionMachine {
       handleDisconnect(this, packet)
     } else if (this.isConnected()) {
       this.charge(unitsPerFilter * (packet.type === "subscribe" ? packet.entries : packet.filters).length)
-      if (packet.type === "subscribe") handleSubscribe(this, packet)
+      if (packet.type === "subscribe") this.subscribe(packet)
       else handleUnsubscribe(this, packet)
     }
+  }
+
+  private subscribe(packet: SubscribePacket): void {
+    const learning = learnToSubscribe(this, packet)
+    if (learning === undefined) handleSubscribe(this, packet)
+    else this.awaitInterceptor(learning.then(() => () => void handleSubscribe(this, packet)))
   }
 
   /** Clients are disconnected in steps after an outage and when their shard group has left. No packet is served meanwhile. */

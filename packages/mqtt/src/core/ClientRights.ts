@@ -8,10 +8,13 @@
  * - What it may publish is judged with each message (`packets/Publish`).
  */
 import type { Permissions } from "@effectmq/security/Authorizer"
+import { matches } from "@effectmq/security/core/FilterRelation"
+import type { Subscription } from "@effectmq/messaging/Subscriber"
 import { ReasonCode } from "../codec/ReasonCode.js"
 import { fillInFilter } from "@effectmq/messaging/core/TopicRewrite"
 import type { Admission } from "./ConnectionContext.js"
 import type { ConnectionMachine } from "./ConnectionMachine.js"
+import { atQos } from "./learnRights.js"
 import type { Session } from "./Session.js"
 
 /** Subscriptions that are judged at once: some tens of microseconds. */
@@ -21,7 +24,7 @@ const subscriptionsPerStep = 50
 const mayHave = (machine: ConnectionMachine, session: Session, permissions: Permissions) => {
   const { automaticSubscriptions } = machine.context.options
   const given = new Set(automaticSubscriptions.map(({ filter }) => fillInFilter(filter, session.clientId, session.user)))
-  return (text: string, filter: string): boolean => given.has(text) || permissions.subscribe(filter)
+  return (text: string, { filter, qos }: Subscription): boolean => given.has(text) || atQos(permissions, qos).subscribe(filter)
 }
 
 /** The client is back and nothing has been sent to it yet. */
@@ -30,14 +33,20 @@ export const judgeReturning = (machine: ConnectionMachine, session: Session): vo
   const may = mayHave(machine, session, permissions)
   let isDenied = false
   for (const [text, { subscription }] of session.subscriptions) {
-    if (may(text, subscription.filter)) {
+    if (may(text, subscription)) {
       session.wake(text)
     } else {
       session.rest(text)
       isDenied = true
     }
   }
-  if (isDenied) session.outbound.withdraw((topic) => permissions.subscribe(topic))
+  if (!isDenied) return
+  if (permissions.learn === undefined) return session.outbound.withdraw((topic) => permissions.subscribe(topic))
+  // An outside service was asked for the filters, and not for each topic.
+  const allowed = [...session.subscriptions].flatMap(([, { isResting, subscription }]) =>
+    isResting ? [] : [subscription.filter]
+  )
+  session.outbound.withdraw((topic) => allowed.some((filter) => matches(filter, topic)))
 }
 
 /** Rights have changed, perhaps those of this client. */
@@ -59,7 +68,9 @@ export function* reviewRights(machine: ConnectionMachine): Generator<void> {
     if (++judged % subscriptionsPerStep === 0) yield
     // It is judged as it is welcomed, and may be gone by now.
     if (machine.state !== "connected") return
-    if (may(text, subscription.filter)) {
+    // An answer that an outside service has yet to give applies at the next review.
+    if (permissions.learn?.(() => may(text, subscription)) !== undefined) continue
+    if (may(text, subscription)) {
       if (isResting) session.wake(text)
     } else if (!isResting) {
       machine.end(ReasonCode.notAuthorized, `the subscription to ${text} is no longer allowed`)

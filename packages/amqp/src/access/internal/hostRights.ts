@@ -68,7 +68,7 @@ export const queueToDeclare = (
   const deadLetters = declared.arguments.get("x-dead-letter-exchange")
   if (deadLetters?.type === "S") {
     if (!rights.read(name)) throw connection.refused("read", `queue '${name}'`)
-    if (!rights.write(deadLetters.value)) throw connection.refused("write", `exchange '${deadLetters.value}'`)
+    if (!rights.write(deadLetters.value, "exchange")) throw connection.refused("write", `exchange '${deadLetters.value}'`)
     const key = declared.arguments.get("x-dead-letter-routing-key")
     if (deadLetters.value === "" && key?.type === "S" && rights.writeQueue?.(key.value) === false)
       throw connection.refused("write", `queue '${key.value}'`)
@@ -91,18 +91,18 @@ export const checkQueueDelete = ({ connection, host, rights }: RightsClient, nam
 
 export const checkExchangeDeclare = ({ connection, host, rights }: RightsClient, name: string, given: FieldTable): void => {
   checkNotDefault(name)
-  if (!rights.configure(name)) throw connection.refused("configure", `exchange '${name}'`)
+  if (!rights.configure(name, "exchange")) throw connection.refused("configure", `exchange '${name}'`)
   if (host.topology.exchange(name) === undefined) checkReserved("exchange", name)
   const alternate = given.get("alternate-exchange")
   if (alternate?.type !== "S") return
-  if (!rights.read(name)) throw connection.refused("read", `exchange '${name}'`)
-  if (!rights.write(alternate.value)) throw connection.refused("write", `exchange '${alternate.value}'`)
+  if (!rights.read(name, "exchange")) throw connection.refused("read", `exchange '${name}'`)
+  if (!rights.write(alternate.value, "exchange")) throw connection.refused("write", `exchange '${alternate.value}'`)
 }
 
 export const checkExchangeDelete = ({ connection, rights }: RightsClient, name: string): void => {
   checkNotDefault(name)
   checkReserved("exchange", name)
-  if (!rights.configure(name)) throw connection.refused("configure", `exchange '${name}'`)
+  if (!rights.configure(name, "exchange")) throw connection.refused("configure", `exchange '${name}'`)
 }
 
 /** For unbinding, where the destination may be missing. */
@@ -110,11 +110,11 @@ export const checkBinding = ({ connection, host, rights }: RightsClient, binding
   const { destination, destinationKind, routingKey, source } = binding
   checkNotDefault(source)
   if (destinationKind === "exchange") checkNotDefault(destination)
-  if (!rights.write(destination)) throw connection.refused("write", `${destinationKind} '${destination}'`)
+  if (!rights.write(destination, destinationKind)) throw connection.refused("write", `${destinationKind} '${destination}'`)
   if (destinationKind === "exchange") {
     if (needsDestination) host.exchangeNamed(destination)
   } else if (needsDestination || host.topology.queue(destination) !== undefined) host.queueNamed(destination, connection)
-  if (!rights.read(source)) throw connection.refused("read", `exchange '${source}'`)
+  if (!rights.read(source, "exchange")) throw connection.refused("read", `exchange '${source}'`)
   if (
     host.topology.exchange(source)?.declaration.type === "topic" &&
     (!rights.readTopic(source, routingKey) || rights.readKey?.(source, routingKey) === false)

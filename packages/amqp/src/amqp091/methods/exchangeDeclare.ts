@@ -13,7 +13,7 @@ export const exchangeDeclare: Handler<"exchange.declare"> = (channel, method) =>
   const name = cleanName(method.exchange)
   const answer = () => nowait || channel.send("exchange.declare-ok", {})
   if (passive) {
-    if (!rights.configure(name) && !rights.write(name) && !rights.read(name))
+    if (!rights.configure(name, "exchange") && !rights.write(name, "exchange") && !rights.read(name, "exchange"))
       throw connection.refused("configure", `exchange '${name}'`)
     host.exchangeNamed(name)
     answer()

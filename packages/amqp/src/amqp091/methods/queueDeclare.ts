@@ -25,6 +25,9 @@ const answer = (channel: Channel, queue: Queue, nowait: boolean): void => {
   }, "queue.declare")
 }
 
+/** A method that is repeated after it has waited for a right must keep the name for which that right was asked. */
+const namesByMethod = new WeakMap<object, string>()
+
 export const queueDeclare: Handler<"queue.declare"> = (channel, method) => {
   const { connection, host } = channel
   const { arguments: given, autoDelete, durable, exclusive, nowait } = method
@@ -37,7 +40,8 @@ export const queueDeclare: Handler<"queue.declare"> = (channel, method) => {
     answer(channel, visibleQueue(channel, queueNameOf(channel, method.queue)).queue, nowait)
     return
   }
-  const name = asked === "" ? `amq.gen-${connection.context.randomName()}` : asked
+  const name = asked === "" ? (namesByMethod.get(method) ?? `amq.gen-${connection.context.randomName()}`) : asked
+  if (asked === "" && channel.rights.learn !== undefined) namesByMethod.set(method, name)
   const declared = { name, durable, autoDelete, arguments: given }
   const definition = queueToDeclare(channel, declared, { isServerNamed: asked === "", isExclusive: exclusive })
   connection.context.counters.queuesDeclared++

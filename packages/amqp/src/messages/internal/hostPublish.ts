@@ -9,6 +9,7 @@ import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
 import { replyAddress, replyTakerOf } from "../../amqp091/replies.js"
 import type { Exchange } from "../../exchanges/Exchange.js"
+import { mayWriteTopicOf } from "../../exchanges/Route.js"
 import { RoutedMessage } from "../../exchanges/RoutedMessage.js"
 import type { HostClient } from "../../access/internal/HostClient.js"
 import { decideMessage, type PassedMessage, passMessage, reachOf, routeTraced } from "./passMessage.js"
@@ -27,7 +28,7 @@ const checkQueue = ({ connection, rights }: HostClient, name: string): void => {
 export const exchangeToPublish = (client: HostClient, name: string, routingKey: string): Exchange => {
   const { connection, host, rights } = client
   const exchange = host.exchangeNamed(name)
-  if (!rights.write(name)) throw connection.refused("write", `exchange '${name}'`)
+  if (!rights.write(name, "exchange")) throw connection.refused("write", `exchange '${name}'`)
   if (exchange.declaration.internal)
     throw new AmqpError("accessRefused", `cannot publish to internal exchange '${name}' in vhost '${host.name}'`)
   if (name === "") checkQueue(client, routingKey)
@@ -56,6 +57,21 @@ export const checkCopies = (client: HostClient, message: AmqpMessage, limitsKeys
     checkLimit(indirectWork.units - workBefore, limits.copyKeysWorkMax, "units of work for the rights to keys in CC and BCC")
   }
 }
+
+/** For a client whose rights an outside service decides. Returns a promise if the publish must wait for an answer, and then be repeated. */
+export const learnToPublish = (client: HostClient, message: AmqpMessage, hasCopies: boolean): Promise<boolean> | undefined =>
+  client.rights.learn?.(() => {
+    const { host, rights } = client
+    try {
+      const exchange = exchangeToPublish(client, message.exchange, message.routingKey)
+      if (hasCopies) checkCopies(client, message, exchange.declaration.type === "topic" && rights.limitsKeys?.() === true)
+      const moreKeys = hasCopies ? new RoutedMessage(message, message.routingKey).copyKeys() : []
+      for (const queue of host.router.allowedRoute(exchange, message, moreKeys, rights).queues) mayWriteTopicOf(queue, rights)
+    } catch (error) {
+      // The publish itself reports the refusal.
+      if (!(error instanceof AmqpError)) throw error
+    }
+  })
 
 const sourceAndGuardOf = (client: HostClient, exchange: Exchange, message: AmqpMessage) => {
   const { connection, host } = client

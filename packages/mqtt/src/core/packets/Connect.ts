@@ -12,6 +12,7 @@ import type { Credentials } from "@effectmq/security/Authenticator"
 import type { Admission, LoginAnswer, Refusal, RelayedLogin } from "../ConnectionContext.js"
 import { type ConnectionMachine, pauseFor } from "../ConnectionMachine.js"
 import { judgeReturning } from "../ClientRights.js"
+import { atQos, learnToConnect } from "../learnRights.js"
 import type { MqttOptions } from "../MqttOptions.js"
 import { passOn } from "../../internal/handover/passOn.js"
 import { pacedAnswer } from "../../internal/pacedAnswer.js"
@@ -217,6 +218,8 @@ const refuseLogin = (machine: ConnectionMachine, refusal: Refusal): void => {
   machine.refuse(refusal.reasonCode, refusal.message, tenant)
 }
 
+const rightsUnknown: Refusal = { reasonCode: ReasonCode.serverUnavailable, message: "the rights cannot be checked now" }
+
 /** A takeover waits about 5 s at most for the old connection's packets that are behind an interceptor, which may end with DISCONNECT. */
 const takeoverWait = { pauseMs: 20, countMax: 250 }
 
@@ -232,6 +235,14 @@ const admitAlive = (
   waitCount = 0
 ): void => {
   const { registry, space } = admission.tenant
+  const learning = learnToConnect(machine, admission)
+  if (learning !== undefined) {
+    return void learning.then((isAnswered) => {
+      if (machine.state === "authenticating" && !isAnswered) refuseLogin(machine, rightsUnknown)
+      if (machine.state === "authenticating") admitAlive(machine, admission, data, settled, waitCount)
+      else settled()
+    })
+  }
   if (registry.get(machine.clientId)?.client === undefined) {
     admit(machine, admission, data)
     settled()
@@ -267,7 +278,7 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
       return
     }
     will = { ...will, topic: verdict.topic }
-    if (!admission.permissions.publish(will.topic, will.retain)) {
+    if (!atQos(admission.permissions, will.qos).publish(will.topic, will.retain)) {
       refuseLogin(machine, { reasonCode: ReasonCode.notAuthorized, message: "not authorized to publish the will" })
       return
     }

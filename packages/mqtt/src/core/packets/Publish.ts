@@ -21,9 +21,16 @@ import type { ConnectionMachine } from "../ConnectionMachine.js"
 import type { Session } from "../Session.js"
 import { originOf } from "../SessionRecords.js"
 import { reportCheck } from "../accessEvents.js"
+import { atQos } from "../learnRights.js"
 
-/** While an interceptor decides, this returns a promise of the remaining work. The caller must handle no other packet before that work. */
-export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish): Promise<() => void> | undefined => {
+/** The work that remains after a wait. It may have to wait again. */
+export type RemainingWork = () => Promise<RemainingWork> | undefined
+
+/**
+ * While an interceptor or an outside service decides, this returns a promise of the remaining work. The caller must handle no other packet
+ * before that work.
+ */
+export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish): Promise<RemainingWork> | undefined => {
   const { context } = machine
   context.counters.publishesReceived++
   machine.messagesIn++
@@ -45,8 +52,38 @@ export const handlePublish = (machine: ConnectionMachine, publish: ParsedPublish
     machine.protocolError("PUBLISH with RETAIN, which is not supported", ReasonCode.retainNotSupported)
     return
   }
+  if ((machine.admission as Admission).permissions.learn !== undefined) return judgeByService(machine, publish, topic)
   const isCached = topic === machine.lastTopic && retain === machine.lastRetain && context.epoch === machine.lastEpoch
   if (!isCached) judge(machine, topic, retain)
+  return afterJudging(machine, publish, topic, isCached)
+}
+
+/** An answer can expire or depend on the quality of service, so each message is judged. */
+const judgeByService = (
+  machine: ConnectionMachine,
+  publish: ParsedPublish,
+  topic: string
+): Promise<RemainingWork> | undefined => {
+  const { permissions } = machine.admission as Admission
+  const isRepeated = topic === machine.lastTopic
+  const learning = permissions.learn?.(() => judge(machine, topic, publish.retain, atQos(permissions, publish.qos)))
+  if (learning === undefined) return afterJudging(machine, publish, topic, isRepeated)
+  const kept = publish.copy()
+  machine.lastTopic = ""
+  return learning.then((isAnswered) => () => {
+    if (isAnswered || machine.version === 5 || kept.qos === 0) return judgeByService(machine, kept, topic)
+    // Older versions can only acknowledge a refused message, and the client would not send it again.
+    return void machine.end(ReasonCode.serverBusy, "the rights cannot be checked now")
+  })
+}
+
+const afterJudging = (
+  machine: ConnectionMachine,
+  publish: ParsedPublish,
+  topic: string,
+  isCached: boolean
+): Promise<RemainingWork> | undefined => {
+  const { context } = machine
   let reasonCode = machine.lastReason
   if (context.accessEvents?.isRead === true && reasonCode !== ReasonCode.topicNameInvalid) {
     reportCheck(machine, "publish", topic, reasonCode === 0, isCached)
@@ -71,7 +108,7 @@ const decide = (machine: ConnectionMachine, publish: ParsedPublish, topic: strin
   const decided = pipeline.decide(sourceOf(machine, message), [draftOf(machine, message)])
   if (!(decided instanceof Promise)) return void accept(machine, publish, topic, 0, decided)
   const kept = publish.copy()
-  return decided.then((late) => () => accept(machine, kept, topic, 0, late))
+  return decided.then((late) => () => void accept(machine, kept, topic, 0, late))
 }
 
 const accept = (
@@ -172,8 +209,13 @@ const resolveAlias = (machine: ConnectionMachine, publish: ParsedPublish): strin
 }
 
 /** What a publish to the topic comes to, remembered for the next. */
-const judge = (machine: ConnectionMachine, topic: string, retain: boolean): void => {
-  const { permissions, principal } = machine.admission as Admission
+const judge = (
+  machine: ConnectionMachine,
+  topic: string,
+  retain: boolean,
+  permissions = machine.admission?.permissions
+): void => {
+  const { principal } = machine.admission as Admission
   const verdict = machine.context.rules.publish(topic, machine.clientId, principal.user, permissions, retain)
   machine.charge(8)
   machine.lastTopic = topic

@@ -10,6 +10,7 @@ import type { Admission } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
 import { HistorySubscriptions, historySubscriptionsMax, parseReplay, replayPrefix, replayQosOf } from "../HistorySubscriptions.js"
 import { awaitsSubscriptionAnswer, inSubscriptionOrder } from "../inSubscriptionOrder.js"
+import { atQos } from "../learnRights.js"
 import type { ReplayStart } from "../Replay.js"
 import { openHistory } from "../../internal/openHistory.js"
 import { pacedAnswer } from "../../internal/pacedAnswer.js"
@@ -66,7 +67,8 @@ const subscribe = (
   const { permissions, tenant } = machine.admission as Admission
   const target = context.rules.subscribe(entry.filter, session.clientId, session.user, machine.options)
   if (typeof target === "number") return target
-  const isAllowed = permissions.subscribe(target.filter)
+  const qos = Math.min(entry.qos, machine.options.maximumQos) as QoS
+  const isAllowed = atQos(permissions, qos).subscribe(target.filter)
   reportCheck(machine, "subscribe", target.filter, isAllowed)
   if (!isAllowed) return ReasonCode.notAuthorized
   const isNew = !session.isSubscribed(target.text)
@@ -78,7 +80,6 @@ const subscribe = (
   if (isNew && processMemory.isExhausted) return refuseAtLimit(machine, session, "the memory budget is used up")
   // Somebody else has it to himself.
   if (session.exclusivelyTaken(target)) return ReasonCode.quotaExceeded
-  const qos = Math.min(entry.qos, machine.options.maximumQos) as QoS
   const { retainHandling } = entry
   // What a bridge before 5.0 cannot ask for: nothing of its own comes back, and RETAIN stays as it was.
   const isBridge = machine.parser.isBridge && machine.version !== 5

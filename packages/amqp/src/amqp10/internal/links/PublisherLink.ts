@@ -8,7 +8,15 @@ import { messageFormat } from "@effectmq/schemas/record/MessageFormat"
 import { AmqpMessage } from "../../../messages/AmqpMessage.js"
 import { replyAddress, replyTakerOf } from "../../../amqp091/replies.js"
 import type { Exchange } from "../../../exchanges/Exchange.js"
-import { awaitSubscribers, checkCopies, decide, exchangeToPublish, give, pass } from "../../../messages/internal/hostPublish.js"
+import {
+  awaitSubscribers,
+  checkCopies,
+  decide,
+  exchangeToPublish,
+  give,
+  learnToPublish,
+  pass
+} from "../../../messages/internal/hostPublish.js"
 import { divert } from "../../../messages/internal/passMessage.js"
 import { noteUnroutableOf } from "../../../exchanges/internal/unroutable.js"
 import { type Address, parseAddress } from "../Address.js"
@@ -105,8 +113,21 @@ export class PublisherLink extends IncomingLink implements Publisher {
     let message = this.messageOf(scanned.scan(bytes, start, end, this.isAddressed))
     if (scanned.hasSeveralDataSections && peer.context.options.joinsDataSections === true)
       message = message.withProperties(withJoinAnnotation(message.properties), message.exchange, message.routingKey)
-    const exchange = this.checkedExchange()
     const { mayHaveCopies } = scanned
+    if (client.rights.learn !== undefined) {
+      const [learning, { decided }] = [learnToPublish(client, message, mayHaveCopies), this]
+      if (learning !== undefined)
+        return this.receiveWhenDecided(
+          learning.then(() => decided),
+          bytes,
+          start,
+          end,
+          tag,
+          state
+        )
+      this.exchange = undefined
+    }
+    const exchange = this.checkedExchange()
     if (mayHaveCopies)
       checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys?.() === true)
     const isAnswered = tag !== settledTag && transaction === undefined

@@ -6,6 +6,7 @@ import { AmqpError } from "../../../amqp091/codec/ReplyCode.js"
 import { newReplyName, replyAddress, replyTakerOf } from "../../../amqp091/replies.js"
 import type { HostedQueue } from "../../../exchanges/Topology.js"
 import type { Done } from "../../../hosts/VirtualHost.js"
+import { awaitRights, connectionEnded } from "../../../access/internal/awaitRights.js"
 import { bindingToMake, queueToDeclare, refusalToConsume } from "../../../access/internal/hostRights.js"
 import { work, workUnits } from "../../../exchanges/internal/Work.js"
 import { actAs } from "../actAs.js"
@@ -80,6 +81,8 @@ const directReplyLink = (session: LinkSession, attach: Composite<"attach">, name
 class Attaching {
   /** Deletes the queue that was made for this link. */
   private cleanUp: (() => void) | undefined = undefined
+  /** It stays the same if a step is repeated after it has waited for a right. */
+  private temporaryName: string | undefined = undefined
 
   constructor(
     private readonly session: AttachingSession,
@@ -90,7 +93,9 @@ class Attaching {
   /** Runs a step, whose error refuses the link. */
   step(act: () => void): void {
     try {
-      actAs(this.session.peer, act)
+      const { client, peer } = this.session
+      const learning = awaitRights(client.rights, () => actAs(peer, act))
+      void learning?.then(() => this.step(peer.opened === undefined ? connectionEnded : act))
     } catch (error) {
       this.cleanUp?.()
       this.done(asAmqp10Error(error))
@@ -205,7 +210,8 @@ class Attaching {
   private withTemporaryQueue(terminus: Terminus, act: (hosted: HostedQueue) => void): void {
     if (has(terminus, "temporary-topic")) throw notImplemented("temporary topics are not supported")
     const { client, peer } = this.session
-    const declared = { name: `amq.gen-${peer.context.randomName()}`, durable: false, autoDelete: false, arguments: emptyTable }
+    this.temporaryName ??= `amq.gen-${peer.context.randomName()}`
+    const declared = { name: this.temporaryName, durable: false, autoDelete: false, arguments: emptyTable }
     const created = (hosted: HostedQueue): void => {
       this.cleanUp = queueDeleter(this.session, hosted)
       act(hosted)

@@ -30,6 +30,7 @@ import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
 import { boolean, integer, list, lookUp, map, pairsOf, string, textOf, type Value } from "../codec/Value.js"
 import { isShortText, pairsOfTable, tableOfPairs } from "../message/FieldValues.js"
 import { type LinkSession, nodeNameOf } from "../Peer.js"
+import { awaitRights, connectionEnded } from "../../../access/internal/awaitRights.js"
 import { whenCounted } from "../../../cluster/internal/knownCounts.js"
 
 export interface ManagementRequest {
@@ -106,7 +107,9 @@ class Managing {
   /** Runs a step, whose error is the response. */
   step(act: () => void): void {
     try {
-      actAs(this.session.peer, act)
+      const { client, peer } = this.session
+      const learning = awaitRights(client.rights, () => actAs(peer, act))
+      void learning?.then(() => this.step(peer.opened === undefined ? connectionEnded : act))
     } catch (error) {
       if (error instanceof BadRequest) return this.done({ status: 400, body: string(error.message) })
       if (!(error instanceof AmqpError)) throw error

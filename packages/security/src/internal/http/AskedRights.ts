@@ -1,0 +1,158 @@
+/**
+ * The answers of an HTTP service about rights, on one node. Clients that need the same request share its answer.
+ *
+ * | age of an answer | a check that uses it |
+ * | --- | --- |
+ * | below `cacheMs` | does not wait |
+ * | below twice that | does not wait, and has it refreshed in the background |
+ * | older | waits for a new answer, unless a refresh is under way or the service is down |
+ *
+ * Subscriptions and consumers are not checked for each message. So twice in each `cacheMs`, the protocols are asked to check their clients again,
+ * which refreshes these answers. An answer that has changed is reported at once.
+ */
+import { Cache } from "@effectmq/schemas/limits/Cache"
+import { FairQueue, type Requester } from "@effectmq/schemas/limits/FairQueue"
+import * as Effect from "effect/Effect"
+import { Listeners } from "../../core/Listeners.js"
+import type { Verdict } from "../../core/LoginRules.js"
+import type { HttpRequest } from "../../core/RequestTemplate.js"
+import type { RightsChange } from "../../Rights.js"
+import { causeText } from "../RemoteLogins.js"
+import { ServiceDown } from "./HttpService.js"
+
+export class Question {
+  /** Undefined until the service has answered. */
+  verdict: Verdict | undefined = undefined
+  /** When the answered request was sent. */
+  askedAtMs = 0
+  failedAtMs = Number.NEGATIVE_INFINITY
+  asking: Promise<boolean> | undefined = undefined
+  isRefreshing = false
+
+  constructor(
+    readonly request: HttpRequest,
+    readonly sizeBytes: number,
+    readonly owner: { readonly tenant: string; readonly user: string }
+  ) {}
+}
+
+export interface AskedRightsOptions {
+  readonly cacheMs: number
+  readonly concurrencyMax: number
+  readonly waitingMax: number
+  /** The monotonic clock. */
+  nowMs(): number
+  ask(request: HttpRequest): Promise<Verdict>
+  warn(problem: string): void
+}
+
+const sharedBytesMax = 32 * 1024 * 1024
+const refreshersMax = 4
+const graceMsMin = 5000
+/** A question that has failed is not asked again for this time. */
+export const failurePauseMs = 1000
+const warnEveryMs = 10_000
+
+export class AskedRights {
+  readonly listeners = new Listeners<RightsChange>()
+  /** Each client also keeps the questions that it uses, so other clients cannot evict those. */
+  private readonly questionsByKey = new Cache<string, Question>({ bytesMax: sharedBytesMax })
+  private readonly queue: FairQueue<Error>
+  private readonly toRefresh = new Set<Question>()
+  private refresherCount = 0
+  private readonly activeTenants = new Set<string>()
+  private isFailing = false
+  private warnedAtMs = Number.NEGATIVE_INFINITY
+
+  constructor(readonly options: AskedRightsOptions) {
+    const refusal = () => new Error("too many requests are waiting for it: see auth.waitingLoginsMax")
+    this.queue = new FairQueue({ runningMax: options.concurrencyMax, waiting: { max: options.waitingMax, refusal } })
+  }
+
+  questionOf(request: HttpRequest, owner: Question["owner"]): Question {
+    const key = JSON.stringify([owner, request])
+    const known = this.questionsByKey.get(key)
+    if (known !== undefined) return known
+    const question = new Question(request, 4 * key.length, owner)
+    this.questionsByKey.set(key, question, question.sizeBytes)
+    return question
+  }
+
+  /** Returns undefined if the service must be asked first. With `acceptsOld`, any earlier answer will do. */
+  verdictOf(question: Question, acceptsOld: boolean): Verdict | undefined {
+    const { cacheMs, nowMs } = this.options
+    this.activeTenants.add(question.owner.tenant)
+    const atMs = nowMs()
+    const ageMs = atMs - question.askedAtMs
+    if (question.verdict === undefined || ageMs < cacheMs || question.isRefreshing) return question.verdict
+    if (atMs - question.failedAtMs < failurePauseMs) return question.verdict
+    if (ageMs >= cacheMs + Math.max(cacheMs, graceMsMin) && !acceptsOld && !this.isFailing) return undefined
+    question.isRefreshing = true
+    this.toRefresh.add(question)
+    if (this.refresherCount < refreshersMax) void this.refresh()
+    return question.verdict
+  }
+
+  /** Resolves to whether the question has a verdict now, which is an earlier one if the service has failed. */
+  ask(question: Question, requester: Requester): Promise<boolean> {
+    const inTurn = this.queue.run(
+      Effect.promise(() => this.send(question)),
+      requester
+    )
+    return this.once(question, () =>
+      Effect.runPromise(Effect.catchAll(inTurn, (error) => Effect.sync(() => this.failed(question, error))))
+    )
+  }
+
+  /** Must be called twice in each `cacheMs`. */
+  tick(): void {
+    const tenants = [...this.activeTenants]
+    this.activeTenants.clear()
+    for (const tenant of tenants) this.listeners.tell({ tenant })
+  }
+
+  close(): void {
+    this.toRefresh.clear()
+    this.questionsByKey.clear()
+  }
+
+  private once(question: Question, send: () => Promise<void>): Promise<boolean> {
+    question.asking ??= send().then(() => {
+      question.asking = undefined
+      return question.verdict !== undefined
+    })
+    return question.asking
+  }
+
+  private async refresh(): Promise<void> {
+    this.refresherCount++
+    for (const question of this.toRefresh) {
+      this.toRefresh.delete(question)
+      await this.once(question, () => this.send(question))
+      question.isRefreshing = false
+    }
+    this.refresherCount--
+  }
+
+  private async send(question: Question): Promise<void> {
+    const [before, askedAtMs] = [question.verdict, this.options.nowMs()]
+    try {
+      question.verdict = await this.options.ask(question.request)
+    } catch (error) {
+      return this.failed(question, error)
+    }
+    question.askedAtMs = askedAtMs
+    this.isFailing = false
+    if (before !== undefined && before !== question.verdict) this.listeners.tell(question.owner)
+  }
+
+  private failed(question: Question, error: unknown): void {
+    const nowMs = this.options.nowMs()
+    question.failedAtMs = nowMs
+    // The failure of a single request says nothing about others, and a client can provoke it.
+    if (error instanceof ServiceDown) this.isFailing = true
+    if (nowMs - this.warnedAtMs < warnEveryMs) return
+    this.warnedAtMs = nowMs
+    this.options.warn(causeText(error))
+  }
+}

@@ -1,0 +1,72 @@
+/**
+ * The requests to an HTTP service, and the cache of its answers.
+ */
+import { expect, it } from "vitest"
+import type { Verdict } from "../src/core/LoginRules.js"
+import { requestOf } from "../src/core/RequestTemplate.js"
+import { make } from "../src/HttpProvider.js"
+import { AskedRights } from "../src/internal/http/AskedRights.js"
+import { ClientQuestions } from "../src/internal/http/ClientQuestions.js"
+import { ServiceDown } from "../src/internal/http/HttpService.js"
+
+const template = { url: "http://auth/u/${username}", method: "POST", headers: {}, body: { in: { user: "${username}" } } } as const
+
+it("keeps a client's text as one value in a path, a query, a form and JSON", () => {
+  const values = { username: 'a/../?b=c&d#"${password}', password: "secret" }
+  const json = requestOf(template, values)
+  expect(new URL(json?.url ?? "").pathname).toBe(`/u/${encodeURIComponent(values.username)}`)
+  expect(JSON.parse(json?.body ?? "")).toEqual({ in: { user: values.username } })
+  const flat = { ...template, body: { user: "${username}" } }
+  const form = requestOf({ ...flat, headers: { "content-type": "application/x-www-form-urlencoded" } }, values)
+  const query = new URL(requestOf({ ...flat, method: "GET" }, values)?.url ?? "").search
+  for (const fields of [form?.body, query]) expect([...new URLSearchParams(fields)]).toEqual([["user", values.username]])
+})
+
+it.each(["..", ".", "a\r\nx-admin: 1", "\ud800"])("sends no request for the name %j", (username) => {
+  expect(requestOf({ ...template, headers: { "x-user": "${username}" } }, { username })).toBeUndefined()
+})
+
+it.each([
+  [{ userUrl: "http://${username}.example/" }, "placeholder in its host"],
+  [{ userBody: { pem: "${cert_pem}" } }, "${cert_pem} is not supported"],
+  [{ topicUrl: "http://auth/${password}" }, "${password} is not supported"]
+])("refuses the options %j", (options, problem) => {
+  expect(() => make({ format: "emqx", userUrl: "http://auth/", ...options })).toThrow(problem)
+})
+
+it("refreshes a used answer in the background, asks again for an idle one, and keeps it while the service is down", async () => {
+  let [nowMs, count, answer] = [0, 0, "allow" as Verdict | undefined]
+  const changes: Array<unknown> = []
+  const rights = new AskedRights({
+    ...{ cacheMs: 60_000, concurrencyMax: 16, waitingMax: 10 },
+    nowMs: () => nowMs,
+    ask: async () => {
+      count++
+      return answer ?? Promise.reject(new ServiceDown())
+    },
+    warn: () => {}
+  })
+  rights.listeners.add((change) => changes.push(change))
+  const owner = { tenant: "default", user: "ann" }
+  const client = new ClientQuestions(rights, owner, { tenant: "default", address: "" }, () => [
+    { url: "http://auth/", method: "GET", headers: {} }
+  ])
+  /** The verdict, and whether the check had to wait. */
+  const check = async () => {
+    let verdict: Verdict | undefined
+    const judge = () => void (verdict = client.verdictOf({ kind: "queue", action: "publish", name: "jobs" }))
+    const hasWaited = (await client.learn(judge)) !== undefined
+    if (hasWaited) judge()
+    await new Promise(setImmediate)
+    return [verdict, hasWaited]
+  }
+  expect([await check(), await check(), count]).toEqual([["allow", true], ["allow", false], 1])
+  ;[nowMs, answer] = [60_000, "deny"]
+  expect([await check(), await check(), changes]).toEqual([["allow", false], ["deny", false], [owner]])
+  ;[nowMs, answer] = [180_000, "allow"]
+  expect(await check()).toEqual(["allow", true])
+  ;[nowMs, answer, count] = [240_000, undefined, 0]
+  expect([await check(), await check(), count]).toEqual([["allow", false], ["allow", false], 1])
+  nowMs = 3_600_000
+  expect(await check()).toEqual(["allow", false])
+})
