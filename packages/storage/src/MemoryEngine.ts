@@ -95,7 +95,7 @@ class MemoryLog implements MemoryHost {
   shortage(tenant: string, sizeBytes: number): string | undefined {
     const freeBytes = this.bytesMax - this.#bytesOf(this.#usage) - sizeBytes - this.#overheadBytes
     if (freeBytes < 0) return `the memory engine holds at most ${this.bytesMax} bytes: see storage.memory.bytesMax`
-    if (processMemory.refusesState) return "the node is short of memory"
+    if (processMemory.refusesState) return "the node is short of memory: see node.memoryBytes"
     const heldBytes = this.#bytesOf(this.#usageByTenant.get(tenant))
     if (!this.#hasFairShares || heldBytes <= heldPerFreeMax * freeBytes) return undefined
     return `tenant ${tenant} holds its share of the memory engine: ${heldBytes} of ${this.bytesMax} bytes; see storage.memory.bytesMax`

@@ -9,7 +9,7 @@ export const alarmKeys = {
     min: 1,
     max: 100,
     unit: "percent",
-    doc: "Alarm threshold for the broker's resident memory, as a share of the machine's or container's."
+    doc: "Alarm threshold for the broker's used memory, as a share of its budget."
   }),
   "alarms.eventLoopDelayMs": integer({
     fallback: 200,

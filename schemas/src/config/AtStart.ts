@@ -113,7 +113,10 @@ export const atStartGroups: ReadonlyArray<Group> = [
     reason: "it sizes a queue or a table that is created at the start",
     keys: ["auth.waitingLoginsMax", "auth.localBansMax", "admin.exportsMax", "metrics.seriesPerNameMax"]
   },
-  { reason: "it depends on the memory of this node's machine", keys: ["limits.memoryBytesMax", "admin.importBytesMax"] },
+  {
+    reason: "it depends on the memory of this node's machine",
+    keys: ["node.memoryBytes", "limits.memoryBytesMax", "admin.importBytesMax"]
+  },
   { reason: "it decides what the ports may listen on", keys: ["auth.allowAnonymous", "auth.required"] },
   {
     reason: "each node decides by itself which identity providers it trusts",

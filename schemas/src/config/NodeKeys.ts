@@ -17,6 +17,13 @@ export const nodeKeys = {
     doc: "The machine that this node runs on; by default its host name. Replicas are spread over hosts."
   }),
   "node.rack": optionalText({ doc: "The rack or zone of this node. Replicas are spread over racks." }),
+  "node.memoryBytes": integer({
+    fallback: 0,
+    min: 0,
+    max: Number.MAX_SAFE_INTEGER,
+    unit: "bytes",
+    doc: "The [memory budget](memory.md#the-budget) of this node, which its processes share. 0 means the limit of the container, or else the memory of the machine."
+  }),
   "node.tcpCarrier": oneOf(["auto", "socket"], {
     fallback: "auto",
     doc: "What carries plain TCP connections. `auto` uses Node's internal TCP handle, which is faster, on the systems and versions where that is tested. `socket` always uses `net.Socket`."

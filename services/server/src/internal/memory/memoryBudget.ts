@@ -89,7 +89,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
           run(Effect.annotateLogs(line, { count: holdings.length, largest: largest.join("; "), ...figures() }))
         }
       }
-      const server = { limitBytes: budgetBytesOf(machineBytes(), count), live, events }
+      const server = { limitBytes: budgetBytesOf(live.current["node.memoryBytes"] || machineBytes(), count), live, events }
       servers.add(server)
       watchAgain()
       const stopFollowing = live.map((now) => now["alarms.memoryPercent"]).onChange(watchAgain)
