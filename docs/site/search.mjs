@@ -17,17 +17,18 @@ export const miniSearch = {
   },
   searchOptions: {
     combineWith: "AND",
-    fuzzy: (term) => (term.length > 5 ? 0.2 : false),
+    fuzzy: (term) => (term.length > 5 ? 1 : false),
     prefix: true,
     boost: { title: 8, text: 1, titles: 1 },
-    boostDocument: (id) => {
-      if (/^\/(docs\/(adr|architecture|contributing)\/|CHANGELOG|CONTRIBUTING)/.test(id)) return 0.001
-      if (/^\/docs\/(reference\/(api\/|upgrades)|README)/.test(id)) return 0.1
-      if (
-        /^\/docs\/how-to\/(install|settings|mqtt-devices|rights|tls|retries|consumer-groups|dashboard|backup|cluster)\./.test(id)
-      )
-        return 3
-      return /^\/docs\/(how-to|concepts)\//.test(id) ? 1.5 : 1
+    boostDocument: (id, _term, { titles }) => {
+      const weights = [
+        [/^\/(docs\/(adr|architecture|contributing)\/|CHANGELOG|CONTRIBUTING)/, 0.001],
+        [/^\/docs\/(reference\/(api\/|upgrades)|README)/, 0.1],
+        [/^\/docs\/how-to\/(install|settings|mqtt-devices|rights|tls|retries|consumer-groups|dashboard|cluster)\./, 3],
+        [/^\/docs\/(how-to|concepts)\//, 1.5]
+      ]
+      const isTopOfPage = titles.length === 0
+      return (weights.find(([pattern]) => pattern.test(id))?.[1] ?? 1) * (isTopOfPage ? 1.8 : 1)
     }
   }
 }
@@ -36,7 +37,7 @@ export const miniSearch = {
 const searchesByPage = {
   "how-to/install": ["install", "systemd"],
   "how-to/container": ["docker", "docker compose"],
-  "how-to/settings": ["config file", "environment variable", "message size"],
+  "how-to/settings": ["config file", "environment variable", "message size", "port", "retention"],
   "how-to/mqtt-devices": [
     "last will",
     "websocket",
@@ -51,7 +52,7 @@ const searchesByPage = {
   "how-to/retries": ["retry", "dead letter", "dlq"],
   "how-to/consumer-groups": ["consumer group", "consumer lag", "reset offsets", "replay"],
   "how-to/dashboard": ["dashboard"],
-  "how-to/cluster": ["cluster"],
+  "how-to/cluster": ["cluster", "high availability"],
   "how-to/kubernetes": ["kubernetes", "helm"],
   "how-to/backup": ["backup"],
   "how-to/probes": ["prometheus", "health check"],

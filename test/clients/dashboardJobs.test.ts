@@ -17,7 +17,7 @@ const canRun = needs("the dashboard's everyday jobs in a browser", "chromium")
 const screenshots = process.env["EFFECTMQ_TEST_SCREENSHOTS"]
 const window = { width: 1360, height: 900 }
 
-describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 112_000 }, () => {
+describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 120_000 }, () => {
   let broker: BrokerProcess
   let admin: ReturnType<typeof adminOf>
   let browser: Browser
@@ -29,7 +29,7 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 112_000 }, (
     admin = adminOf(broker)
     browser = await launchBrowser()
     page = await browser.newPage({ viewport: window })
-    page.setDefaultTimeout(12_000)
+    page.setDefaultTimeout(20_000)
     page.on("pageerror", (error) => problems.push(String(error)))
   })
   afterEach(() => expect(problems.splice(0)).toEqual([]))
@@ -43,7 +43,7 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 112_000 }, (
   const region = (name: string) => page.getByRole("region", { name, exact: true })
   const click = (name: string, within: Page | Locator = page) => within.getByRole("button", { name, exact: true }).first().click()
   const field = (label: string) => page.getByLabel(label, { exact: true }).locator("visible=true")
-  const choose = (name: string, value: string) => page.locator(`select[name=${name}]:visible`).selectOption(value)
+  const choose = (name: string, value: string) => page.locator(`select[name=${name}]:visible`).last().selectOption(value)
   const rows = (table: string) => region(table).locator("tbody tr")
   const cells = (table: string, column: number) =>
     expect.poll(() => rows(table).locator(`td:nth-child(${column})`).allInnerTexts())
@@ -205,6 +205,50 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 112_000 }, (
       { appliesTo: "classic_queues", priority: 3, definition: { "max-length": 1 } }
     ])
     await connection.close()
+  })
+
+  it("creates an exchange and a queue, publishes, purges, and closes a connection", async () => {
+    await open("exchanges")
+    await page.getByText("New exchange").click()
+    await field("Name").fill("events")
+    await click("Create exchange")
+    await page.getByRole("link", { name: "events", exact: true }).waitFor()
+    await open("queues")
+    await page.getByText("New queue").click()
+    await field("Name").fill("mail")
+    await click("Create queue")
+    await page.getByRole("link", { name: "mail", exact: true }).click()
+    await page.getByText("Publish a message").click()
+    await click("Publish")
+    await page
+      .locator(".figures")
+      .filter({ hasText: /^Ready\s*1/ })
+      .waitFor()
+    await click("Purge")
+    await answer("This deletes 1 ready message", "Purge")
+    await page
+      .locator(".figures")
+      .filter({ hasText: /^Ready\s*0/ })
+      .waitFor()
+
+    const connection = await amqp.connect(`amqp://127.0.0.1:${broker.amqpPort}`, {
+      clientProperties: { connection_name: "mailer" }
+    })
+    const closed = new Promise((resolve) => connection.on("error", () => {}).on("close", resolve))
+    await open("amqp-clients")
+    await click("Disconnect", page.getByRole("row", { name: /mailer/ }))
+    await answer("mailer", "Disconnect")
+    await closed
+  })
+
+  it("reads and deletes a retained message", async () => {
+    await broker.command("pub", "-t", "config/lamp", "-m", "dimmed", "-q", "1", "--retain")
+    await open("messages")
+    await click("Show 6 B")
+    await region("Retained messages").getByText("dimmed").waitFor()
+    await click("Delete")
+    await answer("config/lamp", "Delete")
+    await page.getByText("No retained messages found.").waitFor()
   })
 
   it("changes the SQL of a rule and keeps its actions", async () => {

@@ -111,24 +111,29 @@ const targetOf = (wished: ResetGroupBody): Effect.Effect<ResetTarget, AdminError
   return Effect.succeed(timeMs === undefined ? { to: "shift", shift } : { to: "time", timeMs })
 }
 
+const changesOf = Effect.fnUntraced(function* (operations: GroupOperations, groupId: string, wished: ResetGroupBody) {
+  const preview = operations.previewReset(groupId, wished.topic, yield* targetOf(wished), wished.partitions)
+  const changes = yield* Effect.mapError(preview, refused)
+  if (wished.shift !== undefined && changes.length === 0)
+    return yield* badRequest(`the group ${groupId} has no offset to shift there`)
+  return changes
+})
+
 const resetGroup = handle(kafkaRoutes, "POST /groups/:group/reset", function* (request) {
   const tenantId = yield* tenant
   const groupId = request.params.group
   const wished = yield* request.body()
   const target = yield* targetOf(wished)
   const operations = yield* groupsOf(tenantId)
+  if (wished.shift !== undefined) yield* changesOf(operations, groupId, wished)
   yield* Effect.mapError(operations.reset(groupId, wished.topic, target, wished.partitions), refused)
   yield* audited(tenantId, "group-reset", groupId)
   return yield* view(tenantId, operations, groupId)
 })
 
 const previewReset = handle(kafkaRoutes, "POST /groups/:group/reset/preview", function* (request) {
-  const tenantId = yield* tenant
-  const wished = yield* request.body()
-  const target = yield* targetOf(wished)
-  const operations = yield* groupsOf(tenantId)
-  const changes = operations.previewReset(request.params.group, wished.topic, target, wished.partitions)
-  return yield* okList(yield* Effect.mapError(changes, refused))
+  const operations = yield* groupsOf(yield* tenant)
+  return yield* okList(yield* changesOf(operations, request.params.group, yield* request.body()))
 })
 
 const deleteGroup = handle(kafkaRoutes, "DELETE /groups/:group", function* (request) {

@@ -224,10 +224,11 @@ export class GroupOperations {
       for (const name of names) {
         const topic = this.topics.get(name)
         if (topic === undefined) return yield* unknownTopic(`there is no topic ${name}`)
+        const missing = partitions?.find((partition) => partition >= topic.partitions)
+        if (missing !== undefined) return yield* unknownTopic(`the topic ${name} has no partition ${missing}`)
         if (this.elsewhere(groupId) !== undefined) break
         for (const partition of new Set(partitions ?? Array(topic.partitions).keys())) {
           yield* pause
-          if (partition >= topic.partitions) return yield* unknownTopic(`the topic ${name} has no partition ${partition}`)
           const offset = group?.offsets.get(name, partition)?.offset ?? -1
           if (target.to === "shift" && offset < 0) continue
           const change = yield* this.locate(topic, partition, offset < 0 ? null : offset, target, pause)
@@ -239,8 +240,6 @@ export class GroupOperations {
       // The admin API takes a group that is not known here to the other nodes.
       const message = this.elsewhere(groupId)
       if (message !== undefined) return yield* Effect.fail(new GroupRefused({ reason: "unknownGroup", message }))
-      if (target.to === "shift" && changes.length === 0)
-        return yield* unknownTopic(`the group ${groupId} has no offset to shift there`)
       return { changes, commits }
     })
   }
