@@ -4,6 +4,7 @@
  * `Messaging.layer(options)` opens a tenant's topics on first use, replays what is kept in memory, follows the metadata for
  * stream bindings, and looks after the log every few seconds.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { HeapWatch } from "@effectmq/metrics/HeapWatch"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { type Activations, type ActiveGroup, type Departure, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
@@ -242,7 +243,7 @@ const make = ({ accessEvents, arrivals, feedQueues, live, router }: NodeShare, g
         const [hasPeers, outageSinceMs] = [store !== undefined, store?.incompleteSinceMs]
         const retained = yield* Retained.open(yield* shard("__retained"), time, options.retained, hasPeers, outageSinceMs)
         const heap = yield* HeapWatch
-        retained.isHeapFull = () => heap.nearlyFull() !== undefined
+        retained.isHeapFull = () => heap.nearlyFull() !== undefined || processMemory.lacksFailoverRoom
         const delayed = yield* Delayed.open(yield* shard("__delayed"), time, options.delayed)
         delayed.isHeapFull = retained.isHeapFull
         delayed.groupId = group.groupId

@@ -27,6 +27,8 @@ class ProcessMemory {
   stage: MemoryStage = memoryStage.normal
   /** Refusing new state has not been enough, so new connections and subscriptions are refused too. */
   isExhausted = false
+  /** With more sessions, retained messages and delayed messages, those of a failed node would not fit beside them. */
+  lacksFailoverRoom = false
   /** The bytes that clients may still send until the next refill. */
   intakeBytes = Number.POSITIVE_INFINITY
   /** Called when `intakeBytes` has been refilled. */

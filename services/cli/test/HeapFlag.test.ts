@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process"
 import process from "node:process"
 import { expect, it } from "vitest"
-import { heapFlag, sharedExecArgv, startFlags } from "../src/internal/heapFlag.js"
+import { allocatorVariables, heapFlag, sharedExecArgv, startFlags } from "../src/internal/heapFlag.js"
 import { bin } from "./cliProcess.js"
 
 const gibibytes = (count: number) => count * 1024 ** 3
@@ -52,4 +52,10 @@ it("the command passes on environment variables whose names a shell does not all
   const report = "console.log(process.env['hub-password'],process.env['hub.user']);process.exit()"
   const env = { ...process.env, "hub-password": "a", "hub.user": "b", NODE_OPTIONS: `--import=data:text/javascript,${report}` }
   expect(spawnSync(bin, ["status"], { env, encoding: "utf8" }).stdout).toBe("a b\n")
+})
+
+it.runIf(process.platform === "linux")("a small process gives freed memory back, unless the user has tuned the allocator", () => {
+  expect(Object.keys(allocatorVariables({}, gibibytes(2)))).toEqual(["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_"])
+  expect(allocatorVariables({}, gibibytes(3))).toEqual({})
+  expect(allocatorVariables({ MALLOC_TRIM_THRESHOLD_: "1" }, gibibytes(1))).toEqual({})
 })

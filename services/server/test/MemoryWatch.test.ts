@@ -9,7 +9,7 @@ const mebibyte = 1024 * 1024
 /** A process of 1,000 MiB, whose mark is at 800 MiB. All figures are in MiB. */
 const watched = () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] })
-  const held = { state: 100, garbage: 0, cache: 0, unreturned: 0, collections: 0 }
+  const held = { state: 100, garbage: 0, cache: 0, unreturned: 0, collections: 0, movable: 0 }
   const backlogs = new Map<string, number>()
   const told: Array<number | string> = []
   const cache = { bytes: 0, clear: () => void Object.assign(held, { cache: 0 }) }
@@ -30,8 +30,12 @@ const watched = () => {
   const watch = new MemoryWatch(
     1000 * mebibyte,
     80,
-    { measure, collect, nowMs: Date.now },
-    { stageChanged: (stage) => told.push(stage), shedding: (all) => told.push(...all.map(({ consumer }) => consumer.describe())) }
+    { measure, collect, nowMs: Date.now, movableBytes: () => held.movable * mebibyte },
+    {
+      failoverRoomUsedUp: () => {},
+      stageChanged: (stage) => told.push(stage),
+      shedding: (all) => told.push(...all.map(({ consumer }) => consumer.describe()))
+    }
   )
   onTestFinished(() => {
     watch.stop()
@@ -92,6 +96,16 @@ it("lowers the mark when memory that it cannot see nears the limit", () => {
   Object.assign(held, { state: 500, unreturned: 450 })
   vi.advanceTimersByTime(10_000)
   expect(processMemory.refusesState).toBe(true)
+})
+
+it("keeps half of the working memory free for the state of a failed node", () => {
+  const { held } = watched()
+  const lacksRoomAt = (movable: number) => {
+    held.movable = movable
+    vi.advanceTimersByTime(1000)
+    return processMemory.lacksFailoverRoom
+  }
+  expect([350, 355, 350].map(lacksRoomAt)).toEqual([false, true, false])
 })
 
 it("shares a node's memory between its processes and their supervisor", () => {

@@ -9,6 +9,7 @@
  * - No message leaves the heap while one of the `jobs` is unfinished, so none overtakes a message that a job has yet to reach.
  * - No id is given twice, whatever the clock does: it names the place in the shard at which this process began.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { StateTable } from "@effectmq/eventsource/StateTable"
@@ -128,6 +129,8 @@ export class Delayed {
   private readonly paused = new PausedMessages()
   /** The next check of the pause counts from here. If it counted from each `arm`, a steady stream of new messages would put it off forever. */
   private firedAtMs = 0
+  /** The due messages whose publish is under way. Storing one copies it, so only a share of the memory is published at a time. */
+  private firingBytes = 0
 
   private constructor(
     private readonly shard: Shard,
@@ -314,7 +317,19 @@ export class Delayed {
     this.stopTimer = this.time.after(nextMs - this.time.nowMs(), () => this.fire())
   }
 
+  private get isFiringMuch(): boolean {
+    return this.firingBytes > processMemory.workingBytes / 32
+  }
+
+  /** A publish has ended. For `Firing`. */
+  fired(bytes: number): void {
+    const wasMuch = this.isFiringMuch
+    this.firingBytes -= bytes
+    if (wasMuch && !this.isFiringMuch) this.arm()
+  }
+
   private nextDueMs(): number | undefined {
+    if (this.isFiringMuch && this.jobs.isEmpty) return undefined
     const nowMs = this.time.nowMs()
     const checkMs = this.pausedBy === undefined ? nowMs : Math.min(this.firedAtMs, nowMs) + pauseCheckMs
     if (!this.jobs.isEmpty) return checkMs
@@ -347,7 +362,7 @@ export class Delayed {
     // A job can publish, and does not ask the pause.
     if (this.pausedBy === undefined) this.jobs.run(firedPerTurnMax)
     const pop = () => this.postponed.pop(nowMs - postponedMs()) ?? this.queue.pop(nowMs)
-    for (let count = 0; count < firedPerTurnMax && this.jobs.isEmpty; count++) {
+    for (let count = 0; count < firedPerTurnMax && this.jobs.isEmpty && !this.isFiringMuch; count++) {
       const { paused, pausedBy } = this
       const resumedId = pausedBy === undefined ? paused.shift() : undefined
       const id = resumedId ?? pop()
@@ -381,7 +396,9 @@ export class Delayed {
       const times = [scheduling?.receivedAtMs ?? 0, entry.dueMs].map(Math.floor)
       message.sourceId ??= sourceIdOf("delayed", this.groupId, id, ...times, message.topic, crc32c(message.payload))
     }
-    publish(message, new Firing(this, entry, message))
+    const bytes = message.qos > 0 ? message.sizeBytes : 0
+    this.firingBytes += bytes
+    publish(message, new Firing(this, entry, message, bytes))
     // Nobody answers for QoS 0: it is taken over as it is published.
     if (message.qos === 0) this.cancel(id)
   }
@@ -440,7 +457,8 @@ class Firing implements Acknowledger {
   constructor(
     private readonly delayed: Delayed,
     private readonly entry: DelayedEntry,
-    private readonly message: Message
+    private readonly message: Message,
+    private readonly bytes: number
   ) {}
 
   deliverLater(_token: number, deliver: () => void): void {
@@ -449,6 +467,7 @@ class Firing implements Acknowledger {
 
   acknowledged(_token: number, error: StorageError | undefined, _matched: number, source: number): void {
     const { delayed, deliver, entry, message } = this
+    delayed.fired(this.bytes)
     // In the log it has reached whoever must get it once: what else failed is not worth doing that again.
     const isLogged = source >= 0 && message.qos === 2
     if (error !== undefined && !isLogged) {

@@ -58,6 +58,7 @@ const take = (length: number): Frame => {
   const size = sizeFor(length)
   let frame = freeBySize.get(size)?.pop()
   if (frame === undefined) {
+    processMemory.allocated(size)
     frame = new Frame(Buffer.allocUnsafeSlow(size))
     Object.defineProperty(frame.memory.buffer, owner, { value: frame })
   } else {
@@ -94,7 +95,7 @@ export const asLent = (batch: Buffer, shard?: Pick<Shard, "copiesBatches">): Buf
 
 const release = (frame: Frame): void => {
   const { length } = frame.memory
-  if (pool.bytes + length > processMemory.capped(freeBytesMax, 1 / 4)) return
+  if (pool.bytes + length > processMemory.capped(freeBytesMax, processMemory.isShort ? 1 / 32 : 1 / 4)) return
   const free = freeBySize.get(length)
   if (free === undefined) freeBySize.set(length, [frame])
   else free.push(frame)

@@ -12,23 +12,28 @@ export interface MemoryProbe {
   /** `usedBytes` is the heap and the buffers, including garbage. `residentBytes` may be too high as long as it is below `exactFromBytes`. */
   measure(exactFromBytes: number): { readonly usedBytes: number; readonly residentBytes: number }
   collect(): void
+  /** The memory of the state that moves to another node if this one fails. Absent without a cluster. */
+  readonly movableBytes?: (() => number) | undefined
   nowMs(): number
 }
 
 export interface MemoryEvents {
   stageChanged(stage: MemoryStage): void
+  failoverRoomUsedUp(): void
   shedding(holdings: ReadonlyArray<Holding>): void
 }
 
 export const busyTickMs = 100
 const quietTickMs = 1000
 const surveyMs = 500
+const estimateMs = 20
 
 export class MemoryWatch {
   readonly pressure: MemoryPressure
   private readonly consumers = new StalledConsumers()
   private toldStage: MemoryStage = memoryStage.normal
   private surveyedAtMs = Number.NEGATIVE_INFINITY
+  private estimatedAtMs = Number.NEGATIVE_INFINITY
   private needsRelief = false
   private isQuiet = true
   private timer: ReturnType<typeof setTimeout> | undefined
@@ -48,7 +53,7 @@ export class MemoryWatch {
     clearTimeout(this.timer)
     const none = Number.POSITIVE_INFINITY
     Object.assign(processMemory, { limitBytes: none, workingBytes: none, uncheckedBytesLeft: none })
-    Object.assign(processMemory, { stage: memoryStage.normal, isExhausted: false })
+    Object.assign(processMemory, { stage: memoryStage.normal, isExhausted: false, lacksFailoverRoom: false })
     this.refill(none)
   }
 
@@ -67,6 +72,11 @@ export class MemoryWatch {
     processMemory.usedBytes = isLow ? usedBytes : pressure.liveBytes
     processMemory.stage = pressure.stage
     processMemory.isExhausted = pressure.isExhausted
+    if (probe.movableBytes !== undefined && beganMs - this.estimatedAtMs >= estimateMs) {
+      this.estimatedAtMs = beganMs
+      // One node may have to take over all the shard groups of another.
+      processMemory.lacksFailoverRoom = probe.movableBytes() >= pressure.workingBytes / 2
+    }
     // A small message can take a hundred times its size.
     processMemory.uncheckedBytesLeft = Math.max(64 * 1024, (pressure.markBytes - usedBytes) / 256)
   }
@@ -89,6 +99,7 @@ export class MemoryWatch {
     const { stage } = this.pressure
     if (stage !== this.toldStage) this.events.stageChanged(stage)
     this.toldStage = stage
+    if (processMemory.lacksFailoverRoom) this.events.failoverRoomUsedUp()
     if (this.needsRelief) this.relieve()
     this.refill(this.pressure.intakeBytes())
     this.schedule(this.isQuiet ? quietTickMs : busyTickMs)

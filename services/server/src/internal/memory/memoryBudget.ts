@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import { OtherProcesses } from "../../OtherProcesses.js"
-import { type MemoryEvents, MemoryWatch } from "./MemoryWatch.js"
+import { type MemoryEvents, type MemoryProbe, MemoryWatch } from "./MemoryWatch.js"
 import { machineBytes, processProbe } from "./processProbe.js"
 
 const mebibyte = 1024 * 1024
@@ -24,6 +24,7 @@ export const budgetBytesOf = (nodeBytes: number, processes: number): number =>
 interface Server {
   readonly limitBytes: number
   readonly live: Live<Settings>
+  readonly probe: MemoryProbe
   readonly events: MemoryEvents
 }
 
@@ -34,7 +35,7 @@ let watch: MemoryWatch | undefined
 const watchAgain = (): void => {
   watch?.stop()
   const [server] = [...servers].sort((one, other) => one.limitBytes - other.limitBytes)
-  watch = server && new MemoryWatch(server.limitBytes, server.live.current["alarms.memoryPercent"], processProbe, server.events)
+  watch = server && new MemoryWatch(server.limitBytes, server.live.current["alarms.memoryPercent"], server.probe, server.events)
 }
 
 /** The used memory at which the relief begins, or undefined without a budget. */
@@ -47,6 +48,9 @@ const linesByStage: Record<MemoryStage, string> = {
   3: "memory is short: disconnecting stalled consumers",
   4: "memory is short: refusing new state"
 }
+
+const failoverLine =
+  "new persistent sessions, retained messages and delayed messages are refused, because the rest of the memory is kept for a failover"
 
 /** Under lasting load, the first stages come and go several times a second. */
 const repeatMs = 60_000
@@ -69,17 +73,25 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
         budgetMiB: inMebibytes(processMemory.limitBytes),
         ...Object.fromEntries(memoryParts.map((part) => [`${part}MiB`, inMebibytes(meters.value(memoryGauge, { part }) || 0)]))
       })
-      const toldAtMsByStage = new Map<MemoryStage, number>()
+      const toldAtMsByLine = new Map<string, number>()
+      const tell = (line: string, log: typeof Effect.logWarning): boolean => {
+        const nowMs = performance.now()
+        if (nowMs - (toldAtMsByLine.get(line) ?? Number.NEGATIVE_INFINITY) < repeatMs) return false
+        toldAtMsByLine.set(line, nowMs)
+        run(Effect.annotateLogs(log(line), figures()))
+        return true
+      }
       let hasWarned = false
       const events: MemoryEvents = {
         stageChanged: (stage) => {
-          const nowMs = performance.now()
-          const isRecent = nowMs - (toldAtMsByStage.get(stage) ?? Number.NEGATIVE_INFINITY) < repeatMs
-          if (stage === memoryStage.normal ? !hasWarned : isRecent) return
-          toldAtMsByStage.set(stage, nowMs)
-          hasWarned = stage >= memoryStage.slowing
-          run(Effect.annotateLogs((hasWarned ? Effect.logWarning : Effect.logInfo)(linesByStage[stage]), figures()))
+          if (stage === memoryStage.reclaiming) tell(linesByStage[stage], Effect.logInfo)
+          else if (stage !== memoryStage.normal) hasWarned = tell(linesByStage[stage], Effect.logWarning) || hasWarned
+          else if (hasWarned) {
+            hasWarned = false
+            run(Effect.annotateLogs(Effect.logInfo(linesByStage[stage]), figures()))
+          }
         },
+        failoverRoomUsedUp: () => tell(failoverLine, Effect.logWarning),
         shedding: (holdings) => {
           shed.value += holdings.length
           const largest = holdings
@@ -89,7 +101,10 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
           run(Effect.annotateLogs(line, { count: holdings.length, largest: largest.join("; "), ...figures() }))
         }
       }
-      const server = { limitBytes: budgetBytesOf(live.current["node.memoryBytes"] || machineBytes(), count), live, events }
+      const canFailOver = live.current["cluster.nodes"].length > 1 || live.current["cluster.join"]
+      const movableBytes = canFailOver ? () => meters.value(memoryGauge, { part: "sessions" }) || 0 : undefined
+      const probe = { ...processProbe, movableBytes }
+      const server = { limitBytes: budgetBytesOf(live.current["node.memoryBytes"] || machineBytes(), count), live, probe, events }
       servers.add(server)
       watchAgain()
       const stopFollowing = live.map((now) => now["alarms.memoryPercent"]).onChange(watchAgain)
