@@ -140,6 +140,15 @@ it("knows the admin token of every pod while a new one is rolled out, and then f
   expect(tokens()).toEqual(["second", "second", "second"])
 })
 
+it.each([
+  [10, 60],
+  [45, 60],
+  [300, 315]
+])("a stop timeout of %i s gives pods a grace period of %i s", (timeout, grace) => {
+  const world = running({ config: { "cluster.stopTimeoutSeconds": timeout } })
+  expect(podOf(world, 1).spec).toMatchObject({ terminationGracePeriodSeconds: grace })
+})
+
 describe("backups", () => {
   const bucket = { url: "s3://bucket/mq", endpoint: "https://s3.example.com", credentialsSecret: "s3" }
 
@@ -152,6 +161,22 @@ describe("backups", () => {
     expect(job).not.toContain("effectmq.io/cluster")
     world.spec = separate
     expect(world.settle().all("CronJob")).toEqual([])
+  })
+
+  it("use the identity of the nodes if they have no Secret", () => {
+    const { credentialsSecret: _, ...byRole } = bucket
+    const podTemplate = { spec: { serviceAccountName: "broker" } }
+    const jobOf = (backup: typeof byRole) =>
+      JSON.stringify(running({ podTemplate, backup: { ...backup, schedule: "@daily", keep: 3 } }).all("CronJob"))
+    expect(jobOf(byRole)).toContain('"serviceAccountName":"broker"')
+    expect(jobOf(byRole)).not.toContain("ACCESS_KEY")
+    expect(jobOf(bucket)).not.toContain("serviceAccountName")
+    const restorerOf = (restore: typeof byRole) => {
+      const world = new World({ ...base, config: { "storage.s3.credentialsFile": "/etc/aws/keys" }, restore })
+      for (let passes = 0; passes < 3; passes++) world.pass()
+      return JSON.stringify(podOf(world, 1).spec.initContainers)
+    }
+    expect([byRole, bucket].map((restore) => restorerOf(restore).includes("/etc/aws/keys"))).toEqual([true, false])
   })
 
   it("are reported as failed when the last job has ended without success", () => {

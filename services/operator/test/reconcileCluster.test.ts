@@ -72,9 +72,10 @@ it("does not remove the lost node that had the only copy", () => {
 it("stops an upgrade at a node that does not start, and takes it back without touching the others", () => {
   const world = change(running(), { image: "broken" })
   expect(text(world, "StatefulSet").match(/"broken"/g)).toHaveLength(1)
-  expect(text(world, "PodDisruptionBudget")).toContain('"maxUnavailable":0')
+  expect(text(world, "PodDisruptionBudget")).toContain('"minAvailable":3')
   const others = world.all("Pod").slice(0, 2)
   expect(change(world, { image: "first" }).conditionOf("Ready")?.status).toBe("True")
+  expect(text(world, "PodDisruptionBudget")).toContain('"minAvailable":2')
   expect(others.filter((pod) => world.all("Pod").includes(pod))).toHaveLength(2)
 })
 

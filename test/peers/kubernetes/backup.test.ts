@@ -1,6 +1,9 @@
 /**
  * A cluster of three is backed up to MinIO by its CronJob, and a second cluster is restored from that.
  */
+import { once } from "node:events"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
 import { connectAsync } from "mqtt"
 import { expect, it, onTestFinished } from "vitest"
 import { minioKeys, startMinio } from "../s3/MinioServer.js"
@@ -16,6 +19,18 @@ const connect = async (cluster: string) => {
   return connectAsync({ host: "127.0.0.1", port: (await stage.ports(cluster)).mqtt, reconnectPeriod: 0, ...login })
 }
 
+/** Stands in for the agent of EKS Pod Identity. Returns the pod template that points to it. */
+const startIdentityAgent = async () => {
+  const keys = JSON.stringify({ AccessKeyId: minioKeys.accessKeyId, SecretAccessKey: minioKeys.secretAccessKey })
+  const agent = createServer((_, response) => response.end(keys)).listen(0, "127.0.0.1")
+  onTestFinished(() => void agent.close())
+  await once(agent, "listening")
+  const env = [
+    { name: "AWS_CONTAINER_CREDENTIALS_FULL_URI", value: `http://127.0.0.1:${(agent.address() as AddressInfo).port}/` }
+  ]
+  return { spec: { containers: [{ name: "effectmq", env }] } }
+}
+
 it("restores the messages and topics of a scheduled backup into a new cluster", async () => {
   const minio = await startMinio()
   onTestFinished(minio.stop)
@@ -23,7 +38,15 @@ it("restores the messages and topics of a scheduled backup into a new cluster", 
   const stringData = { AWS_ACCESS_KEY_ID: minioKeys.accessKeyId, AWS_SECRET_ACCESS_KEY: minioKeys.secretAccessKey }
   await stage.plane.api("POST", "secrets", { metadata: { name: "s3" }, stringData })
   const bucket = { endpoint: minio.endpoint, credentialsSecret: "s3" }
-  const backup = { ...bucket, url: "s3://backups/old", schedule: "* * * * *", keep: 1, suspend: true }
+  // The backup uses a role, and the restore uses keys.
+  const backup = {
+    endpoint: minio.endpoint,
+    podTemplate: await startIdentityAgent(),
+    url: "s3://backups/old",
+    schedule: "* * * * *",
+    keep: 1,
+    suspend: true
+  }
   await stage.install("old", { cluster: { ...common, backup } })
   await stage.declare("Topic", "orders", { cluster: "old", partitions: 6 })
   const writer = await connect("old")

@@ -122,7 +122,7 @@ describe("one node", () => {
     const setImage = (image: string) => stage.plane.api("PATCH", resource, { spec: { image } })
     await setImage("effectmq:missing")
     await stage.until(resource, (found) => /2 nodes wait for their restart/.test(conditionOf(found, "Ready").message))
-    await stage.until("poddisruptionbudgets/one", ({ spec }) => spec.maxUnavailable === 0)
+    await stage.until("poddisruptionbudgets/one", ({ spec }) => spec.minAvailable === 3)
     const others = stage.kubelet.matching({ "effectmq.io/cluster": "one" })
     await setImage("effectmq:0.10.0")
     await stage.reaches(resource)

@@ -142,7 +142,7 @@ spec:
                 backup:
                   description: Scheduled backups of all nodes to S3.
                   type: object
-                  required: [schedule, url, endpoint, credentialsSecret]
+                  required: [schedule, url, endpoint]
                   properties:
                     schedule: { type: string, description: As for a CronJob. }
                     timeZone: { type: string }
@@ -155,14 +155,15 @@ spec:
                     endpoint: &endpoint { type: string, pattern: "^https?://" }
                     region: { type: string }
                     pathStyle: { type: boolean }
-                    credentialsSecret:
-                      &credentials { type: string, description: A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. }
+                    credentialsSecret: &credentials
+                      type: string
+                      description: A Secret with AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY. Without it, the pod's role is used.
                     caSecret: &ca { type: string, description: A Secret with the ca.crt of a private S3 server. }
                     podTemplate: *podTemplate
                 restore:
                   description: The backup that a new cluster begins with. It has no effect on a cluster that has data.
                   type: object
-                  required: [url, endpoint, credentialsSecret]
+                  required: [url, endpoint]
                   properties:
                     url:
                       description: s3://BUCKET/FOLDER/BACKUP, as effectmq backup --list prints it.

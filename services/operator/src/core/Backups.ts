@@ -1,6 +1,7 @@
 /**
  * Backups in S3. A CronJob runs `effectmq backup`, and an init container of each first node runs `effectmq restore`.
  */
+import { environmentNameOf } from "@effectmq/schemas/config/Settings"
 import { tokenSource } from "./AdminTokens.js"
 import { adminPort, hostName } from "./Names.js"
 import { type Condition, type Container, type CronJob, condition, literal, type PodTemplate, setFlags } from "./Objects.js"
@@ -19,19 +20,27 @@ import type { Member } from "./Roster.js"
 
 const caPath = "/etc/effectmq/backup-ca"
 
+/** The settings that give a node its identity. A restore without a Secret uses them. */
+const identityKeys = ["accessKeyId", "secretAccessKey", "credentialsFile", "credentialsProfile", "instanceUrl"].map(
+  (name) => `storage.s3.${name}`
+)
+
 /** What a container needs to reach a bucket. */
 const accessTo = ({ caSecret, credentialsSecret, endpoint, pathStyle, region }: Bucket) => {
   const given = { endpoint, region, pathStyle, caFile: caSecret && `${caPath}/ca.crt` }
   const flags = Object.entries(given).flatMap(([key, value]) =>
     value === undefined ? [] : [[`storage.s3.${key}`, literal(String(value))]]
   )
-  const fromSecret = (name: string, key: string) => ({ name, valueFrom: { secretKeyRef: { name: credentialsSecret, key } } })
+  const fromSecret = (secret: string, name: string, key: string) => ({ name, valueFrom: { secretKeyRef: { name: secret, key } } })
   return {
     args: setFlags(Object.fromEntries(flags)),
-    env: [
-      fromSecret("EFFECTMQ_STORAGE_S3_ACCESS_KEY_ID", "AWS_ACCESS_KEY_ID"),
-      fromSecret("EFFECTMQ_STORAGE_S3_SECRET_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY")
-    ],
+    env:
+      credentialsSecret === undefined
+        ? []
+        : [
+            fromSecret(credentialsSecret, "EFFECTMQ_STORAGE_S3_ACCESS_KEY_ID", "AWS_ACCESS_KEY_ID"),
+            fromSecret(credentialsSecret, "EFFECTMQ_STORAGE_S3_SECRET_ACCESS_KEY", "AWS_SECRET_ACCESS_KEY")
+          ],
     volumeMounts: caSecret === undefined ? [] : [{ name: "backup-ca", mountPath: caPath }],
     volumes: caSecret === undefined ? [] : [{ name: "backup-ca", secret: { secretName: caSecret } }]
   }
@@ -61,6 +70,7 @@ export const backupJobSpec = (cluster: ClusterResource, backup: BackupSpec, memb
       restartPolicy: "Never",
       enableServiceLinks: false,
       automountServiceAccountToken: false,
+      ...(backup.credentialsSecret === undefined && { serviceAccountName: spec.podTemplate?.spec?.serviceAccountName }),
       imagePullSecrets: spec.imagePullSecrets,
       securityContext: spec.podTemplate?.spec?.securityContext ?? podSecurity,
       volumes,
@@ -88,7 +98,11 @@ export const withRestore = (template: PodTemplate, restore: RestoreSpec, nodeIds
     volumeMounts = []
   } = template.spec.containers[0] as Container
   const access = accessTo(restore)
-  const settings = args.filter((word, at) => args[at - 1] === "--set" && !word.startsWith("storage.s3."))
+  const keptKeys = restore.credentialsSecret === undefined ? identityKeys : []
+  const isKeptFlag = (flag: string) => !flag.startsWith("storage.s3.") || keptKeys.includes(flag.split("=")[0])
+  const isKeptVariable = (name: string) =>
+    !name.startsWith("EFFECTMQ_STORAGE_S3_") || keptKeys.some((key) => environmentNameOf(key) === name)
+  const settings = args.filter((word, at) => args[at - 1] === "--set" && isKeptFlag(word))
   const container: Container = {
     name: "restore",
     image,
@@ -100,7 +114,7 @@ export const withRestore = (template: PodTemplate, restore: RestoreSpec, nodeIds
       ...settings.flatMap((flag) => ["--set", flag]),
       ...access.args
     ],
-    env: [...env.filter(({ name }) => !name.startsWith("EFFECTMQ_STORAGE_S3_")), ...access.env],
+    env: [...env.filter(({ name }) => isKeptVariable(name)), ...access.env],
     envFrom,
     resources,
     securityContext,

@@ -84,6 +84,7 @@ export interface BrokerSettings {
   readonly clientPorts: ReadonlyArray<Port>
   /** The ports of the schema registry and RabbitMQ's HTTP API. */
   readonly httpPorts: ReadonlyArray<Port>
+  readonly stopTimeoutSeconds: number
 }
 
 const isLoopback = (host: unknown): boolean => /^(localhost$|::1$|127\.)/.test(String(host))
@@ -132,7 +133,7 @@ const derive = ({ context, metadata, spec }: ClusterResource): BrokerSettings =>
   const [rocketMq, ...more] = clientPorts.filter(({ name }) => name.startsWith("rocketmq"))
   if (rocketMq !== undefined && more.length === 0)
     setDefault("rocketmq.advertised.address", `${metadata.name}.${metadata.namespace}.svc:${rocketMq.port}`)
-  return { flags, clientPorts, httpPorts: portsOf(http) }
+  return { flags, clientPorts, httpPorts: portsOf(http), stopTimeoutSeconds: Number(setting("cluster.stopTimeoutSeconds")) }
 }
 
 const derivedByCluster = new WeakMap<ClusterResource, BrokerSettings>()

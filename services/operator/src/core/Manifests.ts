@@ -136,9 +136,13 @@ export const backupJobs = (cluster: ClusterResource, members: ReadonlyArray<Memb
   return [manifest(cluster, "CronJob", Names.backupName(cluster), { spec: backupJobSpec(cluster, backup, members) })]
 }
 
-/** Readiness does not tell whether a node has caught up, so the budget is closed until all have. */
-export const disruptionBudget = (cluster: ClusterResource, isOpen: boolean): KubeObject => {
+/**
+ * Readiness does not tell whether a node has caught up, so the budget is closed until all have.
+ *
+ * `maxUnavailable` would not count a node whose StatefulSet has no pod. `minAvailable` also holds while the operator is not running.
+ */
+export const disruptionBudget = (cluster: ClusterResource, isOpen: boolean, members: ReadonlyArray<Member>): KubeObject => {
   const selector = { matchLabels: Names.clusterSelector(cluster) }
-  const spec = { maxUnavailable: isOpen ? 1 : 0, unhealthyPodEvictionPolicy: "AlwaysAllow", selector }
+  const spec = { minAvailable: Math.max(0, members.length - Number(isOpen)), unhealthyPodEvictionPolicy: "AlwaysAllow", selector }
   return manifest(cluster, "PodDisruptionBudget", cluster.metadata.name, { spec })
 }

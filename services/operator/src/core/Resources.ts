@@ -39,7 +39,8 @@ export interface Bucket {
   readonly endpoint: string
   readonly region?: string
   readonly pathStyle?: boolean
-  readonly credentialsSecret: string
+  /** Without it, the pod's own identity is used, such as the role of its service account. */
+  readonly credentialsSecret?: string
   readonly caSecret?: string
 }
 

@@ -23,6 +23,9 @@ import { brokerContainer, type ClusterResource, hasVolume, rolesByPool, serves, 
 import { labelNames, type Member } from "./Roster.js"
 
 const nodesTlsPath = "/etc/effectmq/nodes-tls"
+/** The time that a node needs to stop after it has waited for `cluster.stopTimeoutSeconds`. */
+const graceMarginSeconds = 15
+const graceSecondsMin = 60
 
 const advertised = ({ spec: { externalKafka } }: ClusterResource, member: Member) =>
   externalKafka && {
@@ -87,7 +90,7 @@ const probe = (path: string, periodSeconds: number, failureThreshold: number) =>
 
 const ownTemplate = (cluster: ClusterResource, member: Member): PodTemplate => {
   const { spec } = cluster
-  const { clientPorts, httpPorts } = brokerSettings(cluster)
+  const { clientPorts, httpPorts, stopTimeoutSeconds } = brokerSettings(cluster)
   const pool = spec[member.pool]
   const volumes = volumesOf(cluster, member)
   const ports = [
@@ -105,7 +108,7 @@ const ownTemplate = (cluster: ClusterResource, member: Member): PodTemplate => {
       // A Service named effectmq would set variables that the broker takes for mistyped settings.
       enableServiceLinks: false,
       automountServiceAccountToken: false,
-      terminationGracePeriodSeconds: 60,
+      terminationGracePeriodSeconds: Math.max(graceSecondsMin, stopTimeoutSeconds + graceMarginSeconds),
       imagePullSecrets: spec.imagePullSecrets,
       nodeSelector: { ...pool?.nodeSelector },
       tolerations: pool?.tolerations,

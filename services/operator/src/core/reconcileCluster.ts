@@ -43,7 +43,7 @@ const upkeepOf = (observed: Observed, nodes: ReadonlyArray<NodeView>, mayDisrupt
   const wanted = [
     Manifests.secret(cluster),
     ...Manifests.services(cluster),
-    Manifests.disruptionBudget(cluster, mayDisrupt),
+    Manifests.disruptionBudget(cluster, mayDisrupt, nodes),
     ...Manifests.backupJobs(cluster, nodes),
     ...kept.flatMap((node) => [
       ...(hasVolume(node.pool) && !hasLostVolume(node) ? [Manifests.claim(cluster, node, node.claim)] : []),
