@@ -1,8 +1,8 @@
 /**
  * The bundled command, and the cache of its compiled code.
  */
-import { chmodSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs"
-import { spawn } from "node:child_process"
+import { chmodSync, cpSync, mkdtempSync, readdirSync, readFileSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs"
+import { execFileSync, spawn } from "node:child_process"
 import { once } from "node:events"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -45,6 +45,17 @@ it("a broker stores its compiled code, and the next start accepts it", async () 
   expect(stored).toHaveLength(1)
   expect(await filesAfterStart()).toEqual(stored)
 }, 120_000)
+
+it("a patched script runs its new code, although its length is the same", () => {
+  const { env, parent } = newCache()
+  const [main, script] = [join(parent, "main.mjs"), join(parent, "command.cjs")]
+  cpSync(bundled("main.js"), main)
+  const outputOf = (word: string) => {
+    writeFileSync(script, `(function () { console.log("${word}") })`)
+    return execFileSync(process.execPath, [main], { env, encoding: "utf8" })
+  }
+  expect([outputOf("old"), outputOf("new")]).toEqual(["old\n", "new\n"])
+})
 
 it("the cache ignores a damaged file, and keeps a limited number", () => {
   const { cache } = newCache()

@@ -3,7 +3,7 @@
  * and any other command when it ends. This module must not load anything of the broker.
  */
 import { channel } from "node:diagnostics_channel"
-import { readFileSync } from "node:fs"
+import { readFileSync, statSync } from "node:fs"
 import { createRequire } from "node:module"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
@@ -19,7 +19,9 @@ export const runScript = (url: URL, buildId: string): void => {
   // The tag covers the version of V8, its flags and the features of the processor.
   const tag = "bun" in process.versions ? undefined : attempt(cachedDataVersionTag)
   const cache = tag === undefined ? undefined : CodeCache.open()
-  const name = [isBroker ? "broker" : "command", buildId, process.version, process.arch, tag].join("-")
+  // V8 compares only the length of the source, so the name must change when the script is patched. Hashing it would slow every start.
+  const { ctimeNs, ino } = statSync(filename, { bigint: true })
+  const name = [isBroker ? "broker" : "command", buildId, ino, ctimeNs, process.version, process.arch, tag].join("-")
   const cachedData = cache?.read(name)
   const script = new Script(readFileSync(filename, "latin1"), { filename, ...(cachedData && { cachedData }) })
   if (cache !== undefined && script.cachedDataRejected !== false) {
