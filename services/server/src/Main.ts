@@ -22,6 +22,7 @@ import { onHangup, type ReadAgain, reload } from "./Reload.js"
 import { refuseHalfRestored } from "./RestoreBackup.js"
 import { providerProblems } from "./IdentityProviders.js"
 import { becomesIdle } from "./internal/warmUp/becomesIdle.js"
+import { withStopDeadline } from "./internal/withStopDeadline.js"
 import * as Server from "./Server.js"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import { offerCompiledCode, tuneV8 } from "./V8Tuning.js"
@@ -122,6 +123,7 @@ export const run = (
     return yield* Effect.forever(Effect.suspend(() => serveUntilRestart(performance.now())))
   }).pipe(
     Effect.scoped,
+    withStopDeadline(settings["cluster.stopTimeoutSeconds"]),
     Effect.onInterrupt(() => Effect.zipRight(offerCompiledCode, Effect.logInfo("stopped"))),
     Effect.provide(Log.layer({ level, format: settings["log.format"] }))
   )

@@ -18,13 +18,13 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
-import * as Scheduler from "effect/Scheduler"
 import { passwords } from "../passwords.js"
 import * as Presets from "../protocolPresets.js"
 import { amqpScript } from "./amqpScript.js"
 import { Conversation, type Script } from "./Conversation.js"
 import { kafkaScript } from "./kafkaScript.js"
 import { mqttScript } from "./mqttScript.js"
+import { pausingScheduler } from "./pausingScheduler.js"
 
 const host = "127.0.0.1"
 
@@ -54,16 +54,6 @@ const converse = (script: Script, port: number, password: string) =>
     (socket) => Effect.sync(() => socket.destroy())
   )
 
-/** The temporary broker waits for no I/O while it starts and stops, so its fibers must give way to the event loop by themselves. */
-const schedulerWithPauses = (): Scheduler.Scheduler => {
-  const steps = new Steps("server.warm-up")
-  return Scheduler.make(
-    (task, priority, fiber) =>
-      steps.isDue() ? steps.resume(task) : Scheduler.defaultScheduler.scheduleTask(task, priority, fiber),
-    (fiber) => (steps.isDue() ? 0 : Scheduler.defaultScheduler.shouldYield(fiber))
-  )
-}
-
 /** Succeeds with the number of messages of each protocol. */
 const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reservedPorts: ReadonlyArray<number>) =>
   Effect.gen(function* () {
@@ -84,7 +74,8 @@ const sendMessages = (chosen: ReadonlyArray<(typeof warmable)[number]>, reserved
   }).pipe(
     // With the process's clock, the temporary broker would replace the time that the node has agreed with its cluster.
     Effect.withClock(Clock.make()),
-    Effect.withScheduler(schedulerWithPauses()),
+    // The temporary broker waits for no I/O while it starts and stops, so its fibers must give way to the event loop by themselves.
+    Effect.withScheduler(pausingScheduler(new Steps("server.warm-up"))),
     Logger.withMinimumLogLevel(LogLevel.None),
     Effect.mapInputContext((_: Context.Context<never>) => Context.empty())
   )
