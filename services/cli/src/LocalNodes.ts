@@ -17,6 +17,7 @@ import { startFlags } from "./internal/heapFlag.js"
 import { refuseDeno } from "./internal/launcher.js"
 import { isWindows, spawnWithLifeline } from "./internal/lifeline.js"
 import { endings, setEnding } from "./internal/runProcess.js"
+import { durableNames } from "./internal/saveFile.js"
 import { stopChildren } from "./internal/stopChildren.js"
 import { failed } from "./CliFailure.js"
 
@@ -106,8 +107,9 @@ export const localSecret = (dataDir: string): Effect.Effect<string, CliFailure, 
     const file = secretFile(dataDir)
     if (yield* files.exists(file)) return (yield* files.readFileString(file)).trim()
     const secret = randomBytes(16).toString("hex")
-    yield* files.makeDirectory(dataDir, { recursive: true })
-    yield* files.writeFileString(file, `${secret}\n`, { mode: 0o600 })
+    const { makeFolderDurably, writeDurably } = yield* durableNames
+    yield* makeFolderDurably(dataDir)
+    yield* writeDurably(file, `${secret}\n`)
     return secret
   }).pipe(Effect.mapError((error) => failed(`cannot store the cluster secret in ${dataDir}: ${error.message}`)))
 

@@ -15,6 +15,7 @@ import { type CliFailure, failed, usage } from "./CliFailure.js"
 import { endings, setEnding } from "./internal/runProcess.js"
 import type { NodeArchive } from "./internal/backupArchives.js"
 import { replaceMetadata } from "./internal/directoryBackup.js"
+import { durableNames, saveFile } from "./internal/saveFile.js"
 import { done, list } from "./Output.js"
 import { unpack } from "./unpackArchive.js"
 
@@ -143,10 +144,11 @@ export const restoreFromS3 = (resolved: Resolved, url: string, nodeIds: string |
     }
     const folder = yield* openFolder(settings, url)
     const name = folder.name ?? (yield* newestOf(folder))
+    yield* (yield* durableNames).makeFolderDurably(dataDir)
     yield* files.remove(staging, { recursive: true, force: true })
     yield* Effect.addFinalizer(() => Effect.ignore(files.remove(staging, { recursive: true, force: true })))
     yield* download(folder, name, settings["node.id"], nodeIds, staging)
-    yield* files.writeFileString(origin, `${folder.url}/${name}\n`)
+    yield* saveFile(origin, `${folder.url}/${name}\n`)
     return yield* restoreBackup(resolved, staging)
   }).pipe(
     Effect.scoped,

@@ -19,7 +19,7 @@ import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { syncFolder, syncFoldersOf } from "./DurableNames.js"
+import { makeFolderDurably, syncFolder, syncFoldersOf, writeDurably } from "./DurableNames.js"
 import { processFolder } from "./ProcessPart.js"
 import { type RestoredMetadata, readMetadata, restoreInto } from "./RestoreMetadata.js"
 import { StartError, startErrorOf } from "./StartError.js"
@@ -142,6 +142,7 @@ export const restoreBackup = (
     // A missing or wrong master key is noticed before anything is copied.
     yield* readMetadata(resolved.settings, join(directory, backupNames.metadata))
     const dataDir = resolve(resolved.settings["data.dir"])
+    yield* Effect.mapError(makeFolderDurably(dataDir), told(dataDir))
     yield* Effect.mapError(DirectoryLock.holdHere(dataDir), startErrorOf)
     const begun = join(dataDir, marker)
     const present = (yield* Effect.mapError(files.readDirectory(dataDir), told(dataDir))).filter((name) => kept.test(name))
@@ -149,9 +150,8 @@ export const restoreBackup = (
     if (present.length > 0 && !isBegun) {
       yield* Effect.fail(failed(`${dataDir} already contains data (${present.join(", ")}): use an empty --data-dir`))
     }
-    yield* Effect.mapError(files.writeFileString(begun, `${resolve(directory)}\n`), told(begun))
+    yield* Effect.mapError(writeDurably(begun, `${resolve(directory)}\n`), told(begun))
     const syncDataDir = Effect.mapError(syncFolder(dataDir), told(dataDir))
-    yield* syncDataDir
     for (const name of present) yield* Effect.mapError(files.remove(join(dataDir, name), { recursive: true }), told(name))
     // It would say that the restored data have the current key.
     yield* Effect.ignore(files.remove(join(dataDir, keysFolder, "rewritten")))

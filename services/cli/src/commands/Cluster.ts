@@ -14,13 +14,13 @@ import { NodeRole } from "@effectmq/schemas/metadata/Node"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
-import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { type AdminTarget, call, download, nodeOptions } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { firstPorts, isOwnSetting, localNodes, localSecret, portStep, runLocalNodes, secretFile } from "../LocalNodes.js"
 import { notReplaced, remarksOn, stateOf } from "../NodeStates.js"
+import { saveFile } from "../internal/saveFile.js"
 import { done, json, line, record, table } from "../Output.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
@@ -176,10 +176,7 @@ const snapshot = Command.make("snapshot", nodeOptions, (options) =>
 const exportTo = Command.make("export", { file, ...nodeOptions }, (options) =>
   Effect.gen(function* () {
     const bytes = yield* download({ ...options, tenant: "default" }, "GET /cluster/export")
-    const files = yield* FileSystem.FileSystem
-    yield* Effect.mapError(files.writeFile(options.file, bytes, { mode: 0o600 }), (error) =>
-      failed(`${options.file} cannot be written: ${error.message}`)
-    )
+    yield* saveFile(options.file, bytes)
     yield* done(
       options.json,
       `The metadata is in ${options.file} (${bytes.length} bytes). It holds password hashes: keep it safe.`,

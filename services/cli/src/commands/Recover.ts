@@ -4,13 +4,13 @@
 import process from "node:process"
 import type { RecoveryReport } from "@effectmq/server/RecoverCluster"
 import * as Command from "@effect/cli/Command"
-import * as FileSystem from "@effect/platform/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { json as jsonOption } from "../AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
 import { answerTo, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
+import { saveFile } from "../internal/saveFile.js"
 import { done, line } from "../Output.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
@@ -78,9 +78,7 @@ export const recover = Command.make("recover", options, ({ dryRun, from, json, s
     if (Option.isSome(save)) {
       const file = save.value
       const bytes = yield* Effect.mapError(saveState(resolved), asFailure)
-      yield* Effect.mapError((yield* FileSystem.FileSystem).writeFile(file, bytes, { mode: 0o600 }), ({ message }) =>
-        failed(`${file} cannot be written: ${message}`)
-      )
+      yield* saveFile(file, bytes)
       return yield* done(
         json,
         `The state of this node is in ${file}. Copy it to the other survivors. It holds password hashes: keep it safe.`,

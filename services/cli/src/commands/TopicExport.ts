@@ -4,14 +4,14 @@
 import { extname } from "node:path"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
-import * as FileSystem from "@effect/platform/FileSystem"
 import { ExportFormat } from "@effectmq/schemas/admin/Export"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import { adminOptions, call, receive } from "../AdminClient.js"
-import { CliFailure, failed, usage } from "../CliFailure.js"
+import { failed, usage } from "../CliFailure.js"
 import * as Flags from "../internal/Flags.js"
+import { saveFile } from "../internal/saveFile.js"
 import { done } from "../Output.js"
 import { quantityOption, time } from "../UnitOptions.js"
 
@@ -28,17 +28,12 @@ const formatByExtension: Readonly<Record<string, ExportFormat>> = {
 /** The file appears only once it is whole. Answers its size. */
 const save = (content: ReadableStream<Uint8Array>, file: string) =>
   Effect.gen(function* () {
-    const files = yield* FileSystem.FileSystem
-    const { renameDurably } = yield* Effect.promise(() => import("@effectmq/server/DurableNames"))
-    const partial = `${file}.partial`
     const brokeOff = () => failed("the export was aborted: see the broker's log")
-    return yield* Stream.run(Stream.fromReadableStream({ evaluate: () => content, onError: brokeOff }), files.sink(partial)).pipe(
-      Effect.zipRight(Effect.scoped(Effect.flatMap(files.open(partial, { flag: "r+" }), ({ sync }) => sync))),
-      Effect.zipRight(renameDurably(partial, file)),
-      Effect.zipRight(Effect.map(files.stat(file), ({ size }) => Number(size))),
-      Effect.mapError((error) => (error instanceof CliFailure ? error : failed(`${file} cannot be written: ${error.message}`))),
-      Effect.onError(() => Effect.ignore(files.remove(partial)))
-    )
+    const chunks = Stream.fromReadableStream({ evaluate: () => content, onError: brokeOff })
+    let size = 0
+    const counted = Stream.tap(chunks, ({ length }) => Effect.sync(() => (size += length)))
+    yield* saveFile(file, counted, 0o666)
+    return size
   })
 
 export const exportTopic = Command.make(

@@ -1,7 +1,7 @@
 /**
  * `effectmq backup` with a directory as its target.
  */
-import { join, resolve } from "node:path"
+import { dirname, join, resolve } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { BackupContents, backupNames, nodeBackupFolder } from "@effectmq/schemas/admin/Backup"
 import * as FileSystem from "@effect/platform/FileSystem"
@@ -12,6 +12,7 @@ import { CliFailure, failed } from "../CliFailure.js"
 import { done } from "../Output.js"
 import { unpack } from "../unpackArchive.js"
 import { cutOff, type NodeArchive } from "./backupArchives.js"
+import { durableNames, saveFile } from "./saveFile.js"
 
 /** Keeps the fields of a newer release. */
 const ContentsFile = Schema.parseJson(Schema.Struct(BackupContents.fields, { key: Schema.String, value: Schema.Unknown }))
@@ -20,13 +21,6 @@ const contentsOf = (folder: string) =>
   Effect.flatMap(FileSystem.FileSystem, (files) => files.readFileString(join(folder, backupNames.contents))).pipe(
     Effect.flatMap(Schema.decodeUnknown(ContentsFile))
   )
-
-const writeDurably = (path: string, bytes: Uint8Array) =>
-  Effect.gen(function* () {
-    const file = yield* (yield* FileSystem.FileSystem).open(path, { flag: "w", mode: 0o600 })
-    yield* file.writeAll(bytes)
-    yield* file.sync
-  }).pipe(Effect.scoped)
 
 /** Replaces the metadata in the backup of one node, because all nodes of a cluster must be restored with the same metadata. */
 export const replaceMetadata = (folder: string, metadata: Uint8Array) =>
@@ -37,8 +31,8 @@ export const replaceMetadata = (folder: string, metadata: Uint8Array) =>
         ? { ...file, bytes: metadata.length, crc32c: crc32c(metadata, 0, metadata.length) }
         : file
     )
-    yield* writeDurably(join(folder, backupNames.metadata), metadata)
-    yield* writeDurably(join(folder, backupNames.contents), Buffer.from(JSON.stringify({ ...contents, files }, undefined, 2)))
+    yield* saveFile(join(folder, backupNames.metadata), metadata)
+    yield* saveFile(join(folder, backupNames.contents), JSON.stringify({ ...contents, files }, undefined, 2))
   })
 
 const writeArchives = (directory: string, archives: ReadonlyArray<NodeArchive>) =>
@@ -70,12 +64,13 @@ export const backUpToDirectory = (directory: string, archives: ReadonlyArray<Nod
     const target = resolve(directory)
     if (yield* Effect.orElseSucceed(files.exists(target), () => false))
       return yield* failed(`${target} already exists: choose a new directory`)
-    const { renameDurably, syncFoldersOf } = yield* Effect.promise(() => import("@effectmq/server/DurableNames"))
+    const { makeFolderDurably, renameDurably, syncFoldersOf } = yield* durableNames
     // The directory gets its final name only when the backup is complete.
     const unfinished = `${target}.unfinished`
     const remove = Effect.ignore(files.remove(unfinished, { recursive: true, force: true }))
     yield* remove
-    const { problems, size, warnings } = yield* writeArchives(unfinished, archives).pipe(
+    const { problems, size, warnings } = yield* makeFolderDurably(dirname(target)).pipe(
+      Effect.zipRight(writeArchives(unfinished, archives)),
       Effect.zipLeft(
         Effect.flatMap(files.readDirectory(unfinished, { recursive: true }), (paths) => syncFoldersOf(unfinished, paths))
       ),
