@@ -83,7 +83,10 @@ export interface ApplicationParts {
   readonly hosts?: Readonly<Record<string, string>>
   /** What each process finds in `process.env` at every start, in addition to the variables of the test. A function receives the name of the process. */
   readonly env?: Variables | ((process: string) => Variables)
-  /** The names of the processes that are meant to crash. Any other process fails the run if it crashes before a fault was injected. */
+  /**
+   * The names of the processes that are meant to crash. Any other process fails the run if it crashes before a fault was injected.
+   * Without this list, such a crash causes only a warning.
+   */
   readonly mayCrash?: ReadonlyArray<string>
   /** By name. They must hold after every step of every process. */
   readonly invariants?: Readonly<Record<string, Condition>>

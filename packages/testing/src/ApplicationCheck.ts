@@ -68,6 +68,18 @@ const progressPrinter = () => {
   }
 }
 
+/** Warns once of each process that has crashed without a fault. */
+const crashWarner = () => {
+  const warned = new Set<string>()
+  return ({ seed }: Replay, { counts }: ClusterOutcome): void => {
+    for (const crash of Object.keys(counts).filter((name) => name.endsWith(crashedWithoutFault) && !warned.has(name))) {
+      warned.add(crash)
+      const advice = "List it in mayCrash if that is intended, or set mayCrash: [] to fail the check and see the cause"
+      process.stderr.write(`checkApplication: warning: with seed ${seed}, ${crash}. ${advice}.\n`)
+    }
+  }
+}
+
 export class ApplicationCheckFailed extends Error {
   override readonly name = "ApplicationCheckFailed"
   /** After shrinking. `simulateCluster` takes it. */
@@ -154,6 +166,7 @@ const check = async (
     const repeats = runsMax === 0 || (await simulateSmaller(smallest.replay)).traceHash === smallest.outcome.traceHash
     throw report(smallest.replay, scenarioFor(smallest.replay), smallest.outcome, directory, repeats)
   }
+  const warnOfCrashes = crashWarner()
   const begun: Array<{ readonly replay: Replay; readonly running: Promise<ClusterOutcome> }> = []
   while (summary.runs < total) {
     for (let index = summary.runs + begun.length; index < total && begun.length <= ahead; index++) {
@@ -171,7 +184,9 @@ const check = async (
       const faultless = { ...replay, nodeFaults: [], processFaults: [] }
       const control = await simulate(faultless)
       if (control.violations[0]?.includes(crashedWithoutFault)) await fail(faultless, control)
+      warnOfCrashes(faultless, control)
     }
+    warnOfCrashes(replay, outcome)
     onProgress({ passed: ++summary.runs, runs: total, shrinking: undefined })
     summary.simulatedMs += outcome.simulatedMs
     for (const [name, count] of Object.entries(outcome.counts)) summary.counts[name] = (summary.counts[name] ?? 0) + count

@@ -35,6 +35,8 @@ export const NodeDiagnostics = Schema.Struct({
   topicsWithoutRetention: NameSample,
   /** Tenants in which a client may do everything that no ACL rule denies. */
   tenantsAllowingByDefault: NameSample,
+  /** Their rules and connectors may be waiting. Releases before 0.10.0 leave this out. */
+  tenantsWithMirrors: Schema.optional(Schema.Array(Schema.String)),
   settings: Schema.Struct({
     "limits.connectionsMax": Schema.Number,
     "storage.engine": Schema.String,

@@ -188,6 +188,16 @@ const changesByName = {
     description:
       "Kafka's broker configs broker.rack, log.retention.ms and log.roll.ms are null unless they are set. The defaults are then shown as log.retention.hours and log.roll.hours."
   },
+  "waiting-jobs": {
+    level: 10,
+    description:
+      "A rule or connector stops reading the topics of a mirror from before 0.9.0 while the source has the same job. It takes over after a switch."
+  },
+  "own-topic-rules": {
+    level: 11,
+    description:
+      "A rule that writes only topics of its own site runs, although the source of a mirror has the same rule. It begins with the records that it has not read."
+  },
   "end-of-downgrades": {
     level: 11,
     description: "Nodes can no longer go back to release 0.9.0, except with a backup from before the level was raised."

@@ -68,7 +68,7 @@ export const ClusterMirror = Schema.Struct({
   ),
   /** `wanted`: the schemas are copied if the source is EffectMQ. `followed`: it is, and the copying has begun. */
   siteSchemas: Schema.optional(Schema.Literal("wanted", "followed")),
-  /** Inbound bridges and shovels wait while the source has the same ones. Release 0.9.0 sets this when it defines a mirror of all topics. */
+  /** Inbound bridges and shovels wait while the source has the same ones. It is true for a mirror of all topics, and absent if 0.8 defined the mirror. */
   holdsInboundJobs: Schema.optional(Schema.Boolean),
   /** The source was asked for its rules and connectors after this version of the metadata. */
   jobsAskedAtVersion: Schema.optional(Schema.Int),

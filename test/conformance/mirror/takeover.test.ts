@@ -35,7 +35,11 @@ const define = async (site: Broker) => {
   }
   await site.admin("PUT", "amqp/queues/jobs", {})
   for (const [name, options] of Object.entries(connectors)) await site.admin("PUT", `connectors/${name}`, options)
-  const actions = [{ to: "topic", topic: "alerts", key: "${topic}" }]
+  // A rule that wrote only the unmirrored topic would not wait.
+  const actions = [
+    { to: "topic", topic: "alerts", key: "${topic}" },
+    { to: "mqtt", topic: "pagers" }
+  ]
   await site.admin("PUT", "rules/alert", { sql: 'SELECT topic FROM "plant/+"', actions })
 }
 

@@ -84,3 +84,53 @@ it.runIf(hasRelease(commit))("an upgrade closes the unmarked copy of a connector
   for (const name of ["of-a-user", "promoted", "undecided"])
     expect((await target.api("PUT", `connectors/${name}`, hook)).status).toBe(409)
 })
+
+it.runIf(hasRelease("1604d468"))(
+  "the jobs of a second site change only when the level is raised",
+  { timeout: 120_000 },
+  async () => {
+    const source = await Broker.start()
+    const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
+    const site = new Broker(await BrokerProcess.prepare({ hasAllProtocols: true, settings }))
+    onTestFinished(async () => void (await Promise.all([source.remove(), site.remove()])))
+    site.process.bin = await bundleRelease("1604d468")
+    await site.process.start()
+    await source.createTopic("orders")
+    await site.admin("PUT", "mirrors/first", { brokers: [source.address], topics: ["orders"] })
+    await until(async () => (await site.offset("orders", 0, -1).catch(() => -1)) === 0, "the topic is mirrored")
+    const sql = 'SELECT offset FROM "$topics/orders"'
+    for (const broker of [source, site]) {
+      await broker.createTopic("local")
+      await broker.admin("PUT", "rules/own", { sql, actions: [{ to: "topic", topic: "local" }] })
+      await broker.admin("PUT", "rules/live", { sql, actions: [{ to: "mqtt", topic: "live" }] })
+    }
+    await site.process.stop()
+    site.process.bin = undefined
+    await site.process.start()
+    const statusOf = (rule: string) =>
+      expect.poll(async () => (await site.admin("GET", `rules/${rule}`)).status, { timeout: 30_000, interval: 200 })
+
+    await source.produce("orders", 0, ["a"])
+    for (const rule of ["own", "live"]) await statusOf(rule).toMatchObject({ received: 1, lag: 0 })
+
+    await site.admin("PUT", "cluster/compatibility", { level: 10 })
+    for (const rule of ["own", "live"]) await statusOf(rule).toMatchObject({ waitsForMirror: "first" })
+    await source.produce("orders", 0, ["b", "c"])
+    for (const rule of ["own", "live"]) await statusOf(rule).toMatchObject({ received: 1, lag: 2 })
+    expect((await site.process.command("doctor")).stdout).toContain("rule live of tenant default: mirror first, 2 offsets unread")
+
+    await site.admin("PUT", "cluster/compatibility", { level: 11 })
+    await statusOf("own").toMatchObject({ received: 3, lag: 0 })
+    await statusOf("live").toMatchObject({ received: 1, waitsForMirror: "first" })
+
+    // A script may delete the mirror of a source that is shut down, and the rule that was running repeats nothing afterwards.
+    await source.process.kill9()
+    await until(async () => (await site.admin("GET", "mirrors/first")).problems.length > 0, "the source is missed")
+    expect(await site.process.command("mirror", "delete", "first")).toMatchObject({ code: 0 })
+    await site.process.stop()
+    await site.process.start()
+    await site.produce("orders", 0, ["d"])
+    await statusOf("own").toMatchObject({ received: 1, lag: 0 })
+    expect(await site.offset("local", 0, -1)).toBe(4)
+  }
+)

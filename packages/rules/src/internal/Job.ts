@@ -13,6 +13,7 @@ import { mayReadTopic } from "@effectmq/messaging/publisher/TopicRights"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { ownDeadLetterTopicOf, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
+import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
 import type { JobPosition } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
@@ -53,6 +54,8 @@ export interface JobSettings {
   readonly sharedId?: string | undefined
   /** Identifies the inbound part of a connector across sites. */
   readonly inboundId?: string | undefined
+  /** Only a rule has actions. */
+  readonly actions?: ReadonlyArray<RuleAction> | undefined
   readonly user?: string | undefined
   readonly deadLetterTopic?: string | undefined
   readonly isPaused?: boolean | undefined

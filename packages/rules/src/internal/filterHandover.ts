@@ -22,7 +22,7 @@ import * as Effect from "effect/Effect"
 import { type LogRecord, Outage, outageOf, type Sink } from "./Connector.js"
 import { deliverBatch } from "./deliverBatch.js"
 import type { RunningRule } from "./RunningRule.js"
-import { handoverOf, runsAtSource } from "./secondSite.js"
+import { handoverOf, runsAtSource, writesOnlyOwnTopics } from "./secondSite.js"
 
 export const filterRules = { sharedId: filterRulesId }
 
@@ -70,7 +70,11 @@ export const handedOverTopicsOf = (image: Image, rule: RunningRule): ReadonlyArr
   const known = handedOverByRule.get(rule)
   if (known?.promoted === promoted) return known.topics
   const topics = promoted.flatMap(({ mirrorId, topic }) =>
-    mayReadBound(rule, topic) && runsAtSource(image, tenant, mirrorId, settings.sharedId) ? [topic] : []
+    mayReadBound(rule, topic) &&
+    runsAtSource(image, tenant, mirrorId, settings.sharedId) &&
+    !writesOnlyOwnTopics(image, topic, settings)
+      ? [topic]
+      : []
   )
   handedOverByRule.set(rule, { promoted, topics })
   return topics

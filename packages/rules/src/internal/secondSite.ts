@@ -6,16 +6,20 @@
  * An uncopied output that a rule writes again is a new record here, so the target can get it from both sites.
  */
 import { clusterHas } from "@effectmq/schemas/Features"
+import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
+import { activeMirrorOf, holdsJobs, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { clusterMirrors, mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
+import { compatibilityLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"
+import { choosesTopic } from "@effectmq/schemas/metadata/MirrorPatterns"
+import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
 import { type JobPosition, type SourceJob, sourceJobName, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { JobSettings } from "./Job.js"
 import { digestOf } from "./jobIdentity.js"
 
-type Identity = Pick<JobSettings, "revision" | "sharedId">
+type Identity = Pick<JobSettings, "actions" | "deadLetterTopic" | "revision" | "sharedId">
 
 /** Where the source's job was in a partition, whose copied records end at `until`. */
 export interface Handover extends JobPosition {
@@ -26,20 +30,44 @@ export interface Handover extends JobPosition {
   readonly version: number
 }
 
+/**
+ * Whether a rule that reads the mirrored topic writes only topics that no mirror copies. The source's outputs never reach those topics,
+ * so the rule neither waits nor takes over.
+ */
+export const writesOnlyOwnTopics = (image: Image, input: Topic, { actions = [], deadLetterTopic }: Identity): boolean => {
+  if (actions.length === 0 || (hasChange(image, "waiting-jobs") && !hasChange(image, "own-topic-rules"))) return false
+  const { tenant } = input
+  const isCopied = (name: string) => {
+    const topic = topicOf(image, tenant, name)
+    if (topic !== undefined && mirrorStateOf(image, topic) !== undefined) return true
+    return Definitions.list(image, clusterMirrors, tenant).some(({ value }) => choosesTopic(value.options, name))
+  }
+  // A rule that is defined only after the switch creates its topic then, and takes over like any other job.
+  const ended =
+    activeMirrorOf(image, input) === undefined ? Definitions.get(image, mirroredTopics, tenant, input.name) : undefined
+  const isOwn = (action: RuleAction) => {
+    const output = action.to === "topic" ? topicOf(image, tenant, action.topic) : undefined
+    return output !== undefined && (ended === undefined || output.topicId < ended.revision) && !isCopied(output.name)
+  }
+  return actions.every(isOwn) && (deadLetterTopic === undefined || !isCopied(deadLetterTopic))
+}
+
 /** A topic with records that its source lacks has nothing to do with the source's positions. */
-export const sourceJobOf = (image: Image, topic: Topic, { sharedId }: Identity): SourceJob | undefined => {
+export const sourceJobOf = (image: Image, topic: Topic, job: Identity): SourceJob | undefined => {
+  const { sharedId } = job
   if (sharedId === undefined) return undefined
   const state = mirrorStateOf(image, topic)
   if (state === undefined || (state.divergent ?? []).length > 0) return undefined
   const found = Definitions.get(image, sourceJobs, topic.tenant, sourceJobName(state.mirrorId, topic.name, sharedId))?.value
-  return found?.sourceTopicId === state.sourceTopicId ? found : undefined
+  return found?.sourceTopicId === state.sourceTopicId && !writesOnlyOwnTopics(image, topic, job) ? found : undefined
 }
 
 /** Whether the topic's mirror has yet to ask its source about a job that is new, or whose topic is. */
-const isUnasked = (image: Image, topic: Topic, { revision = 0 }: Identity): boolean => {
+const isUnasked = (image: Image, topic: Topic, job: Identity): boolean => {
   const mirror = activeMirrorOf(image, topic)
   if (mirror === undefined || mirrorStateOf(image, topic)?.hasOwnFilter === true) return false
-  return (mirror.value.jobsAskedAtVersion ?? 0) < Math.max(revision, topic.topicId) && clusterHas(image, "source-jobs")
+  if ((mirror.value.jobsAskedAtVersion ?? 0) >= Math.max(job.revision ?? 0, topic.topicId)) return false
+  return clusterHas(image, "source-jobs") && holdsJobs(image, mirror.value) && !writesOnlyOwnTopics(image, topic, job)
 }
 
 /** The name of the mirror that keeps the job from reading the topic now. */
@@ -109,10 +137,11 @@ export const isHandledAtSource = (
   const state = topic && mirrorStateOf(image, topic)
   if (topic === undefined || state === undefined) return false
   if (!runsAtSource(image, tenant, state.mirrorId, job.sharedId)) return isUnasked(image, topic, job) && "unknown"
+  if (writesOnlyOwnTopics(image, topic, job)) return false
   return activeMirrorOf(image, topic) !== undefined || record.offset < (state.seals?.[record.partition]?.endOffset ?? 0)
 }
 
 export const haveMirrorsChanged = (before: Image, after: Image): boolean =>
-  [clusterMirrors, mirroredTopics, sourceJobs].some(
+  [clusterMirrors, mirroredTopics, sourceJobs, compatibilityLevel].some(
     ({ kind }) => before.definitions.ofKind(kind) !== after.definitions.ofKind(kind)
   )

@@ -32,6 +32,7 @@ import { followPartition } from "./followPartition.js"
 import type { Job } from "./Job.js"
 import { type LogLife, lifeKey } from "./LogLife.js"
 import { haveMirrorsChanged, inboundHandoverOf, sourceJobOf } from "./secondSite.js"
+import { showAwaitedLag } from "./showAwaitedLag.js"
 import { type Placed, type Share, shareOf, signatureOf } from "./shareOf.js"
 
 export interface Placement {
@@ -197,7 +198,10 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
       )
     }
 
-    const running = new Map<string, { readonly work: Work; readonly signature: string; readonly fiber: Fiber.Fiber<void> }>()
+    const running = new Map<
+      string,
+      { readonly work: Work; readonly signature: string; readonly fibers: ReadonlyArray<Fiber.Fiber<void>> }
+    >()
     const endedRuns: Array<string> = []
     let isTopicDeleted = false
     const reconcile = Effect.gen(function* () {
@@ -208,13 +212,17 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         ([key, { signature, work }]) => works.byKey.get(key) !== work || signatureOf(shareNow(work)) !== signature
       )
       // They stop together, because each may wait for its target's answer.
-      yield* Fiber.interruptAll(outdated.map(([, { fiber }]) => fiber))
+      yield* Fiber.interruptAll(outdated.flatMap(([, { fibers }]) => fibers))
       for (const [key] of outdated) running.delete(key)
       for (const [key, work] of works.byKey) {
         if (running.has(key)) continue
         const share = shareNow(work)
-        if (!share.isHome && share.partitions.length + (share.handedOver?.length ?? 0) === 0) continue
-        running.set(key, { work, signature: signatureOf(share), fiber: yield* Effect.fork(run(work, share)) })
+        const { awaited = [], handedOver = [], isHome, partitions } = share
+        const fibers = [
+          ...(isHome || partitions.length + handedOver.length > 0 ? [yield* Effect.fork(run(work, share))] : []),
+          ...(awaited.length > 0 ? [yield* Effect.fork(showAwaitedLag(work.job, awaited, positions.open))] : [])
+        ]
+        if (fibers.length > 0) running.set(key, { work, signature: signatureOf(share), fibers })
       }
       // Only now: a reader that ends saves its position.
       if (wasTopicDeleted) for (const kept of [positions, witness]) yield* kept.forgetDeleted

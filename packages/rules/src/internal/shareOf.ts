@@ -28,14 +28,16 @@ export interface Share {
   readonly partitions: ReadonlyArray<readonly [Topic, number]>
   /** The partitions of bound topics in which a rule on MQTT filters takes over from another site. */
   readonly handedOver?: Share["partitions"]
+  /** The partitions that it may read only once their mirror has ended. */
+  readonly awaited?: Share["partitions"]
   readonly isHome: boolean
   readonly copy?: { readonly topic: Topic; readonly partitions: ReadonlyArray<number> }
 }
 
 const namesOf = (partitions: Share["partitions"] = []) => partitions.map(([{ topicId }, at]) => `${topicId}/${at}`)
 
-export const signatureOf = ({ copy, handedOver, isHome, partitions }: Share): string =>
-  `${isHome} ${namesOf(partitions)} ${namesOf(handedOver)} ${copy?.topic.topicId} ${copy?.topic.partitions} ${copy?.partitions}`
+export const signatureOf = ({ awaited, copy, handedOver, isHome, partitions }: Share): string =>
+  `${isHome} ${namesOf(partitions)} ${namesOf(handedOver)} ${namesOf(awaited)} ${copy?.topic.topicId} ${copy?.topic.partitions} ${copy?.partitions}`
 
 export const shareOf = (image: Image, groupId: number, { feed, into, job, rule, topics }: Placed): Share => {
   const ownPartitionsOf = (topic: Topic) => [...Array(topic.partitions).keys()].filter((at) => has(image, groupId, topic, at))
@@ -45,11 +47,13 @@ export const shareOf = (image: Image, groupId: number, { feed, into, job, rule, 
     const own = ownPartitionsOf(copied)
     return { partitions: [], isHome: own.length > 0, copy: { topic: copied, partitions: own } }
   }
-  const partitions = topics.flatMap((name) => {
-    const topic = topicOf(image, job.tenant, name)
-    if (topic === undefined || awaitedMirrorOf(image, topic, job.settings ?? {}) !== undefined) return []
-    return ownPartitionsOf(topic).map((at) => [topic, at] as const)
-  })
+  const partitionsWhere = (isAwaited: boolean) =>
+    topics.flatMap((name) => {
+      const topic = topicOf(image, job.tenant, name)
+      if (topic === undefined || (awaitedMirrorOf(image, topic, job.settings ?? {}) !== undefined) !== isAwaited) return []
+      return ownPartitionsOf(topic).map((at) => [topic, at] as const)
+    })
+  const partitions = partitionsWhere(false)
   const isHome = () => {
     if (!sharesPartitions(image)) return true
     if (feed === "of-queue") return hostGroupOf(image, job.tenant) === groupId
@@ -58,5 +62,5 @@ export const shareOf = (image: Image, groupId: number, { feed, into, job, rule, 
   const handedOver = (rule === undefined ? [] : handedOverTopicsOf(image, rule)).flatMap((topic) =>
     ownPartitionsOf(topic).map((at) => [topic, at] as const)
   )
-  return { partitions, handedOver, isHome: feed !== undefined && !isWaiting && isHome() }
+  return { partitions, handedOver, awaited: partitionsWhere(true), isHome: feed !== undefined && !isWaiting && isHome() }
 }

@@ -216,19 +216,15 @@ const resume = Command.make(
     })
 ).pipe(Command.withDescription("continue to copy a topic whose history the mirror could not check"))
 
-/** The status does not show a source that is out of reach as a lag, but as a problem. */
-const wouldGiveUp = ({ differences = [], problems, topics }: MirrorView): boolean =>
-  problems.length > 0 ||
-  differences.some(({ opensRights }) => opensRights === true) ||
-  topics.some(
-    ({ lag, problem, state, unknownPartitions }) => lag + unknownPartitions > 0 || state !== "copying" || problem !== undefined
-  )
+/** A source that is out of reach is no such sign, because it is often shut down before its mirror is deleted. */
+const showsLoss = ({ differences = [], topics }: MirrorView): boolean =>
+  differences.some(({ opensRights }) => opensRights === true) || topics.some(({ lag }) => lag > 0)
 
 const remove = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const view = yield* call(options, "GET /mirrors/:name", { params: { name: options.name } })
     const loss = view.state === "copying" ? [`The mirror was not promoted. ${uncopiedLoss}`, ...differencesOf(view)] : []
-    if (loss.length > 0) yield* (wouldGiveUp(view) ? requireConsent : confirmLoss)(options, loss.join("\n"))
+    if (loss.length > 0) yield* (showsLoss(view) ? requireConsent : confirmLoss)(options, loss.join("\n"))
     yield* perform(
       options,
       "DELETE /mirrors/:name",

@@ -20,6 +20,14 @@ export const checkNames = [
 
 export type CheckName = (typeof checkNames)[number]
 
+export interface WaitingJob {
+  /** Such as `rule alerts`. */
+  readonly title: string
+  readonly tenant: string
+  readonly mirror: string
+  readonly lag: number
+}
+
 export interface Facts {
   /** The nodes that responded, each once. */
   readonly nodes: ReadonlyArray<NodeDiagnostics>
@@ -28,6 +36,8 @@ export interface Facts {
   readonly cluster: ClusterStatus
   /** Absent if the node that was asked runs a release without compatibility levels. */
   readonly compatibility?: CompatibilityStatus | undefined
+  /** The rules and connectors that wait for the end of a mirror. */
+  readonly waitingJobs?: ReadonlyArray<WaitingJob>
   /** The clock of this machine just before and just after the nodes read theirs. */
   readonly askedAtMs: number
   readonly answeredAtMs: number
@@ -50,7 +60,7 @@ export interface Finding {
 export interface Check {
   /** What the report says if there is no finding. */
   passed(facts: Facts): string
-  /** Further paragraphs after `passed`. They are information, and not a risk. */
+  /** Further paragraphs after `passed` or the findings. They are information, and not a risk. */
   notes?(facts: Facts): ReadonlyArray<string>
   findings(facts: Facts): ReadonlyArray<Finding>
 }

@@ -30,6 +30,15 @@ const uncheckedNodes = ({ cluster, nodes, processes }: Facts): ReadonlyArray<Fin
 export const health: Check = {
   passed: ({ nodes }) =>
     `${nodes.length === 1 ? "The node responds" : `All ${nodes.length} nodes respond`} and no alarm is active.`,
+  notes: ({ waitingJobs = [] }) =>
+    waitingJobs.length === 0
+      ? []
+      : [
+          "These jobs wait, because the source of their mirror has them too. To run one at both sites, give it another name here:",
+          ...waitingJobs.map(
+            ({ lag, mirror, tenant, title }) => `- ${title} of tenant ${tenant}: mirror ${mirror}, ${lag} offsets unread`
+          )
+        ],
   findings: (facts) => {
     const { cluster, nodes, processes } = facts
     const found = [...uncheckedNodes(facts)]

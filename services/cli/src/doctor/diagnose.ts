@@ -12,7 +12,7 @@ export interface CheckResult {
   readonly status: "ok" | "skipped" | Severity
   /** Only with the status `ok`. */
   readonly summary?: string
-  /** Further paragraphs of the summary. */
+  /** Further paragraphs after the summary or the findings. */
   readonly notes?: ReadonlyArray<string> | undefined
   readonly findings: ReadonlyArray<Finding>
 }
@@ -65,9 +65,10 @@ export const diagnose = (facts: Facts, skipped: ReadonlyArray<CheckName> = []): 
   const results = checkNames.map((check): CheckResult => {
     if (skipped.includes(check)) return { check, status: "skipped", findings: [] }
     const findings = merged([...checks[check].findings(facts), ...alarmFindings(facts, check)])
+    const notes = checks[check].notes?.(facts)
     return findings.length === 0
-      ? { check, status: "ok", summary: checks[check].passed(facts), notes: checks[check].notes?.(facts), findings }
-      : { check, status: findings[0].severity, findings }
+      ? { check, status: "ok", summary: checks[check].passed(facts), notes, findings }
+      : { check, status: findings[0].severity, notes, findings }
   })
   const count = (severity: Severity) =>
     results.flatMap(({ findings }) => findings).filter((one) => one.severity === severity).length
@@ -90,9 +91,9 @@ export const reportText = (report: Report): string =>
     .flatMap(({ check, findings, notes = [], status, summary = "" }) =>
       findings.length === 0
         ? rows(status, check, summary, ...notes)
-        : findings.flatMap(({ advice, nodeIds, problem, severity }) => {
+        : findings.flatMap(({ advice, nodeIds, problem, severity }, index) => {
             const where = nodeIds.length === 0 ? "" : `${nodeIds.length === 1 ? "Node" : "Nodes"} ${nodeIds.join(", ")}: `
-            return rows(severity, check, `${where}${problem}`, `Fix: ${advice}`)
+            return rows(severity, check, `${where}${problem}`, `Fix: ${advice}`, ...(index === findings.length - 1 ? notes : []))
           })
     )
     .join("\n")

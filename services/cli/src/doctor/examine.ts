@@ -1,12 +1,13 @@
 /**
  * Collects the facts for the checks of `effectmq doctor` from the admin API, and runs the checks.
  */
+import type { JobStatus } from "@effectmq/schemas/admin/Rules"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { type AdminTarget, call } from "../AdminClient.js"
 import { type CliFailure, failed } from "../CliFailure.js"
 import { diagnose, type Report } from "./diagnose.js"
-import type { CheckName } from "./Finding.js"
+import type { CheckName, WaitingJob } from "./Finding.js"
 
 export const backupAgeMsDefault = 2 * 86_400_000
 
@@ -16,6 +17,21 @@ export interface ExamineOptions {
 }
 
 const isUnknownRoute = ({ message }: CliFailure): boolean => message.startsWith("there is no GET")
+
+const waitingJobsOf = (target: AdminTarget, tenant: string) =>
+  Effect.gen(function* () {
+    const rules = yield* call({ ...target, tenant }, "GET /rules")
+    const connectors = yield* call({ ...target, tenant }, "GET /connectors")
+    const waiting = (kind: string, jobs: ReadonlyArray<{ readonly name: string; readonly status: JobStatus }>) =>
+      jobs.flatMap(
+        ({ name, status: { lag, waitsForMirror: mirror } }): ReadonlyArray<WaitingJob> =>
+          mirror === undefined ? [] : [{ title: `${kind} ${name}`, tenant, mirror, lag }]
+      )
+    return [...waiting("rule", rules), ...waiting("connector", connectors)]
+  }).pipe(
+    // The other checks must also work in a cluster that is too impaired to list its jobs.
+    Effect.orElseSucceed(() => [])
+  )
 
 export const examine = (
   target: AdminTarget,
@@ -35,5 +51,7 @@ export const examine = (
     const isProcess = ({ processOfNodeId }: (typeof all)[number]) => all.some(({ nodeId }) => nodeId === processOfNodeId)
     const nodes = all.filter((one) => !isProcess(one))
     const processes = all.filter(isProcess)
-    return diagnose({ nodes, processes, cluster, compatibility, askedAtMs, answeredAtMs, backupAgeMsMax }, skip)
+    const tenants = nodes.find(({ tenantsWithMirrors }) => tenantsWithMirrors)?.tenantsWithMirrors ?? []
+    const waitingJobs = (yield* Effect.forEach(tenants, (tenant) => waitingJobsOf(target, tenant))).flat()
+    return diagnose({ nodes, processes, cluster, compatibility, waitingJobs, askedAtMs, answeredAtMs, backupAgeMsMax }, skip)
   })

@@ -10,6 +10,7 @@ import { type NameSample, NodeDiagnostics } from "@effectmq/schemas/admin/Diagno
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { defaultTenant } from "@effectmq/schemas/Ids"
+import { clusterMirrors } from "@effectmq/schemas/metadata/ClusterMirror"
 import { type Topic, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { version } from "@effectmq/schemas/Version"
@@ -25,6 +26,7 @@ import { ServerSettings } from "../../ServerSettings.js"
 import { lastBackupAtMs } from "../../backup/internal/lastBackup.js"
 import { handle } from "../../http/handle.js"
 
+const tenantsWithMirrorsMax = 200
 const reportedSettings = Struct.keys(NodeDiagnostics.fields.settings.fields)
 
 const certificatesOf = (settings: Settings) =>
@@ -59,7 +61,7 @@ export const router = handle(coreRoutes, "GET /diagnostics", function* () {
   const state = yield* NodeState
   const dataDir = resolve(settings["data.dir"])
   const disk = yield* diskSpace(dataDir)
-  const { tenantsById, topicsByName } = (yield* Metadata).image()
+  const { definitions, tenantsById, topicsByName } = (yield* Metadata).image()
   const unbounded = topicsByName.filter((topic) => canFillDisk(topic, settings))
   const allowing = [...tenantsById.keys()].filter(
     (id) => (tenantsById.get(id)?.aclDefault ?? settings["auth.defaultAcl"]) === "allow"
@@ -86,6 +88,9 @@ export const router = handle(coreRoutes, "GET /diagnostics", function* () {
       unbounded.map(({ name, tenant }) => (tenant === defaultTenant ? name : `${tenant}:${name}`))
     ),
     tenantsAllowingByDefault: sampleOf(allowing),
+    tenantsWithMirrors: [...tenantsById.keys()]
+      .filter((id) => definitions.setOf(clusterMirrors.kind, id).byName.size > 0)
+      .slice(0, tenantsWithMirrorsMax),
     settings: Struct.pick(settings, ...reportedSettings)
   }
   return ok([node])

@@ -1,6 +1,7 @@
 /**
  * What the parts of one mirror share on one node: its source, its rights, and its definition as the metadata have it now.
  */
+import { choosesTopic } from "@effectmq/schemas/metadata/MirrorPatterns"
 import { readSecret } from "@effectmq/admin/config/readSecret"
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -23,7 +24,6 @@ import { Connections } from "../client/Connections.js"
 import type { AwsIdentity } from "../client/iamTokens.js"
 import { Login } from "../client/Login.js"
 import { referenceIn } from "./core/options.js"
-import { choosesTopic } from "./core/patterns.js"
 import { type MirrorHost, messageOf } from "./MirrorHost.js"
 import { reservedLengthOf } from "./StateBudget.js"
 import { SourceCluster, type SourceMetadata } from "./source/SourceCluster.js"

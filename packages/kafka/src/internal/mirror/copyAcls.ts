@@ -1,6 +1,7 @@
 /**
  * Copies the source's ACLs as rules, whose ids name the mirror. Only those rules are ever removed.
  */
+import { choosesTopic } from "@effectmq/schemas/metadata/MirrorPatterns"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { positionIn } from "@effectmq/metadata/core/decideAccess"
 import { aclOf } from "@effectmq/metadata/core/Image"
@@ -13,7 +14,6 @@ import { ErrorCode } from "../../codec/ErrorCode.js"
 import { resource } from "../../topics/describeConfigs.js"
 import { clusterTarget } from "../../topics/rights.js"
 import { ruleOf } from "../admin/aclBindings.js"
-import { choosesTopic } from "./core/patterns.js"
 import { inChunks, type MirrorContext } from "./MirrorContext.js"
 import { sourceError } from "./source/SourceError.js"
 import type { Findings } from "./syncTopics.js"

@@ -5,6 +5,7 @@
  * - No offset is committed beyond the copied end of its partition, or for a group that has members here.
  * - An offset that a local consumer has committed is only ever moved forward. One that the mirror has committed follows the source both ways.
  */
+import { choosesGroup } from "@effectmq/schemas/metadata/MirrorPatterns"
 import { groupsOf } from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
@@ -16,7 +17,6 @@ import { commitStamp } from "../../groups/core/GroupOffsets.js"
 import { coordinatorOf } from "../../groups/GroupSlots.js"
 import type { Coordinators } from "../Coordinators.js"
 import { listed, naming } from "./comparison/differences.js"
-import { choosesGroup } from "./core/patterns.js"
 import { isUndecided } from "./history/undecided.js"
 import { inChunks, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"

@@ -4,6 +4,7 @@
  * An existing topic is adopted only if a promotion has recorded that it shares a history with the source's. Its owners then check that it
  * has no records beyond that point (`checkAdopted`).
  */
+import { choosesTopic } from "@effectmq/schemas/metadata/MirrorPatterns"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
 import {
@@ -22,7 +23,6 @@ import { fieldsOf, mqttFilterName, textsOf } from "../../topics/topicConfigs.js"
 import { naming } from "./comparison/differences.js"
 import { connectorMarkIn, isOrdinaryIn, isOrdinaryNamesake } from "./connectorMark.js"
 import { copiedConfigs, lacksFilters, type SourceConfig } from "./core/copiedConfigs.js"
-import { choosesTopic } from "./core/patterns.js"
 import { mayCopyInto } from "./Fetchers.js"
 import { inChunks, isCopyable, type MirrorContext, replacementOf } from "./MirrorContext.js"
 import { messageOf } from "./MirrorHost.js"

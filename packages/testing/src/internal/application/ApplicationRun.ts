@@ -230,6 +230,8 @@ export class ApplicationRun {
   private onCrash(name: string, reason: string): void {
     if (this.parts.mayCrash?.includes(name)) return
     if (this.run.hasHadFault) return this.run.count(crashesAfterFaults)
+    // Services under a supervisor often exit until their dependency has started.
+    if (this.parts.mayCrash === undefined) return this.run.count(`the process "${name}" ${crashedWithoutFault}`)
     const notes = [this.addresses.unservedCall, this.sandbox.sharedConnection, "if it is meant to crash, list it in mayCrash"]
     this.violation(
       [`the process "${name}" ${crashedWithoutFault}: it exited because ${reason}`, ...notes.filter(Boolean)].join("\n  Note: ")

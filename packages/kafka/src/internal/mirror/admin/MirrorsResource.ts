@@ -101,7 +101,7 @@ export const mirrorResources = (
     const sourceClusterId = yield* Effect.mapError((yield* load).clusterIdOf(name, options), badRequest)
     yield* update({ tenant: tenantId, name }, (current, version) => {
       const siteSchemas = options.copiesSchemas === false ? undefined : (current?.value.siteSchemas ?? "wanted")
-      const chosen = { options, siteSchemas, holdsInboundJobs: options.topics.includes("*") || undefined }
+      const chosen = { options, siteSchemas, holdsInboundJobs: options.topics.includes("*") }
       if (current === undefined) return { id: randomId(), createdAtVersion: version, sourceClusterId, ...chosen }
       if (mustBeNew) return new AdminError({ status: 412, error: "Exists", message: `the mirror ${name} exists` })
       if (current.value.ending !== undefined) return conflict(`the mirror ${name} has ended: delete it first`)

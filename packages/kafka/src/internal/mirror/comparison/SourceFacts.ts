@@ -1,6 +1,7 @@
 /**
  * Reads what a mirror compares without copying it. A part that the source does not show is undefined.
  */
+import { choosesGroup } from "@effectmq/schemas/metadata/MirrorPatterns"
 import { table as describeAcls } from "../../../apis/DescribeAcls.js"
 import { table as describeQuotas } from "../../../apis/DescribeClientQuotas.js"
 import { table as describeConfigs } from "../../../apis/DescribeConfigs.js"
@@ -11,7 +12,6 @@ import { resource } from "../../../topics/describeConfigs.js"
 import type { Binding } from "../../admin/aclBindings.js"
 import { brokerConfigs } from "../../admin/brokerConfigs.js"
 import { allAcls } from "../copyAcls.js"
-import { choosesGroup } from "../core/patterns.js"
 import type { MirrorContext } from "../MirrorContext.js"
 import { askSite, SiteAccess } from "../site/askSite.js"
 import type { SourceMetadata } from "../source/SourceCluster.js"

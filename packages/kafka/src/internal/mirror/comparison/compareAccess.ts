@@ -1,13 +1,13 @@
 /**
  * Compares the rights and the users of a mirror's two sides. Rules are compared one by one, without their order.
  */
+import { choosesTopic } from "@effectmq/schemas/metadata/MirrorPatterns"
 import { aclRulesOf, nameKey, userOf } from "@effectmq/metadata/core/Image"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { MirrorDifference } from "@effectmq/schemas/metadata/ClusterMirror"
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import { resource } from "../../../topics/describeConfigs.js"
 import { type Binding, bindingOf, ruleOf } from "../../admin/aclBindings.js"
-import { choosesTopic } from "../core/patterns.js"
 import type { MirrorContext } from "../MirrorContext.js"
 import { isSite } from "../site/askSite.js"
 import { naming } from "./differences.js"

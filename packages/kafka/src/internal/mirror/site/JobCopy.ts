@@ -4,10 +4,11 @@
  * Invariant: the position of a job is stored only when the topics that it writes are copied as far as they reached at that position.
  * Otherwise a failover would lose outputs or dead letters whose inputs are here.
  */
+import { choosesTopic } from "@effectmq/schemas/metadata/MirrorPatterns"
 import { clusterHas } from "@effectmq/schemas/Features"
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
+import { holdsJobs, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { clusterMirrors, type MirrorDifference } from "@effectmq/schemas/metadata/ClusterMirror"
 import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
@@ -15,7 +16,6 @@ import { filterRulesId, JobReport, sourceJobName, sourceJobs } from "@effectmq/s
 import { visitInSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { choosesTopic } from "../core/patterns.js"
 import { stopReasonOf } from "../history/undecided.js"
 import { inChunks, type MirrorContext, replacementOf } from "../MirrorContext.js"
 import { messageOf } from "../MirrorHost.js"
@@ -44,6 +44,7 @@ export class JobCopy {
   get isAwaited(): boolean {
     const { host, identity } = this.context
     const image = host.metadata.image()
+    if (!this.holdsJobsIn(image)) return false
     if (this.newest.version !== image.version) {
       let revision = 0
       for (const { kind } of [rules, anyConnectors])
@@ -55,6 +56,11 @@ export class JobCopy {
     return this.newest.revision > (this.context.definitionIn(image)?.value.jobsAskedAtVersion ?? -1)
   }
 
+  private holdsJobsIn(image: Image): boolean {
+    const mirror = this.context.definitionIn(image)
+    return mirror === undefined || holdsJobs(image, mirror.value)
+  }
+
   async round(): Promise<Findings> {
     const { context } = this
     const image = context.host.metadata.image()
@@ -62,7 +68,7 @@ export class JobCopy {
     // Without topics, the source is no longer asked, so new jobs must not wait for its answer.
     if (!isOfSite && context.definitionIn(image)?.value.jobsAskedAtVersion !== undefined)
       await context.changeMirror((mirror) => ({ ...mirror, jobsAskedAtVersion: undefined }))
-    if (!isOfSite || !clusterHas(image, "source-jobs")) return { problems: [], warnings: [] }
+    if (!isOfSite || !clusterHas(image, "source-jobs") || !this.holdsJobsIn(image)) return { problems: [], warnings: [] }
     const { isAwaited } = this
     this.failingSinceMs ??= performance.now()
     try {

@@ -1,8 +1,8 @@
 /**
  * Which topics and groups a mirror copies. In a pattern, `*` stands for any text.
  */
-import type { MirrorOptions } from "@effectmq/schemas/metadata/ClusterMirror"
-import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
+import type { MirrorOptions } from "./ClusterMirror.js"
+import { isReservedTopic } from "../ReservedTopics.js"
 
 const matches = (pattern: string, name: string): boolean => {
   const [first, ...middle] = pattern.split("*")
