@@ -1,10 +1,10 @@
 /**
  * Checks that an installed package `effectmq` has the licence of every package whose code it contains.
  */
-import { readdirSync } from "node:fs"
+import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { expect } from "vitest"
-import type { Project } from "./Project.js"
+import { type Project, root } from "./Project.js"
 
 const dist = "node_modules/effectmq/dist"
 
@@ -25,4 +25,13 @@ export const checkNotices = (project: Project): void => {
   const [, ...notices] = project.read(`${dist}/THIRD-PARTY-NOTICES.txt`).split(/^={80}\n(?=\S+ \d+\.\d+\.\d+)/m)
   const withLicenceText = notices.filter((notice) => /copyright/i.test(notice)).map((notice) => notice.split(" ")[0])
   expect([...marked, ...unmarked].filter((name) => !withLicenceText.includes(name))).toEqual([])
+  for (const holder of ["Stephen Dolan", "Kosako", "Fedor Indutny"]) expect(notices.join()).toContain(holder)
+
+  const { components }: { components: ReadonlyArray<{ name: string; purl: string }> } = JSON.parse(
+    project.read(`${dist}/sbom.cdx.json`)
+  )
+  expect(components.map(({ name }) => name)).toEqual(expect.arrayContaining([...marked, ...unmarked, "oniguruma"]))
+  // A new version of the wrapper may contain another jq.
+  const [jqVersion] = /jq-\d+(\.\d+)+/.exec(readFileSync(join(root, "node_modules/jq-wasm/README.md"), "utf8")) ?? []
+  expect(components.map(({ purl }) => purl)).toContain(`pkg:github/jqlang/jq@${jqVersion}`)
 }
