@@ -309,7 +309,7 @@ export const make = (
       // A member without space applies nothing, and must still serve the clients that free some.
       return appliedIndex < commitIndex && fenced === undefined && noSpace === undefined
     }
-    const canServe = Effect.zipRight(usable(metadata, registered, membershipState, isReplaying), time.awaitTime)
+    const canServe = Effect.zipRight(usable(nodeId, metadata, registered, membershipState, isReplaying), time.awaitTime)
     return { metadata, controller, control, raft, machine, usable: canServe }
   })
 

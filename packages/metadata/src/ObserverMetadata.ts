@@ -270,7 +270,7 @@ export const make = (
         fault ??= closed
       })
     )
-    return { metadata, controller, control, usable: Effect.zipRight(usable(metadata, registered), time.awaitTime) }
+    return { metadata, controller, control, usable: Effect.zipRight(usable(nodeId, metadata, registered), time.awaitTime) }
   })
 
 export const layer = (

@@ -53,7 +53,7 @@ const servesAfter = async (
   const metadata = { image: () => image } as unknown as MetadataService
   let isUsable = false
   const waiting = Effect.runPromise(
-    Effect.flatMap(Deferred.make<void, MetadataError>(), (registered) => usable(metadata, registered, membershipState))
+    Effect.flatMap(Deferred.make<void, MetadataError>(), (registered) => usable(1, metadata, registered, membershipState))
   ).then(() => {
     isUsable = true
   })
@@ -79,7 +79,7 @@ it("it does not serve an older state while it is still applying its own log", as
   const metadata = { image: () => image } as unknown as MetadataService
   const state = { isReplaying: true, isUsable: false }
   const waiting = Effect.flatMap(Deferred.make<void, MetadataError>(), (registered) =>
-    usable(metadata, registered, undefined, () => state.isReplaying)
+    usable(1, metadata, registered, undefined, () => state.isReplaying)
   )
   void Effect.runPromise(waiting).then(() => (state.isUsable = true))
   await vi.advanceTimersByTimeAsync(30_000)

@@ -9,7 +9,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { isAtLeast, releaseOf } from "@effectmq/schemas/metadata/Forms"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { releasedVersionOf } from "@effectmq/schemas/Version"
+import { version as ownVersion, releasedVersionOf } from "@effectmq/schemas/Version"
 import { unrecordedLevel } from "../legacy/unrecordedLevel.js"
 import type { Image } from "./Image.js"
 
@@ -49,6 +49,21 @@ export const upgradeNeededFor = ({ nodesById }: Image, level: number): UpgradeNe
   if (release === undefined || nodesById.size < 2) return undefined
   const old = [...nodesById.values()].find(({ version }) => !isAtLeast(version, release))
   return old && new UpgradeNeeded({ release: releasedVersionOf(release), nodeId: old.nodeId, version: old.version })
+}
+
+/** A later release has raised the level, so the data may be in formats that this release would misread. */
+export class UnknownLevel extends UpgradeNeeded {
+  constructor(
+    readonly level: number,
+    nodeId: number
+  ) {
+    super({ release: `later than ${ownVersion}`, nodeId, version: ownVersion })
+  }
+
+  override get message() {
+    const problem = `the data have compatibility level ${this.level}, and release ${this.version} knows the levels up to ${newestLevel}`
+    return `${problem}. Start the release that raised the level, or a later one. To go back, restore a backup from before it was raised`
+  }
 }
 
 export const recordLevel = (level: number, revision: number): MetadataEvent => ({

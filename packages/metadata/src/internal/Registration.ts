@@ -2,6 +2,7 @@
  * What every node does after its start: makes the cluster where there is none, and registers. It goes on until it is done, since a
  * node may start while no majority is there.
  */
+import { newestLevel } from "@effectmq/schemas/config/Compatibility"
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { Node } from "@effectmq/schemas/metadata/Node"
@@ -11,6 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { type ControllerService, randomId, stamp } from "../Controller.js"
 import { keyDemandOf } from "../core/admission.js"
+import { levelOf, UnknownLevel } from "../core/compatibility.js"
 import { KeyCheck } from "../KeyCheck.js"
 import type { MetadataService } from "../Metadata.js"
 import type { MembershipState } from "./MembershipState.js"
@@ -35,12 +37,19 @@ const tellMs = 5_000
 
 type Stamp = Effect.Effect.Success<typeof stamp>
 
+const demandKnownLevel = (metadata: MetadataService, nodeId: number): Effect.Effect<void, UnknownLevel> =>
+  Effect.suspend(() => {
+    const level = levelOf(metadata.image())
+    return level > newestLevel ? Effect.fail(new UnknownLevel(level, nodeId)) : Effect.void
+  })
+
 const once = (
   { metadata, controller, node, clusterId, makesCluster }: RegistrationParts,
   stamped: Stamp
 ): Effect.Effect<void, MetadataError> =>
   Effect.gen(function* () {
     const image = yield* metadata.sync
+    yield* demandKnownLevel(metadata, node.nodeId)
     const demand = keyDemandOf(image, node.nodeId)
     if (demand !== undefined) yield* (yield* KeyCheck)(node.nodeId, demand)
     if (image.cluster === undefined) {
@@ -104,6 +113,7 @@ const doubtMsMax = 10_000
  * `isReplaying`: the node has not applied all entries that it knows to be committed. Its last known state includes those, however long they take.
  */
 export const usable = (
+  nodeId: number,
   metadata: MetadataService,
   registered: Deferred.Deferred<void, MetadataError>,
   membershipState?: Pick<MembershipState, "reason" | "mayBeOut">,
@@ -118,6 +128,7 @@ export const usable = (
     const grace = Effect.gen(function* () {
       for (let waitedMs = 0; waitedMs < graceMs || isHeldBack(waitedMs); waitedMs = isReplaying() ? 0 : waitedMs + againMs)
         yield* Effect.sleep(againMs)
+      yield* demandKnownLevel(metadata, nodeId)
       yield* Effect.logWarning("no majority is reachable yet: this node serves its last known state, which may be stale")
     })
     return Effect.raceFirst(Deferred.await(registered), grace)
