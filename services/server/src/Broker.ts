@@ -23,6 +23,7 @@ import { Reporter } from "./internal/embedded/Reporter.js"
 import { waitingInterceptor } from "./internal/embedded/waitingInterceptor.js"
 import { LocalSubscription, refusalOf } from "./internal/LocalSubscription.js"
 import * as Presets from "./internal/protocolPresets.js"
+import { awaitStop } from "./internal/withStopDeadline.js"
 import * as LocalMessages from "./LocalMessages.js"
 import type { BaseServices, PartError } from "./ServerTypes.js"
 
@@ -60,7 +61,8 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
     Layer.provide(logger),
     ManagedRuntime.make
   )
-  const dispose = () => Effect.runPromise(Effect.provide(runtime.disposeEffect, logger))
+  const disposal = Effect.flatMap(Effect.forkDaemon(runtime.disposeEffect), (fiber) => awaitStop(fiber))
+  const dispose = () => Effect.runPromise(Effect.provide(disposal, logger))
   const start = await runtime.runPromiseExit(
     Effect.all([Presets.listeners, MqttServer, Effect.flatMap(Messaging, ({ space }) => space(defaultTenant))])
   )

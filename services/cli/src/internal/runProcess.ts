@@ -57,6 +57,8 @@ const codeOfFailure = (cause: Cause.Cause<unknown>): number => {
 
 /** One Ctrl-C can arrive twice: from the terminal, and from npm or the launcher, which pass it on. */
 const sameSignalMs = 500
+/** It is longer than a local cluster waits for its nodes. A broker has a deadline of its own. */
+const stopMsMax = 90_000
 
 /** A broker reads its configuration again on SIGHUP, and can be stopped successfully from the very beginning. */
 export const runProcess = (command: Effect.Effect<unknown, unknown>, { isBroker }: { readonly isBroker: boolean }): void => {
@@ -72,6 +74,10 @@ export const runProcess = (command: Effect.Effect<unknown, unknown>, { isBroker 
   let isSignalNew = false
 
   const fiber = Effect.runFork(command)
+  const giveUp = () => {
+    complain(`the command has not stopped within ${stopMsMax / 1000} s`)
+    process.exit(stopped?.code || exitCodes.failed)
+  }
   const stop = (code: number, message?: string) => {
     if (stopped !== undefined) return
     stopped = { code, message }
@@ -79,6 +85,7 @@ export const runProcess = (command: Effect.Effect<unknown, unknown>, { isBroker 
     setTimeout(() => setImmediate(() => (isSignalNew = true)), sameSignalMs).unref()
     // A hang-up can arrive twice too, and must not kill a broker that has already removed its handler.
     if (isBroker) process.on("SIGHUP", () => {})
+    else setTimeout(giveUp, stopMsMax).unref()
     Effect.runFork(Fiber.interruptAsFork(fiber, fiber.id()))
   }
 

@@ -1,6 +1,7 @@
 /**
  * Limits how long the stop of a server can take, so that a finalizer that hangs cannot keep the process alive.
  */
+import { defaults } from "@effectmq/schemas/config/Settings"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -16,7 +17,10 @@ const busyFactorMax = 10
 const busyUtilizationMin = 0.2
 
 /** Waits for the fiber that stops a server, and passes on its defects. After the deadline it leaves the fiber behind, and dies. */
-export const awaitStop = (stopping: Fiber.Fiber<unknown, unknown>, stopTimeoutSeconds: number): Effect.Effect<void> =>
+export const awaitStop = (
+  stopping: Fiber.Fiber<unknown, unknown>,
+  stopTimeoutSeconds = defaults["cluster.stopTimeoutSeconds"]
+): Effect.Effect<void> =>
   Effect.gen(function* () {
     const limitMs = stopTimeoutSeconds * 1000 + marginMs
     for (let waitedMs = extensionMs; ; waitedMs += extensionMs) {
