@@ -71,3 +71,19 @@ it.each(["accept", "detach", "write", "shutDown"])("the self-test fails if %s no
   }
   expect(await passesSelfTest(Object.assign(new TcpHandles(), { [method]: broken }))).toBe(false)
 })
+
+it.each([
+  ["works", true],
+  ["fails", false]
+])("the self-test has a write that stays pending and %s", async (_, works) => {
+  const handles = new TcpHandles()
+  const write = handles.write.bind(handles)
+  let pendingCount = 0
+  handles.write = (...given) => {
+    const outcome = write(...given)
+    if (outcome !== "pending") return outcome
+    pendingCount++
+    return works ? outcome : "failed"
+  }
+  expect([await passesSelfTest(handles), pendingCount]).toEqual([works, 1])
+})

@@ -9,38 +9,64 @@ import { type TcpHandle, TcpHandles } from "./TcpHandles.js"
 
 const testedMajors = [20, 24, 26]
 const selfTestMsMax = 5000
+const fillerChunkBytes = 64 * 1024
+const fillerBytesMax = 32 * 1024 * 1024
 const host = "127.0.0.1"
 
 export const isTestedRuntime = ({ platform, versions }: Pick<NodeJS.Process, "platform" | "versions">): boolean =>
   platform === "linux" && testedMajors.includes(Number.parseInt(versions.node, 10)) && !("bun" in versions || "deno" in versions)
 
+/** The bytes that follow a greeting to fill the system's buffers. */
+interface Filler {
+  unreadBytes: number
+}
+
+/** Writes until a write stays pending, which takes a few megabytes. A system with larger buffers than the limit takes all of them. */
+const fill = (handles: TcpHandles, handle: TcpHandle, filler: Filler) => {
+  const bytes = Buffer.alloc(fillerChunkBytes)
+  let outcome: ReturnType<TcpHandles["write"]> = "taken"
+  for (; outcome === "taken" && filler.unreadBytes < fillerBytesMax; filler.unreadBytes += bytes.length)
+    outcome = handles.write(handle, bytes)
+  return outcome
+}
+
 /** Writes a greeting and ends the output. Resolves once the handle is closed, with whether the same greeting has arrived. */
-const greet = (handles: TcpHandles, handle: TcpHandle): Promise<boolean> =>
+const greet = (handles: TcpHandles, handle: TcpHandle, filler: Filler, fills: boolean): Promise<boolean> =>
   new Promise((resolve) => {
-    let [received, endedCount] = ["", 0]
+    let [received, endedCount, isPending] = ["", 0, false]
     const onEnded = () => void (++endedCount === 2 && handles.close(handle))
     handles.own(handle, {
-      onRead: (chunk) => void (received += chunk.toString()),
+      onRead: (chunk) => {
+        const greeting = chunk.subarray(0, "abc".length - received.length)
+        received += greeting.toString()
+        filler.unreadBytes -= chunk.length - greeting.length
+      },
       onReadEnd: onEnded,
       onShutDown: onEnded,
-      onWritten: () => resolve(false),
+      onWritten: () => {
+        if (!isPending || !handles.shutDown(handle)) resolve(false)
+        isPending = false
+      },
       onFailed: () => resolve(false),
       onClosed: () => resolve(received === "abc")
     })
-    const hasBegun =
+    const hasGreeted =
       handles.addressesOf(handle).every(({ address }) => address === host) &&
       handles.write(handle, Buffer.from("a")) === "taken" &&
-      handles.write(handle, Buffer.from("c"), Buffer.from("b")) === "taken" &&
-      handles.shutDown(handle) &&
-      handles.setReading(handle, true)
+      handles.write(handle, Buffer.from("c"), Buffer.from("b")) === "taken"
+    if (!hasGreeted) return resolve(false)
+    const outcome = fills ? fill(handles, handle, filler) : "taken"
+    isPending = outcome === "pending"
+    const hasBegun = (isPending || (outcome === "taken" && handles.shutDown(handle))) && handles.setReading(handle, true)
     if (!hasBegun) resolve(false)
   })
 
-/** Greets between an accepted handle and a dialled one. */
+/** Greets between an accepted handle and a dialled one. The dialled one also completes a pending write. */
 export const passesSelfTest = (handles: TcpHandles): Promise<boolean> => {
   const undo: Array<() => void> = []
   return new Promise<boolean>((resolve) => {
     let passedCount = 0
+    const filler: Filler = { unreadBytes: 0 }
     const fail = () => resolve(false)
     const guarded = (step: () => void) => () => {
       try {
@@ -49,9 +75,12 @@ export const passesSelfTest = (handles: TcpHandles): Promise<boolean> => {
         fail()
       }
     }
-    const test = (handle: TcpHandle) => {
+    const test = (handle: TcpHandle, fills = false) => {
       undo.push(guarded(() => handles.close(handle)))
-      greet(handles, handle).then((hasPassed) => (hasPassed ? ++passedCount === 2 && resolve(true) : fail()), fail)
+      greet(handles, handle, filler, fills).then(
+        (hasPassed) => (hasPassed ? ++passedCount === 2 && resolve(filler.unreadBytes === 0) : fail()),
+        fail
+      )
     }
     const dial = () => {
       handles.accept(server, 60, test)
@@ -59,7 +88,7 @@ export const passesSelfTest = (handles: TcpHandles): Promise<boolean> => {
       const socket = connect({ host, port, allowHalfOpen: true }).on("error", fail)
       socket.on(
         "connect",
-        guarded(() => test(handles.detach(socket)))
+        guarded(() => test(handles.detach(socket), true))
       )
       undo.push(() => socket.destroy())
     }
