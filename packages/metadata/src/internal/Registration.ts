@@ -13,6 +13,7 @@ import * as Either from "effect/Either"
 import { type ControllerService, randomId, stamp } from "../Controller.js"
 import { keyDemandOf } from "../core/admission.js"
 import { levelOf, UnknownLevel } from "../core/compatibility.js"
+import type { Image } from "../core/Image.js"
 import { KeyCheck } from "../KeyCheck.js"
 import type { MetadataService } from "../Metadata.js"
 import type { MembershipState } from "./MembershipState.js"
@@ -37,11 +38,8 @@ const tellMs = 5_000
 
 type Stamp = Effect.Effect.Success<typeof stamp>
 
-const demandKnownLevel = (metadata: MetadataService, nodeId: number): Effect.Effect<void, UnknownLevel> =>
-  Effect.suspend(() => {
-    const level = levelOf(metadata.image())
-    return level > newestLevel ? Effect.fail(new UnknownLevel(level, nodeId)) : Effect.void
-  })
+const demandKnownLevel = (image: Image, nodeId: number): Effect.Effect<void, UnknownLevel> =>
+  levelOf(image) > newestLevel ? Effect.fail(new UnknownLevel(levelOf(image), nodeId)) : Effect.void
 
 const once = (
   { metadata, controller, node, clusterId, makesCluster }: RegistrationParts,
@@ -49,7 +47,7 @@ const once = (
 ): Effect.Effect<void, MetadataError> =>
   Effect.gen(function* () {
     const image = yield* metadata.sync
-    yield* demandKnownLevel(metadata, node.nodeId)
+    yield* demandKnownLevel(image, node.nodeId)
     const demand = keyDemandOf(image, node.nodeId)
     if (demand !== undefined) yield* (yield* KeyCheck)(node.nodeId, demand)
     if (image.cluster === undefined) {
@@ -128,7 +126,7 @@ export const usable = (
     const grace = Effect.gen(function* () {
       for (let waitedMs = 0; waitedMs < graceMs || isHeldBack(waitedMs); waitedMs = isReplaying() ? 0 : waitedMs + againMs)
         yield* Effect.sleep(againMs)
-      yield* demandKnownLevel(metadata, nodeId)
+      yield* demandKnownLevel(metadata.image(), nodeId)
       yield* Effect.logWarning("no majority is reachable yet: this node serves its last known state, which may be stale")
     })
     return Effect.raceFirst(Deferred.await(registered), grace)
