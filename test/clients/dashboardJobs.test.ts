@@ -297,6 +297,14 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 120_000 }, (
     await answer("Deny everything", "Set the default to deny")
     await page.getByText("If no rule matches: deny").waitFor()
 
+    await page.getByText("Add a rule").click()
+    await choose("action", "subscribe")
+    await field("Topic filter").fill("weather")
+    await choose("place", "first")
+    await click("Add rule")
+    await cells("Rules", 4).toEqual(["weather", "office/7/#", "plant/#", "plant/#"])
+    await look("rule-list")
+
     await page.getByText("Add a ban").click()
     await field("Value").fill("panel")
     await click("Ban")

@@ -96,6 +96,15 @@ describe("Kafka in a cluster", () => {
       const [topic] = await admin.fetchOffsets({ groupId: "moved", topics: ["spread"] })
       expect(topic?.partitions[0]?.offset).toBe(String(at % 2))
     }
+    const back = { topic: "spread", partitions: [0], shift: -1 }
+    for (const nodeId of cluster.nodeIds) {
+      await cluster.call(nodeId, "POST", "groups/moved/reset", { topic: "spread", to: 1 })
+      const preview = await cluster.call(nodeId, "POST", "groups/moved/reset/preview", back)
+      expect(preview.body).toMatchObject([{ partition: 0, offset: 1, newOffset: 0 }])
+      await cluster.call(nodeId, "POST", "groups/moved/reset", back)
+      const [topic] = await admin.fetchOffsets({ groupId: "moved", topics: ["spread"] })
+      expect(topic?.partitions.filter(({ offset }) => offset === "0")).toMatchObject([{ partition: 0 }])
+    }
     await admin.disconnect()
   })
 
