@@ -5,6 +5,7 @@ import { execFile, spawn, spawnSync } from "node:child_process"
 import { createHash } from "node:crypto"
 import { once } from "node:events"
 import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
+import { availableParallelism } from "node:os"
 import { dirname, join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
 
@@ -29,6 +30,13 @@ export const linkFolder = (target, link) => symlinkSync(relative(dirname(link), 
 /** Like `run`, but does not block. Resolves with the exit code. */
 export const start = async (command, args) =>
   (await once(spawn(command, args, { cwd: root, stdio: ["ignore", 2, 2] }), "exit"))[0]
+
+/** Each of the compiler's checkers instantiates Effect's types for itself. More than one saves time only where cores would be idle. */
+const checkers = availableParallelism() <= 4 ? ["--checkers", "1"] : []
+
+/** Resolves with whether the sources have compiled. */
+export const compile = async () =>
+  (await start(process.execPath, [join(modules, "typescript", "bin", "tsc"), "-b", ...checkers])) === 0
 
 /** One hash over everything that decides what npm installs. */
 const dependenciesHash = () => {

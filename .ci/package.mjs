@@ -14,11 +14,10 @@
  *     dist/requireEffect3.js   the libraries' check of the project's Effect version
  *     dist/THIRD-PARTY-NOTICES.txt   the licences of the other packages whose code is in these folders
  */
-import { spawnSync } from "node:child_process"
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import process from "node:process"
-import { installPackages, root } from "./dependencies.mjs"
+import { compile, installPackages, root } from "./dependencies.mjs"
 import { writeNotices } from "./notices.mjs"
 
 const made = join(root, "services", "cli", "dist")
@@ -52,8 +51,7 @@ const { npm_lifecycle_event: event, _PACOTE_NO_PREPARE_: clonedByNpm } = process
 // Who works in a clone of his own packs nothing when he installs its tools.
 if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler))) {
   installPackages()
-  const { status } = spawnSync(process.execPath, [compiler, "-b"], { cwd: root, stdio: "inherit" })
-  if (status !== 0) process.exit(1)
+  if (!(await compile())) process.exit(1)
   const { bundle, bundleInputs } = await import("./bundle.mjs")
   const { buildDashboard, dashboardInputs } = await import("./dashboard.mjs")
   const { bundleLibraries, copyDeclarations } = await import("./libraries.mjs")

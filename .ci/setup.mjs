@@ -5,11 +5,20 @@
  * `npm start` and `npm test` run it first. The Debian packages, SQLite and the build do not depend on each other, so they overlap.
  */
 import { existsSync, readFileSync } from "node:fs"
-import { availableParallelism } from "node:os"
 import { join } from "node:path"
 import { bundle } from "./bundle.mjs"
 import { buildDashboard } from "./dashboard.mjs"
-import { buildSqlite, hasPrebuiltSqlite, installPackages, isWindows, linkFolder, root, say, start } from "./dependencies.mjs"
+import {
+  buildSqlite,
+  compile,
+  hasPrebuiltSqlite,
+  installPackages,
+  isWindows,
+  linkFolder,
+  root,
+  say,
+  start
+} from "./dependencies.mjs"
 import { libraries } from "./manifests.mjs"
 import { writeWindowsCommand } from "./windowsCommand.mjs"
 
@@ -18,12 +27,6 @@ if (major < 20) {
   say(`Node 20 or newer is needed; this is ${process.version}`)
   process.exit(1)
 }
-
-/** Each of the compiler's checkers instantiates Effect's types for itself. More than one saves time only where cores would be idle. */
-const checkers = availableParallelism() <= 4 ? ["--checkers", "1"] : []
-
-const compile = async () =>
-  (await start(process.execPath, [join(root, "node_modules", "typescript", "bin", "tsc"), "-b", ...checkers])) === 0
 
 /**
  * In a clone, `node_modules/effectmq` is the workspace of the command line. These links give it the libraries, as the installed package has them,
