@@ -213,14 +213,33 @@ const patternsFromLoader = {
     }))
 }
 
-/** `effectmq/broker` is a script too, because any bundler can take that as it is. */
-const bundleEmbeddedBroker = async (build, options) => {
-  const stdin = { contents: 'provideBroker(import("./services/server/dist/Broker.js"))', resolveDir: root }
-  const plugins = [patternsFromLoader, ...options.plugins]
-  const script = await bundleScript(build, { ...options, stdin, plugins }, ["loadPatternLibraries", "provideBroker"])
-  writeFileSync(join(folder, "embeddedBroker.cjs"), `module.exports = ${script.bytes}`)
+/** An embedded broker loads these modules only for `directory` or for another protocol than MQTT, or never, as it traces no packets. */
+const onlyMqttInMemory = {
+  name: "only-mqtt-in-memory",
+  setup: (build) => {
+    build.onResolve({ filter: /\/(KafkaProtocol|AmqpProtocol|onDisk\.js|decodeTraced\.js)$/ }, ({ path }) => ({
+      path,
+      namespace: "left-out"
+    }))
+    build.onLoad({ filter: /./, namespace: "left-out" }, ({ path }) => ({
+      contents: `throw new Error("${path} is not part of this script"); module.exports = {}`
+    }))
+  }
+}
+
+/**
+ * `effectmq/broker` is a script too, because any bundler can take that as it is. Parsing is a third of its start, so the most common
+ * broker has a second script of half the size. `loadBroker.cjs` chooses one.
+ */
+const bundleEmbeddedBroker = (build, options) => {
   for (const [name, source] of Object.entries(brokerEntries)) cpSync(join(root, source), join(folder, name))
-  return script
+  const stdin = { contents: 'provideBroker(import("./services/server/dist/Broker.js"))', resolveDir: root }
+  return Object.entries({ embeddedBroker: [], embeddedMqtt: [onlyMqttInMemory] }).map(async ([name, own]) => {
+    const plugins = [...own, ownEffectGlobals(`effectmq/${name}`), patternsFromLoader, ...options.plugins]
+    const script = await bundleScript(build, { ...options, stdin, plugins }, ["loadPatternLibraries", "provideBroker"])
+    writeFileSync(join(folder, `${name}.cjs`), `module.exports = ${script.bytes}`)
+    return script
+  })
 }
 
 /** The command is one script, because Node can keep the compiled code of a script, including that of the functions which have run. */
@@ -256,7 +275,7 @@ export const bundle = async () => {
   const { build } = createRequire(import.meta.url)("esbuild")
   const options = commonOptions()
   options.plugins.push(withoutOptionParsers, onlyPrometheusRegistry, withoutStackProbe)
-  const embedded = { ...options, plugins: [ownEffectGlobals("effectmq/broker"), ...options.plugins] }
+  const embedded = { ...options, plugins: [...options.plugins] }
   options.plugins.push(ownEffectGlobals("effectmq"))
   const { metafile } = await build({
     ...options,
@@ -277,10 +296,10 @@ export const bundle = async () => {
   const made = new Set(Object.keys(metafile.outputs).map((path) => basename(path)))
   for (const name of readdirSync(folder)) if (!made.has(name)) rmSync(join(folder, name))
   const command = await bundleCommand(build, options)
-  const broker = await bundleEmbeddedBroker(build, embedded)
+  const brokers = await Promise.all(bundleEmbeddedBroker(build, embedded))
   const libraries = await Promise.all(libraryLoaders.map((loader) => bundleLibrariesOf(build, loader)))
   const inputs = Object.keys(
-    Object.assign({}, metafile.inputs, ...[...command, broker, ...libraries].map((one) => one.metafile.inputs))
+    Object.assign({}, metafile.inputs, ...[...command, ...brokers, ...libraries].map((one) => one.metafile.inputs))
   )
   writeFileSync(inputsPath, JSON.stringify(inputs.filter((path) => existsSync(join(root, path)))))
   // What changed while it was made is not in it.

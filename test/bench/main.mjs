@@ -56,6 +56,7 @@ const others = {
   kafka: async () => (await import("./kafka/main.mjs")).benchKafka,
   guards: async () => (await import("./guards/main.mjs")).benchGuards,
   "kafka-limit": async () => (await import("./kafka-limit/main.mjs")).benchKafkaLimit,
+  embedded: async () => (await import("./embedded/main.mjs")).benchEmbedded,
   encryption: async () => (await import("./encryption.mjs")).benchEncryption,
   logins: async () => (await import("./logins.mjs")).benchLogins,
   mirror: async () => (await import("./mirror.mjs")).benchMirror,

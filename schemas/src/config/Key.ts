@@ -54,10 +54,19 @@ const unitsOf = (unit: string) => {
   return { parse: (text: string) => parseDuration(text, durationUnit), hint: `in ${unit}, or with a unit such as 90s, 2h or 7d` }
 }
 
+/** Hundreds of keys share a few dozen ranges, and every start would build a schema for each. */
+const integersByRange = new Map<string, Schema.Schema<number>>()
+
+const integerBetween = (min: number, max: number): Schema.Schema<number> => {
+  const schema = integersByRange.get(`${min} ${max}`) ?? Schema.Int.pipe(Schema.between(min, max))
+  integersByRange.set(`${min} ${max}`, schema)
+  return schema
+}
+
 /** A whole number within bounds. A size or a duration may be written with a unit. */
 export const integer = (words: Words<number> & { readonly min: number; readonly max: number }): Key<number> => {
   const { max, min, unit = "" } = words
-  const plain = key(Schema.Int.pipe(Schema.between(min, max)), `a whole number from ${min} to ${max}`, "json", words)
+  const plain = key(integerBetween(min, max), `a whole number from ${min} to ${max}`, "json", words)
   const parse = unitsOf(unit)?.parse
   return parse === undefined ? plain : { ...plain, spelled: (value) => (typeof value === "string" ? parse(value.trim()) : value) }
 }
@@ -83,17 +92,14 @@ export const flag = (words: Words<boolean>): Key<boolean> => ({
   spelled: (value) => (typeof value === "string" ? (flagByWord.get(value.trim().toLowerCase()) ?? value) : value)
 })
 
-export const text = (words: Words<string>): Key<string> =>
-  key(Schema.String.pipe(Schema.minLength(1)), "a non-empty string", "verbatim", words)
+const Text = Schema.String.pipe(Schema.minLength(1))
+const OptionalText = Schema.UndefinedOr(Text) as Schema.Schema<string | undefined, unknown>
+
+export const text = (words: Words<string>): Key<string> => key(Text, "a non-empty string", "verbatim", words)
 
 /** A text that may be absent. */
 export const optionalText = (words: Omit<Words<string>, "fallback">): Key<string | undefined> =>
-  key<string | undefined, unknown>(
-    Schema.UndefinedOr(Schema.String.pipe(Schema.minLength(1))) as Schema.Schema<string | undefined, unknown>,
-    "a non-empty string",
-    "verbatim",
-    { ...words, fallback: undefined }
-  )
+  key<string | undefined, unknown>(OptionalText, "a non-empty string", "verbatim", { ...words, fallback: undefined })
 
 /** A text that may be absent and is never shown. */
 export const secretText = (words: Omit<Words<string>, "fallback">): Key<string | undefined> => ({
@@ -135,12 +141,7 @@ export const engineName = (words: Words<string>): Key<string> =>
 
 /** A list of texts. */
 export const textList = (words: Words<ReadonlyArray<string>>): Key<ReadonlyArray<string>> =>
-  key(
-    Schema.Array(Schema.String.pipe(Schema.minLength(1))),
-    "a list of strings, or a comma-separated string",
-    "comma-list",
-    words
-  )
+  key(Schema.Array(Text), "a list of strings, or a comma-separated string", "comma-list", words)
 
 /** At least one of a few words. */
 export const someOf = <Value extends string>(

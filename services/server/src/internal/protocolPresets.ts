@@ -25,6 +25,7 @@ import type { Authorizer } from "@effectmq/security/Authorizer"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
 import * as OptionalParts from "@effectmq/security/OptionalParts"
+import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -100,7 +101,7 @@ export const memoryOptions = (settings: Settings) => ({
 /** Messages, sessions, queues and metadata in memory. */
 export const inMemory = (settings: ProtocolSettings = {}): Layer.Layer<BaseServices, ConfigError | StorageError> =>
   withSettings(({ live }) =>
-    Layer.merge(ShardEngines.layer({ memory: live.map(memoryOptions) }), MetadataStore.layerMemory())
+    Layer.merge(ShardEngines.layerOf([MemoryEngine.layer(live.map(memoryOptions))]), MetadataStore.layerMemory())
   ).pipe(
     Layer.provideMerge(
       base({
