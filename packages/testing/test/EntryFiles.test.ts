@@ -3,6 +3,7 @@
  */
 import { execFileSync } from "node:child_process"
 import { mkdirSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from "node:fs"
+import { hasSubscribers } from "node:diagnostics_channel"
 import http from "node:http"
 import Module from "node:module"
 import { tmpdir } from "node:os"
@@ -154,4 +155,18 @@ it("the patches of Node's modules apply only to the start that has made them", a
   const { lines } = await simulateJob({ entry }, 2)
   expect(textsOf(lines).filter((line) => !line.startsWith("exits"))).toEqual(["1,1,1,1", "1,1,1,1"])
   expect(functions()).toEqual(before)
+})
+
+it("the subscriptions to diagnostics channels end with the start that has made them", async () => {
+  const entry = written({
+    "main.cjs": `const { channel, subscribe, unsubscribe } = require("node:diagnostics_channel")
+      const left = () => console.log("left")
+      subscribe("entry-test", (text) => console.log(text))
+      channel("entry-test").subscribe(left)
+      setTimeout(() => unsubscribe("entry-test", left), 5)
+      setTimeout(() => { channel("entry-test").publish("heard"); process.exitCode = 2 }, 10)`
+  })
+  const { lines } = await simulateJob({ entry }, 2)
+  expect(textsOf(lines).filter((line) => !line.startsWith("exits"))).toEqual(["heard", "heard"])
+  expect(hasSubscribers("entry-test")).toBe(false)
 })

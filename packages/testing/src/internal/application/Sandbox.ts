@@ -8,6 +8,7 @@
  * Code outside the application's processes, such as the test runner's, gets the original behaviour, except that it cannot connect.
  */
 import { createHook } from "node:async_hooks"
+import type { Channel, ChannelListener } from "node:diagnostics_channel"
 import dns from "node:dns"
 import { syncBuiltinESMExports } from "node:module"
 import net from "node:net"
@@ -23,6 +24,7 @@ import { confineHttp, usesSockets } from "./confineHttp.js"
 import { confineOutput, usesFiles } from "./confineOutput.js"
 import { confineProcess, startsProcess, updateNamedImports } from "./confineProcess.js"
 import { confineReads } from "./confineReads.js"
+import { activeChannelPrototype } from "./modules/OwnSubscriptions.js"
 import { Patches } from "./Patches.js"
 import { SimulatedSocket } from "./SimulatedSocket.js"
 
@@ -109,6 +111,10 @@ export class Sandbox {
     patches.replace(net.Socket.prototype, "write", (one, _, { original, self }) => {
       this.checkOpener(one, self as net.Socket)
       return original()
+    })
+    patches.replace(activeChannelPrototype(), "subscribe", ({ state }, [listener], { original, self }) => {
+      original()
+      state.program?.subscriptions.add(self as Channel, listener as ChannelListener)
     })
     updateNamedImports()
     this.catchErrors("uncaughtException")

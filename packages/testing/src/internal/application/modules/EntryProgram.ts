@@ -8,6 +8,7 @@ import type { EntryFile } from "../../../Application.js"
 import { compiled, pathOf, resolverOf } from "./ModuleFiles.js"
 import { ModuleRegistry } from "./ModuleRegistry.js"
 import { OwnPatches } from "./OwnPatches.js"
+import { OwnSubscriptions } from "./OwnSubscriptions.js"
 
 export const isEntryFile = (main: unknown): main is EntryFile => typeof main === "object" && main !== null && "entry" in main
 
@@ -32,6 +33,7 @@ const watchedTasksMax = 20
 export class EntryProgram {
   /** The code at the top level of the entry file has run to its end. */
   isEvaluated = false
+  readonly subscriptions = new OwnSubscriptions()
   private readonly path: string
   private argv: Array<string>
   /** TypeORM and Prisma keep state there. */
@@ -57,6 +59,7 @@ export class EntryProgram {
     this.argv = process.argv
     process.argv = argv
     this.patches.swap()
+    this.subscriptions.swap()
     const keys = Reflect.ownKeys(globalThis)
     if (sharedKeys === undefined) {
       this.sharedKeys = new Set(keys)
