@@ -156,7 +156,7 @@ describe("listen and tls", () => {
     await expect(
       clientAt(`mqtts://127.0.0.1:${ports["mqtt.tls"]}`, { ca, username: "ann", password: "sesame" })
     ).rejects.toThrow()
-    await (await connect(`amqps://ann:sesame@localhost:${ports["amqp.tls"]}`, { ...asLamp, family: 4 })).close()
+    await (await connect(`amqps://ann:sesame@127.0.0.1:${ports["amqp.tls"]}`, asLamp)).close()
   })
 
   const secure = { listen: { "mqtt.tls": 0 } }
