@@ -12,7 +12,7 @@ import * as AuditLog from "@effectmq/security/AuditLog"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import * as Bans from "@effectmq/security/Bans"
-import * as FlappingDetector from "@effectmq/security/FlappingDetector"
+import type * as FlappingDetector from "@effectmq/security/FlappingDetector"
 import * as PasswordHash from "@effectmq/security/PasswordHash"
 import * as RecentChanges from "@effectmq/security/RecentChanges"
 import * as RecentErrors from "@effectmq/security/RecentErrors"
@@ -24,6 +24,7 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as IdentityProviders from "./IdentityProviders.js"
+import { flappingDetector } from "./internal/flappingDetector.js"
 import * as LocalAnonymous from "./LocalAnonymous.js"
 
 export type SecurityParts =
@@ -66,14 +67,6 @@ const passwords = (settings: Settings) => ({
   rememberedMax: settings["auth.cachedPasswordsMax"]
 })
 
-const flapping = (settings: Settings) => ({
-  enabled: settings["mqtt.flapping.enabled"],
-  connectsMax: settings["mqtt.flapping.connectsMax"],
-  clientsMax: settings["mqtt.flapping.clientsMax"],
-  windowSeconds: settings["mqtt.flapping.windowSeconds"],
-  banSeconds: settings["mqtt.flapping.banSeconds"]
-})
-
 export const layer = (live: Live<Settings>): Layer.Layer<SecurityParts, never, Metadata | Controller | Meters> =>
   Layer.mergeAll(
     authenticator(live),
@@ -81,7 +74,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<SecurityParts, never, M
       IdentityProviders.layerRights(live.current),
       AclAuthorizer.layer(live.map((settings) => ({ defaultEffect: settings["auth.defaultAcl"] })))
     ),
-    FlappingDetector.layer(live.map(flapping)),
+    flappingDetector(live),
     Tenancy.layer(live.map((settings) => ({ tenantInUsername: settings["mqtt.tenantInUsername"] }))),
     TenantQuotas.layer(live.map(quotas), live.map(clientRates))
   ).pipe(

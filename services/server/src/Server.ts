@@ -1,7 +1,7 @@
 /**
  * A node with the roles of `node.roles` in one process, on files: this page chooses the adapters, `Main` runs it.
  *
- * It starts from the bottom of this page upward and stops the other way round: clients first, the admin HTTP server last.
+ * Each chain of Layers starts from its last line upward, and stops the other way round: clients first, the admin HTTP server last.
  */
 import { MetadataLimits } from "@effectmq/metadata/MetadataLimits"
 import * as NameReuse from "@effectmq/cluster/NameReuse"
@@ -47,7 +47,10 @@ import { allProtocols } from "./AllProtocols.js"
 import { connectionsPossible, withRoom } from "./ConnectionRoom.js"
 import * as Encryption from "./Encryption.js"
 import { afterTurn } from "./internal/afterTurn.js"
+import { checkedReplacements } from "./internal/checkedReplacements.js"
+import { connectionLimits } from "./internal/connectionLimits.js"
 import { diskReserve, watchDiskReserve } from "./internal/diskReserve.js"
+import { flappingDetector } from "./internal/flappingDetector.js"
 import { healStores } from "./internal/healStores.js"
 import { watchOpenFiles } from "./internal/watchOpenFiles.js"
 import * as ClockFile from "./internal/ClockFile.js"
@@ -99,12 +102,7 @@ const tracing = (live: Live<Settings>) =>
     { "service.version": version, "service.instance.id": String(live.current["node.id"]) }
   )
 
-/** 0 is no limit. */
-export const connectionLimits = (protocols: ReadonlyArray<Protocols.AnyProtocol>) => (settings: Settings) => ({
-  memoryBytesMax: Protocols.memoryBytesMax(protocols, settings),
-  connectionsMax: settings["limits.connectionsMax"],
-  connectionsPerAddressMax: settings["limits.connectionsPerAddressMax"] || Number.MAX_SAFE_INTEGER
-})
+export { connectionLimits }
 
 const metadataLimits = (settings: Settings) => ({
   usersMax: settings["limits.tenant.usersMax"],
@@ -135,7 +133,10 @@ const metadataLimits = (settings: Settings) => ({
   dedicatedGroupsPerNodeMax: settings["limits.dedicatedGroupsPerNodeMax"]
 })
 
-/** Parts that take the place of the server's own, which they may use: an `Authenticator`, an `Authorizer`, `ShardEngines`... */
+/**
+ * Interceptors, and parts that take the place of the server's own, which they may use: `Authenticator`, `Authorizer`, `Bans`,
+ * `FlappingDetector`, `Tenancy` and `TenantQuotas`. The server logs a warning for any other of its services that this Layer provides.
+ */
 export type Replaced = Layer.Layer<
   never,
   { readonly message: string },
@@ -169,22 +170,27 @@ const roles = (
   const { settings } = serverSettings.atStart
   const protocols = settings["node.roles"].includes("broker") ? offered : []
   const shared = new SharedStores(settings["node.id"])
-  return afterTurn(Groups.started).pipe(
+  // The metadata and the engines.
+  const storage = afterTurn(Layer.mergeAll(shared.layer, NameReuse.layer, Encryption.rotation(live))).pipe(
+    // From here upward the settings are those of the cluster.
+    Layer.provideMerge(Layer.merge(ClusterSettings.layer, AuditParts.recorder(settings))),
+    Layer.provideMerge(Layer.provideMerge(StorageAndMetadata.layer(live, shared), Encryption.keyring(settings)))
+  )
+  // Logins and rights. The stages above see only the replacements.
+  const access = afterTurn(
     Layer.provideMerge(
-      Layer.mergeAll(
-        AlarmRules.layer(liveWithRoom),
-        MemoryMeters.layer,
-        ClusterAlarms.layer,
-        Rules.alarms,
-        Layer.unwrapScoped(Effect.map(healStores(settings), (afterScrub) => StorageAlarms.layer(live, afterScrub))),
-        watchDiskReserve,
-        StorageFault.layer,
-        TenantRemoval.layer,
-        AuditParts.topic(settings),
-        Security.reported
-      )
-    ),
-    Layer.provideMerge(afterTurn(Layer.merge(NodePublisher.started, Layer.provide(Rules.admin, Mirrors.layer)))),
+      Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains),
+      checkedReplacements(replaced, flappingDetector(live))
+    )
+  ).pipe(Layer.provideMerge(afterTurn(Security.layer(live))))
+  // The shard groups of this node, and the shards in them.
+  const shards = afterTurn(ShardLifecycle.layer(settings["node.id"])).pipe(
+    Layer.provideMerge(
+      Layer.provideMerge(Layer.merge(shared.following, shared.finishingDeletions), Groups.layer(settings, shared, live))
+    )
+  )
+  // Routing, rules and the protocols with their listeners.
+  const serving = afterTurn(Layer.merge(NodePublisher.started, Layer.provide(Rules.admin, Mirrors.layer))).pipe(
     Layer.provideMerge(
       Layer.provide(afterTurn(Protocols.layer(protocols)), [
         Machine.network,
@@ -193,19 +199,27 @@ const roles = (
     ),
     Layer.provideMerge(afterTurn(Layer.provideMerge(Rules.layer, NodePublisher.layer))),
     Layer.provideMerge(afterTurn(Messaging.layer(live.map(messagingOptions)))),
-    Layer.provideMerge(afterTurn(Layer.merge(TopicPartitions.layer, SchemaValidation.layer))),
-    Layer.provideMerge(afterTurn(ShardLifecycle.layer(settings["node.id"]))),
-    Layer.provideMerge(
-      Layer.provideMerge(Layer.merge(shared.following, shared.finishingDeletions), Groups.layer(settings, shared, live))
-    ),
-    Layer.provideMerge(
-      afterTurn(Layer.provideMerge(Layer.mergeAll(AuditParts.logins(settings), SealedPayloads.layer, Rules.chains), replaced))
-    ),
-    Layer.provideMerge(afterTurn(Security.layer(live))),
-    Layer.provideMerge(afterTurn(Layer.mergeAll(shared.layer, NameReuse.layer, Encryption.rotation(live)))),
-    // From here upward the settings are those of the cluster.
-    Layer.provideMerge(Layer.merge(ClusterSettings.layer, AuditParts.recorder(settings))),
-    Layer.provideMerge(Layer.provideMerge(StorageAndMetadata.layer(live, shared), Encryption.keyring(settings))),
+    Layer.provideMerge(afterTurn(Layer.merge(TopicPartitions.layer, SchemaValidation.layer)))
+  )
+  // Alarms and background work.
+  const upkeep = Layer.mergeAll(
+    AlarmRules.layer(liveWithRoom),
+    MemoryMeters.layer,
+    ClusterAlarms.layer,
+    Rules.alarms,
+    Layer.unwrapScoped(Effect.map(healStores(settings), (afterScrub) => StorageAlarms.layer(live, afterScrub))),
+    watchDiskReserve,
+    StorageFault.layer,
+    TenantRemoval.layer,
+    AuditParts.topic(settings),
+    Security.reported
+  )
+  return afterTurn(Groups.started).pipe(
+    Layer.provideMerge(upkeep),
+    Layer.provideMerge(serving),
+    Layer.provideMerge(shards),
+    Layer.provideMerge(access),
+    Layer.provideMerge(storage),
     Layer.provideMerge(ConnectionLimits.layer(liveWithRoom.map(connectionLimits(protocols)))),
     Layer.provide([ClockFile.layer(live), Layer.succeed(MetadataLimits, live.map(metadataLimits))]),
     Layer.provideMerge(Layer.mergeAll(Alarms.layer(), tracing(live), PacketTraces.layer, diskReserve(live)))

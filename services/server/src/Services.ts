@@ -15,7 +15,7 @@ const withRole = (role: NodeRole, resolved: Resolved) =>
 export const meta = (resolved: Resolved): Layer.Layer<ServerServices, ServerError> =>
   Server.layer<never>(withRole("meta", resolved), Layer.empty, [])
 
-/** Stores replicas. `replaced`: for instance `ShardEngines` with an engine of your own. */
+/** Stores replicas. To add an engine of your own, provide `Storage.ExtraEngines` to this Layer. */
 export const journal = (resolved: Resolved, replaced?: Server.Replaced): Layer.Layer<ServerServices, ServerError> =>
   Server.layer<never>(withRole("journal", resolved), replaced, [])
 

@@ -1,0 +1,55 @@
+/**
+ * Builds the parts that a user supplies in place of the server's own, and reports those that the server cannot use everywhere.
+ */
+import { Authenticator } from "@effectmq/security/Authenticator"
+import { Authorizer } from "@effectmq/security/Authorizer"
+import { Bans } from "@effectmq/security/Bans"
+import { FlappingDetector } from "@effectmq/security/FlappingDetector"
+import { Tenancy } from "@effectmq/security/Tenancy"
+import { TenantQuotas } from "@effectmq/security/TenantQuotas"
+import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
+
+/** No part of the server uses these before the replacements are built. docs/composing.md lists them. */
+export const replaceableKeys: ReadonlyArray<string> = [
+  Authenticator,
+  Authorizer,
+  Bans,
+  FlappingDetector,
+  Tenancy,
+  TenantQuotas
+].map(({ key }) => key)
+
+/** Interceptors and the watcher of connections are additions, of which the server has none to replace. */
+const isAddition = (key: string): boolean => /\/Interceptor\/|\/(ConnectionWatcher|Waiting)$/.test(key)
+
+const nameOf = (key: string): string => key.slice(key.lastIndexOf("/") + 1)
+
+const warning = (key: string) =>
+  Effect.logWarning(
+    `${nameOf(key)} cannot be replaced, so all or a part of the server ignores your Layer for it. ` +
+      `The replaceable services are ${replaceableKeys.map(nameOf).join(", ")}`
+  ).pipe(Effect.annotateLogs({ service: key }))
+
+/** `flappingDetector` is built again over replaced bans, because the server's own would ban clients in the server's own `Bans`. */
+export const checkedReplacements = <E, R, R2>(
+  replaced: Layer.Layer<never, E, R>,
+  flappingDetector: Layer.Layer<FlappingDetector, never, R2>
+): Layer.Layer<never, E, R | R2> =>
+  Layer.flatMap(replaced, (given) =>
+    Layer.unwrapEffect(
+      Effect.gen(function* () {
+        const own = (yield* Effect.context<never>()).unsafeMap
+        // A Layer may pass on the services that it was given.
+        const keys = [...given.unsafeMap].filter(([key, service]) => service !== own.get(key)).map(([key]) => key)
+        for (const key of keys)
+          if (key.startsWith("@effectmq/") && !replaceableKeys.includes(key) && !isAddition(key)) yield* warning(key)
+        const parts = Layer.succeedContext<never>(given)
+        const needsDetector = keys.includes(Bans.key) && !keys.includes(FlappingDetector.key)
+        return needsDetector
+          ? Layer.flatMap(Layer.provide(flappingDetector, parts), (made) => Layer.succeedContext(Context.merge(given, made)))
+          : parts
+      })
+    )
+  )
