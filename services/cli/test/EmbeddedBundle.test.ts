@@ -1,5 +1,5 @@
 /**
- * The files behind `effectmq/broker`, inside a program's own bundle. test/install/checkBundlers.ts checks the installed package.
+ * The files behind `effectmq/broker`, inside a program's own bundle.
  */
 import { execFile } from "node:child_process"
 import { mkdtempSync, rmSync } from "node:fs"

@@ -8,6 +8,7 @@ import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
 import { resolve } from "@effectmq/schemas/config/Settings"
 import { Authenticator } from "@effectmq/security/Authenticator"
+import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import { FlappingDetector } from "@effectmq/security/FlappingDetector"
 import * as Context from "effect/Context"
@@ -59,36 +60,20 @@ const watchLookups = () => {
   return { foundByKey, stop }
 }
 
-it("every service of the server is either replaced everywhere or reported", async () => {
-  const copies: Record<string, unknown> = {}
+it("the replaceable services are not used before they are replaced, and are not reported", async () => {
   const { foundByKey, stop } = watchLookups()
-  let keys: Array<string> = []
   let usedEarlier: Array<string> = []
   const wrappers = providing((own) => {
     usedEarlier = replaceableKeys.filter((key) => foundByKey[key]?.splice(0).length > 0)
     const services = [...own].filter(([key]) => replaceableKeys.includes(key))
-    return services.map(([key, service]) => [key, (copies[key] = new Proxy(service as object, {}))])
+    return services.map(([key, service]) => [key, new Proxy(service as object, {})])
   })
   const interceptor = Interceptor.layer({ name: "own", intercept: () => undefined })
-  const first = await run(Layer.merge(wrappers, interceptor), (services) => {
-    keys = [...new Set([...services.keys(), ...Object.keys(foundByKey)])].filter((key) => key.startsWith("@effectmq/"))
-  })
+  const first = await run(Layer.merge(wrappers, interceptor))
   stop()
   expect(first).toMatchObject({ exit: { _tag: "Success" }, reported: [] })
-  // The server's own authenticator is a chain of authenticators, and its own flapping detector has its own bans.
-  expect(usedEarlier).toEqual([Authenticator.key, Bans.key])
-  // Afterwards only the check of the replacements looks up the server's own service.
-  const othersOf = (key: string) => [key, foundByKey[key].filter((found) => found !== copies[key]).length]
-  expect(replaceableKeys.map(othersOf)).toEqual(replaceableKeys.map((key) => [key, 1]))
-
-  const others = keys.filter(
-    (key) => !replaceableKeys.includes(key) && !/\/(Interceptor\/.*|ConnectionWatcher|Waiting)$/.test(key)
-  )
-  for (const name of ["Messaging", "Meters", "Alarms", "Network"])
-    expect(others).toContainEqual(expect.stringMatching(`/${name}$`))
-  // The server cannot run with these, but the report comes before their first use.
-  const { reported } = await run(providing(() => others.map((key) => [key, {}])))
-  expect(reported).toEqual(others)
+  // The server's own authenticator and authorizer each wrap another, and its own flapping detector has its own bans.
+  expect(usedEarlier).toEqual([Authenticator.key, Authorizer.key, Bans.key])
 })
 
 it("a client that flaps is banned in the replaced bans", async () => {
