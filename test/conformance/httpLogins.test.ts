@@ -5,6 +5,7 @@ import { once } from "node:events"
 import { connect as connectAmqp } from "amqplib"
 import { Kafka, logLevel } from "kafkajs"
 import { connectAsync, type IClientOptions } from "mqtt"
+import rhea, { type SenderOptions } from "rhea"
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished } from "vitest"
 import { type Fields, type Reply, rabbitAnswer, startAuthService } from "../support/AuthService.js"
 import { BrokerProcess, type Settings } from "../support/BrokerProcess.js"
@@ -94,6 +95,20 @@ describe("a service for RabbitMQ", { timeout: 60_000 }, () => {
     expect(await next(channel, "error")).toMatchObject([{ code: 403 }])
     expect(service.requests).toContainEqual(expect.objectContaining({ resource: "queue", name: queue, permission: "configure" }))
     expect(service.requests).toContainEqual(expect.objectContaining({ resource: "exchange", name: "front", permission: "write" }))
+  })
+
+  it("decides the links of AMQP 1.0", async () => {
+    const login = { host: "127.0.0.1", port: broker.amqpPort, username: "bob", password: "right", reconnect: false }
+    const connection = rhea.create_container().connect(login)
+    onTestFinished(() => connection.on("disconnected", () => {}).close())
+    const receiver = connection.open_receiver("/topic/links.*")
+    await next(receiver, "receiver_open")
+    const sender = connection.open_sender({ target: {} } as SenderOptions)
+    await next(sender, "sendable")
+    sender.send({ to: "/exchanges/amq.topic/links.a", body: "first" })
+    expect(await next(receiver, "message")).toMatchObject([{ message: { body: "first" } }])
+    const [{ receiver: refused }] = await next(connection.open_receiver("secret"), "receiver_error")
+    expect(refused.error.condition).toBe("amqp:unauthorized-access")
   })
 
   it("decides Kafka's topics, and leaves its groups to the broker's rules", async () => {
@@ -186,6 +201,24 @@ describe("a service for EMQX", { timeout: 60_000 }, () => {
     "auth.http.topicUrl": `${service.url}/acl`,
     "auth.http.topicBody": '{"topic": "${topic}", "action": "${action}", "site": "${client_attrs.site}"}'
   }))
+
+  const publishes = async (client: Awaited<ReturnType<typeof mqtt>>, topic: string, qos: 1 | 2 = 1) =>
+    client.publishAsync(topic, "", { qos }).then(
+      () => true,
+      () => false
+    )
+
+  it("decides by the login's rules, then by its answers, and then by the broker's rules", async () => {
+    await command("acl", "add", "allow", "publish", "local")
+    await command("acl", "add", "deny", "publish", "north/closed")
+    const client = await mqtt('x", "${password}', { clientId: "one" })
+    const topics = ["own/one/a", "own/two/a", "north/a", "south/a", "local", "north/closed"]
+    expect(await Promise.all(topics.map((topic) => publishes(client, topic)))).toEqual([true, false, true, false, true, false])
+    expect(await publishes(client, "own/one/a", 2)).toBe(false)
+    expect(service.requests.filter(({ topic }) => topic?.startsWith("own/"))).toEqual([])
+    expect(await publishes(await mqtt("two", { clientId: "+" }), "own/one/a")).toBe(false)
+    expect(await publishes(await mqtt("root"), "south/a")).toBe(true)
+  })
 
   it("opens no queues and no other tenant", async () => {
     await command("acl", "default", "allow")

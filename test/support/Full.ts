@@ -99,6 +99,7 @@ export const extended = [
   "test/conformance/fuzz/",
   "test/conformance/guards.test.ts",
   "test/conformance/httpLogins.test.ts",
+  "test/conformance/httpLoginsInCluster.test.ts",
   "test/conformance/kafka/administration.test.ts",
   "test/conformance/kafka/clients.test.ts",
   "test/conformance/kafka/cluster.test.ts",
