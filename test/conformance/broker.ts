@@ -1,8 +1,11 @@
 /**
  * The broker under test: the whole server in this process, on loopback, its data in a temporary directory.
  *
- * With `EFFECTMQ_TEST_BROKER=mosquitto` a Mosquitto stands in for it: to check the checks. With `EFFECTMQ_TEST_BROKER=cluster` it is
- * a node that has joined another one with nothing of its own: no vote, no data.
+ * `EFFECTMQ_TEST_BROKER` chooses another one:
+ * - `mosquitto`: a Mosquitto stands in for it, to check the checks.
+ * - `cluster`: a node that has joined another one, and has no vote and no data.
+ * - `spread`: three nodes, of which each new client gets the next.
+ * - `processes`: one node with `--processes 3`.
  */
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
@@ -39,10 +42,10 @@ export const isStandIn = process.env.EFFECTMQ_TEST_BROKER === "mosquitto"
  * @param onLog takes each line of the log; default: standard error. Not of a broker that stands in.
  */
 export const startBroker = (settings: Settings = {}, onLog?: (line: string) => void): Promise<Broker> =>
-  isStandIn ? startProcess(settings) : (isGuest ? startGuest : startInProcess)(settings, onLog)
+  (startsByShape[process.env.EFFECTMQ_TEST_BROKER ?? ""] ?? startInProcess)(settings, onLog)
 
 /** In a cluster SUBACK waits for the other nodes, and answers to later packets may pass it, as MQTT allows. */
-export const isGuest = process.env.EFFECTMQ_TEST_BROKER === "cluster"
+export const isGuest = ["cluster", "spread", "processes"].includes(process.env.EFFECTMQ_TEST_BROKER ?? "")
 
 const startGuest = async (settings: Settings, onLog?: (line: string) => void): Promise<Broker> => {
   const port = await freePort()
@@ -55,10 +58,42 @@ const startGuest = async (settings: Settings, onLog?: (line: string) => void): P
   return { ...guest, stop: () => guest.stop().then(voter.stop) }
 }
 
-const startProcess = async (settings: Settings): Promise<Broker> => {
-  const broker = await BrokerProcess.start({ settings })
+const startSpread = async (settings: Settings, onLog?: (line: string) => void): Promise<Broker> => {
+  const ports = [await freePort(), await freePort(), await freePort()]
+  const listed = ports.map((port, index) => `${index + 1}@127.0.0.1:${port}`).join()
+  const all = { "kafka.tcp.port": 0, "amqp.tcp.port": 0, "cluster.nodeTimeoutSeconds": 20, ...settings, "cluster.nodes": listed }
+  const nodes = await Promise.all(
+    ports.map((port, index) => startInProcess({ ...all, "node.id": index + 1, "cluster.rpc.port": port }, onLog))
+  )
+  let turn = 0
+  const next = () => nodes[turn++ % nodes.length] as Broker
+  return {
+    get port() {
+      return next().port
+    },
+    get wsPort() {
+      return next().wsPort
+    },
+    get tlsPort() {
+      return next().tlsPort
+    },
+    adminPort: next().adminPort,
+    stop: async () => void (await Promise.all(nodes.map((node) => node.stop())))
+  }
+}
+
+const startProcess = async (settings: Settings, startArguments: ReadonlyArray<string> = []): Promise<Broker> => {
+  const broker = await BrokerProcess.start({ settings, startArguments })
   const { port, wsPort, adminPort, tlsPort } = broker
   return { port, wsPort, adminPort, tlsPort, stop: () => broker.remove() }
+}
+
+const startsByShape: Readonly<Record<string, typeof startBroker>> = {
+  mosquitto: (settings = {}) => startProcess(settings),
+  cluster: (settings = {}, onLog) => startGuest(settings, onLog),
+  spread: (settings = {}, onLog) => startSpread(settings, onLog),
+  processes: async (settings) =>
+    startProcess({ "cluster.rpc.port": await freePort(), "cluster.nodeTimeoutSeconds": 20, ...settings }, ["--processes", "3"])
 }
 
 export const startInProcess = async (settings: Settings, onLog?: (line: string) => void, replaced?: Server.Replaced) => {

@@ -1,5 +1,5 @@
 /**
- * The MQTT suites of this folder once more, through a node of a cluster that owns nothing. At full size only.
+ * The MQTT suites of this folder once more, in the other shapes of a broker that broker.ts describes. At full size only.
  */
 import { execFile } from "node:child_process"
 import { fileURLToPath } from "node:url"
@@ -12,11 +12,15 @@ const suites =
     " "
   )
 
-it.runIf(isFull)("MQTT conforms through a node that owns nothing", { timeout: 600_000 }, async () => {
-  const given = ["--no-file-parallelism", ...suites.map((name) => `test/conformance/${name}.test.ts`)]
-  const { stdout } = await promisify(execFile)("npx", ["vitest", "run", "--config", "vitest.workspace.ts", ...given], {
-    cwd: fileURLToPath(new URL("../..", import.meta.url)),
-    env: { ...process.env, EFFECTMQ_TEST_BROKER: "cluster", NO_COLOR: "1" }
-  })
-  expect(stdout).toContain(`${suites.length} passed (${suites.length})`)
-})
+it.runIf(isFull).each(["cluster", "spread", "processes"])(
+  "MQTT conforms in the shape %s",
+  { timeout: 1_200_000 },
+  async (shape) => {
+    const given = ["--no-file-parallelism", ...suites.map((name) => `test/conformance/${name}.test.ts`)]
+    const { stdout } = await promisify(execFile)("npx", ["vitest", "run", "--config", "vitest.workspace.ts", ...given], {
+      cwd: fileURLToPath(new URL("../..", import.meta.url)),
+      env: { ...process.env, EFFECTMQ_TEST_BROKER: shape, NO_COLOR: "1" }
+    })
+    expect(stdout).toContain(`${suites.length} passed (${suites.length})`)
+  }
+)

@@ -205,6 +205,7 @@ export const longest = [
   "test/conformance/amqp/large.test.ts",
   "test/conformance/amqp/operation.test.ts",
   "test/conformance/amqp/outages.test.ts",
+  "test/conformance/amqp/shapes.test.ts",
   "test/conformance/amqp/spread.test.ts",
   "test/conformance/amqp10/unsettled.test.ts",
   "test/conformance/audit.test.ts",

@@ -120,7 +120,8 @@ export class Amqp10Connection {
     }
     for (;;) {
       const bytes = this.early.shift() ?? (await this.socket.poll(waitMs))
-      if (bytes === undefined) return undefined
+      // An empty frame keeps an idle connection open.
+      if (bytes === undefined) return void this.socket.write(frame(0))
       const { fields, kind, reader } = this.read(bytes)
       if (kind !== code.transfer) continue
       this.receivedCount++

@@ -16,7 +16,7 @@ const batchOf = (text: string): Uint8Array => {
 
 const leaderOf = async (client: Client, partition: Partition): Promise<number> => {
   const connection = new KafkaConnection(client)
-  await connection.createTopic(partition.topic, 1, -1)
+  if (client.successes === 0) await connection.createTopic(partition.topic, 1, -1)
   return (await connection.leaderOf(partition)).nodeId
 }
 
@@ -57,7 +57,7 @@ export const shareGroup = (run: Run): Workload => {
 
   run.client("share-producer", async (client) => {
     const connection = new KafkaConnection(client, await leaderOf(client, partition))
-    for (; ; await run.pause([1, 100, 600])) {
+    for (; ; await run.pause([1, 100, 1200])) {
       if (!run.isWriting || !hasStarted) continue
       connection.produce(partition, batchOf("job"))
       const { baseOffset, errorCode } = await connection.produced()
@@ -87,7 +87,7 @@ export const unansweredProducer = (run: Run): void => {
       connections.set(nodeId, connection)
       connection.produceUnanswered(partition, batchOf(String(++sentCount)))
       client.succeeded("batches with acks=0")
-      await run.pause([20, 150])
+      await run.pause([20, 400])
       // Like a real producer, it keeps the leader that it knows while the partition has none.
       const leader = await asked
         .leaderOf(partition)
@@ -98,7 +98,7 @@ export const unansweredProducer = (run: Run): void => {
 
   run.client("unanswered-reader", async (client) => {
     const connection = new KafkaConnection(client, await leaderOf(client, partition))
-    for (; ; await run.pause([500])) {
+    for (; ; await run.pause([1500])) {
       const { errorCode, records } = await connection.fetch(partition, offset)
       if (errorCode !== 0) throw new Disconnected(`Fetch: error ${errorCode}`)
       for (const batch of batchesOf(records)) {

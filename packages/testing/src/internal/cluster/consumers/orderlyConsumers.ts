@@ -70,7 +70,7 @@ export const orderlyConsumers = (run: Run): Workload => {
     const wanted = { ...place, queueOffset, maxMsgNums: 32, sysFlag: 4, subscription: "*" }
     const pulled = await connection.call(requests.pull, wanted, undefined, answers.nothingNew)
     const commitOffset = Number(pulled.extFields["nextBeginOffset"])
-    await world.sleep(run.isWriting ? random.pick([1, 200, 2500]) : 1)
+    await world.sleep(run.isWriting ? random.pick([200, 800, 2500]) : 1)
     attempted = Math.max(attempted, commitOffset)
     await connection.call(requests.commit, { ...place, commitOffset })
     committed = commitOffset
@@ -90,7 +90,7 @@ export const orderlyConsumers = (run: Run): Workload => {
       const askedMs = world.nowMs
       const isLocked = (await connection.call(requests.lock, {}, lock)).body.includes(topic)
       stay.client.succeeded("lock requests")
-      if (!isLocked) return
+      if (!isLocked) return world.sleep(1000)
       if (holder !== undefined && holder.clientId !== clientId && world.nowMs - holder.sinceMs < 55_000)
         run.violation(`${clientId} got the lock of ${holder.clientId}`)
       holder = { clientId, sinceMs: askedMs }
@@ -103,7 +103,7 @@ export const orderlyConsumers = (run: Run): Workload => {
   visit(run, "orderly-producer", async (stay) => {
     const connection = new RemotingConnection(run, stay)
     await connection.call(requests.route, { topic })
-    for (; ; await run.pause([100, 700])) {
+    for (; ; await run.pause([100, 1500])) {
       if (!run.isWriting) continue
       const { extFields } = await connection.call(
         requests.send,

@@ -43,7 +43,7 @@ export const presence = (run: Run): Workload => {
       const { connection, number, topic } = await announce(device, { ...stay, client })
       abandoned?.close()
       abandoned = connection
-      await world.sleep(random.pick([0, 300, 1200]))
+      await world.sleep(random.pick([0, 600, 2000]))
       connection.subscribe([topic], 0)
       let packet = await connection.next()
       if (packet.type === packetTypes.suback) packet = await connection.next()

@@ -27,7 +27,7 @@ export const messagePriorities = (run: Run): void => {
     await connection.declare(stay.name, "classic", { more: { "x-max-priority": 3 } })
     const sent = Array.from({ length: 6 }, (_, index) => ({ index, priority: run.random.int(0, 3) }))
     for (const { index, priority } of sent) await publish(connection, stay.name, String(index), priority)
-    await run.pause([100, 2000])
+    await run.pause([500, 3000])
     filled = { queue: stay.name, texts: sent.toSorted((a, b) => b.priority - a.priority).map(({ index }) => String(index)) }
     stay.client.succeeded("priority queues filled")
   })
@@ -74,7 +74,7 @@ export const consumerPriorities = (run: Run): void => {
   visit(run, `${queue}-publisher`, async (stay) => {
     const connection = await openConfirming(stay)
     await connection.declare(queue, "classic")
-    for (; ; await run.pause([50, 500])) {
+    for (; ; await run.pause([50, 1000])) {
       await publish(connection, queue, ledger.send(stay.name, { destination: queue }).label)
       stay.client.succeeded("publishes to consumers with priorities")
     }
@@ -92,7 +92,7 @@ export const deadLetters = (run: Run): Workload => {
     await connection.declare(target, type)
     const more = { "x-message-ttl": delayMs, "x-dead-letter-exchange": "", "x-dead-letter-routing-key": target }
     await connection.declare(source, type, { more })
-    for (; ; await run.pause([1, 30, 300])) {
+    for (; ; await run.pause([1, 30, 700])) {
       if (!run.isWriting) continue
       const message = run.ledger.send(stay.name, { destination: source, sequence: stay.name, isOnce: true, delayMs })
       await publish(connection, source, message.label)

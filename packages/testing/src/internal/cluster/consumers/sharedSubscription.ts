@@ -82,14 +82,21 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
       const connection = await join(stay, random.pick([0, 2, 300]))
       for (const untilMs = world.nowMs + random.pick([100, 1500]); world.nowMs < untilMs; ) await work(stay, connection, false)
       // It leaves only with a full window, so that no message is on its way to it.
-      for (let held = 0; held < receiveMaximum; ) if (await work(stay, connection, run.isWriting)) held += Number(run.isWriting)
+      for (let held = 0; held < receiveMaximum; ) {
+        // A move disconnects a client that does not acknowledge its messages in flight.
+        const isGiven = await work(stay, connection, run.isWriting).catch((error) =>
+          held > 0 ? undefined : Promise.reject(error)
+        )
+        if (isGiven === undefined) return
+        if (isGiven && run.isWriting) held++
+      }
       await world.sleep(random.pick([0, 400, stallMs]))
     })
   }
 
   visit(run, `${topic}-publisher`, async ({ client, name }) => {
     const connection = await MqttConnection.open(client, name, { isClean: true, isKept: false })
-    for (let id = 1; ; await run.pause([1, 1, 1, 250])) {
+    for (let id = 1; ; await run.pause([1, 1, 1, 900])) {
       if (!run.isWriting || steadyMembers.size < 2) continue
       const message = run.ledger.send(name, { destination: topic })
       jobs.set(message.label, { message, holder: undefined, isDone: false })

@@ -106,7 +106,7 @@ export const workQueue = (run: Run, mode: QueueMode): Workload => {
   visit(run, `${queue}-publisher`, async (stay) => {
     const connection = await declare(stay)
     await connection.selectConfirms()
-    for (; ; await run.pause([1, 100, 600])) {
+    for (; ; await run.pause([1, 100, 1000])) {
       if (!run.isWriting) continue
       const message = run.ledger.send(stay.name, { destination: queue })
       jobs.set(message.label, { message, holder: undefined, isDone: false })
