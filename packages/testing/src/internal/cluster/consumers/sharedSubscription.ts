@@ -81,13 +81,13 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     visit(run, `${topic}-visitor${index}`, async (stay) => {
       const connection = await join(stay, random.pick([0, 2, 300]))
       for (const untilMs = world.nowMs + random.pick([100, 1500]); world.nowMs < untilMs; ) await work(stay, connection, false)
-      // It leaves only with a full window, so that no message is on its way to it.
+      // It waits for a full window, because a message of QoS 2 that is on its way to it would be lost.
       for (let held = 0; held < receiveMaximum; ) {
         // A move disconnects a client that does not acknowledge its messages in flight.
         const isGiven = await work(stay, connection, run.isWriting).catch((error) =>
           held > 0 ? undefined : Promise.reject(error)
         )
-        if (isGiven === undefined) return
+        if (isGiven === undefined || (held > 0 && qos === 1 && !run.isWriting)) return
         if (isGiven && run.isWriting) held++
       }
       await world.sleep(random.pick([0, 400, stallMs]))
