@@ -47,6 +47,9 @@ export const startBroker = (settings: Settings = {}, onLog?: (line: string) => v
 /** In a cluster SUBACK waits for the other nodes, and answers to later packets may pass it, as MQTT allows. */
 export const isGuest = ["cluster", "spread", "processes"].includes(process.env.EFFECTMQ_TEST_BROKER ?? "")
 
+/** Clients are in different shard groups. */
+export const isSpread = isGuest && process.env.EFFECTMQ_TEST_BROKER !== "cluster"
+
 const startGuest = async (settings: Settings, onLog?: (line: string) => void): Promise<Broker> => {
   const port = await freePort()
   const both = { "kafka.tcp.port": 0, "amqp.tcp.port": 0, ...settings, "cluster.nodes": `1@127.0.0.1:${port}` }

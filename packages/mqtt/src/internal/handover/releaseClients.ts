@@ -20,6 +20,8 @@ const acknowledgeMsMax = 4000
 const recallMsMax = 2000
 /** Each client adds this much to the last two limits. */
 const msPerClient = 0.05
+/** How long a new client may wait for the write or the will that precedes its CONNACK. */
+const arrivalMsMax = 2000
 const lookMs = 4
 
 export interface DepartingGroup {
@@ -70,11 +72,20 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
       return unanswered.length === 0 && [...tenants.values()].every(({ registry }) => registry.publishingCount === 0)
     }
     const settle = messaging.settle?.(departure, isAnswered) ?? departure.until(isAnswered)
-    yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) => {
+    const hold = (client: ClientConnection): void => {
       if (mayStay(client)) client.parser.defer()
       else disconnect(client)
       if (!hasAnswers(client)) unanswered.push(client)
-    })
+    }
+    // A client that has its session and waits for CONNACK can move once it is connected.
+    const arriving: Array<ClientConnection> = []
+    const isArriving = ({ state }: ClientConnection) => state === "authenticating" && nextEpoch !== undefined
+    yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) =>
+      isArriving(client) ? void arriving.push(client) : hold(client)
+    )
+    const haveArrived = Effect.sync(() => !arriving.some(isArriving))
+    yield* lookUntil(context, Math.min(arrivalMsMax, (departure.deadlineMs - performance.now()) / 4), haveArrived)
+    yield* visitInSteps("mqtt.release-clients", arriving, hold)
     yield* settle
     if (nextEpoch === undefined || follow === undefined) return
 
