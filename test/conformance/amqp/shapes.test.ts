@@ -18,7 +18,7 @@ interface Shape {
   stop(): Promise<unknown>
 }
 
-const settings = { "cluster.nodeTimeoutSeconds": 20 }
+const settings = { "cluster.nodeTimeoutSeconds": 20, "amqp.maxMessageBytes": 400_000, "amqp.transactionBytesMax": 200_000 }
 
 /** A load balancer gives each connection to the next node. */
 const threeNodes = async (): Promise<Shape> => {
