@@ -20,6 +20,8 @@ export const NodeDiagnostics = Schema.Struct({
   alarms: Schema.Array(Schema.Struct({ name: Schema.String, message: Schema.String })),
   /** Absent if the operating system sets no limit, or does not report it. */
   openFilesMax: Schema.optional(Schema.Number),
+  /** The memory budget of the process, and the memory that counts against it. Absent in releases before 0.10.0. */
+  memory: Schema.optional(Schema.Struct({ budgetBytes: Schema.Number, usedBytes: Schema.Number })),
   dataDir: Schema.String,
   /** The file system of the data directory. Blocks that are reserved for root count as neither used nor free. */
   disk: Schema.optional(Schema.Struct({ freeBytes: Schema.Number, usedBytes: Schema.Number, isInMemory: Schema.Boolean })),

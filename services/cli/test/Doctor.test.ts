@@ -94,6 +94,8 @@ describe("doctor", () => {
     ["health error no-quorum", inCluster({ stale: true })],
     ["health error node-fault", onNode3({ fault: "its log is fenced" })],
     ["limits warning open-files-low", onNode3({ openFilesMax: 104_095 })],
+    ["limits warning memory-low", onNode3({ memory: { budgetBytes: gibibyte / 5, usedBytes: gibibyte / 10 } })],
+    ["limits error memory-low", onNode3({ memory: { budgetBytes: gibibyte / 8, usedBytes: gibibyte / 10 } })],
     ["limits warning memory-high", onNode3({ alarms: [{ name: "memory-high", message: "" }] })],
     ["disks error storage-damaged", onNode3({ alarms: [{ name: "storage-damaged", message: "" }] })],
     ["disks warning disk-space-low", onNode3({ disk: disk(10 * gibibyte, 90 * gibibyte) })],

@@ -1,24 +1,35 @@
 /**
- * The checks of each node's machine: open files, disk, clock and certificates.
+ * The checks of each node's machine: open files, memory, disk, clock and certificates.
  */
 import type { NodeDiagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import { formatSize } from "@effectmq/schemas/Units"
 import { connectionsPossible, openFilesNeeded } from "@effectmq/server/ConnectionRoom"
 import { type Check, error, type Facts, type Finding, namesText, roughly, warning } from "./Finding.js"
 
+const budgetBytesMin = 256 * 2 ** 20
+
+const memoryFindings = ({ memory, nodeId }: NodeDiagnostics): ReadonlyArray<Finding> => {
+  if (memory === undefined || memory.budgetBytes >= budgetBytesMin) return []
+  const problem = `The process has a memory budget of ${formatSize(memory.budgetBytes)}, but needs at least ${formatSize(budgetBytesMin)}.`
+  const advice = "Raise the container's memory limit or node.memoryBytes, or start fewer processes."
+  return [(memory.usedBytes > 0.6 * memory.budgetBytes ? error : warning)("memory-low", nodeId, problem, advice)]
+}
+
 export const limits: Check = {
   passed: () => "The limit of open files covers limits.connectionsMax, and no limit is nearly reached.",
   findings: ({ nodes }) =>
-    nodes.flatMap(({ nodeId, openFilesMax, settings }) => {
-      const [wanted, possible] = [settings["limits.connectionsMax"], connectionsPossible(openFilesMax)]
-      if (wanted <= possible) return []
-      return warning(
-        "open-files-low",
-        nodeId,
-        `The limit of ${openFilesMax} open files allows only ${possible} connections, but limits.connectionsMax is ${wanted}.`,
-        `Raise the limit to ${openFilesNeeded(wanted)} (ulimit -n, or LimitNOFILE with systemd) and restart the node, or lower limits.connectionsMax.`
-      )
-    })
+    nodes
+      .flatMap(({ nodeId, openFilesMax, settings }) => {
+        const [wanted, possible] = [settings["limits.connectionsMax"], connectionsPossible(openFilesMax)]
+        if (wanted <= possible) return []
+        return warning(
+          "open-files-low",
+          nodeId,
+          `The limit of ${openFilesMax} open files allows only ${possible} connections, but limits.connectionsMax is ${wanted}.`,
+          `Raise the limit to ${openFilesNeeded(wanted)} (ulimit -n, or LimitNOFILE with systemd) and restart the node, or lower limits.connectionsMax.`
+        )
+      })
+      .concat(nodes.flatMap(memoryFindings))
 }
 
 const freeShareLow = 0.15

@@ -1,6 +1,7 @@
 /**
  * `GET /diagnostics`: the facts about this node and its machine that `effectmq doctor` checks. `OtherNodes` adds those of the other nodes.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { resolve } from "node:path"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
@@ -66,6 +67,7 @@ export const router = handle(coreRoutes, "GET /diagnostics", function* () {
   const allowing = [...tenantsById.keys()].filter(
     (id) => (tenantsById.get(id)?.aclDefault ?? settings["auth.defaultAcl"]) === "allow"
   )
+  const { limitBytes: budgetBytes, usedBytes } = processMemory
   const node: NodeDiagnostics = {
     nodeId: settings["node.id"],
     processOfNodeId: parentNodeOf(settings),
@@ -74,6 +76,7 @@ export const router = handle(coreRoutes, "GET /diagnostics", function* () {
     fault: faultOf(state),
     alarms: (yield* Alarms).active().map(({ message, name }) => ({ name, message })),
     openFilesMax: openFilesMax(),
+    memory: Number.isFinite(budgetBytes) ? { budgetBytes, usedBytes } : undefined,
     dataDir,
     disk: disk && { freeBytes: disk.freeBytes, usedBytes: disk.usedBytes ?? 0, isInMemory: disk.isInMemory === true },
     certificates: yield* certificatesOf(settings),
