@@ -158,6 +158,7 @@ export class SourceTable implements SourceStore {
   }
 
   nextNumber(): number {
+    this.numbered.beforeBatch()
     return ++this.lastNumber
   }
 

@@ -21,17 +21,12 @@ class CountingDisk extends SimulatedDisk {
   /** The memory from which the write-ahead log has written large entries. */
   readonly entryMemory = new Set<ArrayBufferLike>()
 
-  override writev(file: DiskFile, buffers: ReadonlyArray<Uint8Array>, position: number): number {
-    for (const { buffer, length } of buffers) {
-      this.writtenBytes += length
-      if (file.path.endsWith(".wal") && length > 60_000) this.entryMemory.add(buffer)
-    }
-    return super.writev(file, buffers, position)
-  }
-
   override write(file: DiskFile, buffer: Uint8Array, position: number): Promise<number> {
     // A new file of the write-ahead log is filled with zeros once, and then reused.
-    if (!file.path.endsWith(".wal")) this.writtenBytes += buffer.length
+    if (buffer.some((byte) => byte !== 0)) {
+      this.writtenBytes += buffer.length
+      if (file.path.endsWith(".wal") && buffer.length > 60_000) this.entryMemory.add(buffer.buffer)
+    }
     return super.write(file, buffer, position)
   }
 }

@@ -8,38 +8,24 @@ import * as fs from "node:fs"
 import { dirname, join } from "node:path"
 import { pid } from "node:process"
 import * as Layer from "effect/Layer"
-import { Disk, DiskError, type DiskErrorCode, type DiskFile, type DiskService } from "./disk/Disk.js"
+import { Disk, DiskError, type DiskService } from "./disk/Disk.js"
+import { withBackground } from "./disk/internal/backgroundCalls.js"
+import {
+  attempt,
+  descriptorOf,
+  type OpenFile,
+  oldestCall,
+  read,
+  settle,
+  settlePromise,
+  sync,
+  toDiskError,
+  write,
+  writev
+} from "./disk/internal/nodeCalls.js"
 import { hasBetterSqlite, openBetterSqlite, openPrebuilt } from "./sqlite/internal/SqliteLibraries.js"
 import { isWindows, renamePausesMs, retryWhileBusy, syncDirectory, unlinkPausesMs } from "./disk/internal/systemFiles.js"
 import { SqliteFile } from "./sqlite/SqliteClient.js"
-
-interface OpenFile extends DiskFile {
-  readonly descriptor: number
-}
-
-/** What is over once somebody makes room, or closes files. */
-const passing: ReadonlySet<string | undefined> = new Set(["ENOSPC", "EDQUOT", "EMFILE", "ENFILE"])
-
-const toDiskError = (action: string, path: string, cause: unknown): DiskError => {
-  const code = (cause as NodeJS.ErrnoException).code
-  const known: DiskErrorCode = code === "ENOENT" ? "ENOENT" : passing.has(code) ? "ENOSPC" : "EIO"
-  return new DiskError(known, `cannot ${action} ${path}: ${(cause as Error).message}`, cause)
-}
-
-const attempt = <A>(action: string, path: string, run: () => A): A => {
-  try {
-    return run()
-  } catch (cause) {
-    throw toDiskError(action, path, cause)
-  }
-}
-
-const settle = <A>(action: string, path: string, run: (done: (error: Error | null, value?: A) => void) => void): Promise<A> =>
-  new Promise<A>((resolve, reject) =>
-    run((error, value) => (error === null ? resolve(value as A) : reject(toDiskError(action, path, error))))
-  )
-
-const descriptorOf = (file: DiskFile): number => (file as OpenFile).descriptor
 
 /** `readdir` would convert all names in one turn of the event loop, which takes 100 ms for 200,000. */
 const listLater = async (directory: string): Promise<ReadonlyArray<string>> => {
@@ -83,6 +69,8 @@ const lockDirectory = (directory: string): (() => void) => {
   return () => database.close()
 }
 
+const isDirectory = (path: string): boolean => fs.existsSync(path) && fs.statSync(path).isDirectory()
+
 /** Not with `recursive`: that tries for ever where the system says ENOENT though the folder above is there, as below /proc. */
 const makeDirectories = (path: string): void => {
   try {
@@ -90,7 +78,7 @@ const makeDirectories = (path: string): void => {
   } catch (cause) {
     const { code } = cause as NodeJS.ErrnoException
     // For the root of a drive, Windows answers EPERM and macOS answers EISDIR.
-    if (fs.existsSync(path) && fs.statSync(path).isDirectory()) return
+    if (isDirectory(path)) return
     const above = dirname(path)
     if (code !== "ENOENT" || above === path || fs.existsSync(above)) throw cause
     makeDirectories(above)
@@ -108,27 +96,44 @@ const space: NonNullable<DiskService["space"]> = (directory) => {
   }
 }
 
+const flagsOf = (mode: "read" | "write"): number =>
+  mode === "read" ? fs.constants.O_RDONLY : fs.constants.O_RDWR | fs.constants.O_CREAT
+
+const fileMode = 0o640
+
+const makeDirectory = (path: string): void => attempt("make the directory", path, () => makeDirectories(path))
+
+const rename = (from: string, to: string): void =>
+  attempt("rename", from, () => retryWhileBusy(() => fs.renameSync(from, to), renamePausesMs))
+
+const unlink = (path: string): void => attempt("remove", path, () => retryWhileBusy(() => fs.unlinkSync(path), unlinkPausesMs))
+
 export const make: DiskService = {
-  makeDirectory: (path) => attempt("make the directory", path, () => makeDirectories(path)),
+  makeDirectory: withBackground(makeDirectory, (path) =>
+    settlePromise("make the directory", path, () => fs.promises.mkdir(path)).catch(() => {
+      if (!isDirectory(path)) makeDirectory(path)
+    })
+  ),
   list: (directory) => attempt("list", directory, () => fs.readdirSync(directory)),
   listLater,
-  open: (path, mode) => {
-    const flags = mode === "read" ? fs.constants.O_RDONLY : fs.constants.O_RDWR | fs.constants.O_CREAT
-    const file: OpenFile = { path, descriptor: attempt("open", path, () => fs.openSync(path, flags, 0o640)) }
-    return file
-  },
+  open: withBackground(
+    (path, mode): OpenFile => ({ path, descriptor: attempt("open", path, () => fs.openSync(path, flagsOf(mode), fileMode)) }),
+    async (path, mode) => ({
+      path,
+      descriptor: await settle("open", path, (done) => fs.open(path, flagsOf(mode), fileMode, done))
+    })
+  ),
   close: (file) => attempt("close", file.path, () => fs.closeSync(descriptorOf(file))),
   sizeBytes: (file) => attempt("look at", file.path, () => fs.fstatSync(descriptorOf(file)).size),
-  writev: (file, buffers, position) =>
-    attempt("write to", file.path, () => fs.writevSync(descriptorOf(file), buffers as Array<Uint8Array>, position)),
-  write: (file, buffer, position) =>
-    settle("write to", file.path, (done) => fs.write(descriptorOf(file), buffer, 0, buffer.length, position, done)),
-  read: (file, target, position) =>
-    settle("read", file.path, (done) => fs.read(descriptorOf(file), target, 0, target.length, position, done)),
-  sync: (file) => settle("sync", file.path, (done) => fs.fdatasync(descriptorOf(file), done)),
-  rename: (from, to) => attempt("rename", from, () => retryWhileBusy(() => fs.renameSync(from, to), renamePausesMs)),
-  unlink: (path) => attempt("remove", path, () => retryWhileBusy(() => fs.unlinkSync(path), unlinkPausesMs)),
-  syncDirectory: (path) => syncDirectory(path).catch((cause) => Promise.reject(toDiskError("sync", path, cause))),
+  writev,
+  write,
+  read,
+  sync,
+  // Windows may hold a file for a moment, and it refuses a rename over a file that a read opens meanwhile.
+  rename: isWindows ? rename : withBackground(rename, (from, to) => settle("rename", from, (done) => fs.rename(from, to, done))),
+  unlink: isWindows ? unlink : withBackground(unlink, (path) => settle("remove", path, (done) => fs.unlink(path, done))),
+  syncDirectory: (path) => settlePromise("sync", path, () => syncDirectory(path)),
+  oldestCall,
   lock: lockDirectory,
   freeBytes: (directory) => space(directory)?.freeBytes,
   space,

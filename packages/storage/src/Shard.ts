@@ -82,6 +82,11 @@ export interface CopyOptions {
   readonly isCopy?: boolean | undefined
 }
 
+export interface TrimOptions extends CopyOptions {
+  /** A journal repeats the trim after a crash, so it need not be more durable than an append to the shard. An engine may ignore this. */
+  readonly isJournaled?: boolean | undefined
+}
+
 /**
  * Stands for one shard. A writer cannot name the engine's own shard, because namespaces and tiers wrap it. Instead it gives the same object
  * with each append, and the engine learns which shard the object stands for.
@@ -103,6 +108,8 @@ export interface StoredOptions extends CopyOptions {
   readonly embedded?: ReadonlyArray<EmbeddedRange> | undefined
   /** The object that stands for this shard in the `embedded` ranges of other appends. */
   readonly destination?: Destination | undefined
+  /** No client waits for this append, so the engine may hold it for a moment to share the sync of a later one. It is as durable as any other. */
+  readonly canWait?: boolean | undefined
 }
 
 export interface ReadOptions {
@@ -207,7 +214,7 @@ export interface Shard {
   /** Calls the listener whenever the committed offset advances. Returns a function that removes the listener. */
   onCommitted(listener: (committedOffset: number) => void): () => void
   /** Removes the records before `offset`. `startOffset` moves immediately, and space is freed in whole segments. */
-  trim(offset: number, options?: CopyOptions): Effect.Effect<void, StorageError>
+  trim(offset: number, options?: TrimOptions): Effect.Effect<void, StorageError>
   /**
    * Declares that the records from `from` up to `to` are no longer needed, although earlier records are. The engine removes as many as
    * it can, and readers skip the gap. Without this member, the records stay until the start offset passes them.

@@ -21,10 +21,10 @@ it("very many reads take turns in order, also if some fail, and hold up no write
       return answered
     })
   const reads = Promise.allSettled(paths.map(read))
-  expect(openCount()).toBe(32)
+  await vi.waitFor(() => expect(openCount()).toBe(32))
   expect(await handles.use("/data/written", "write", async () => begun.length)).toBe(32)
 
-  handles.close()
+  await handles.close()
   answer()
   await reads
   expect(begun).toEqual(existing)

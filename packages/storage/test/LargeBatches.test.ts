@@ -5,7 +5,7 @@ import type { DiskFile } from "@effectmq/storage/disk/Disk"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { describe, expect, it } from "vitest"
-import { append, idOf, plainOptions, readAll, run, seeded, startBare, until } from "./Support.js"
+import { append, idOf, isFiller, plainOptions, readAll, run, seeded, startBare, until } from "./Support.js"
 
 const seeds = process.env.EFFECTMQ_TEST_FULL === "1" ? 500 : 20
 const os: ShardOptions = { ...plainOptions, durability: "os" }
@@ -23,16 +23,10 @@ class CountingDisk extends SimulatedDisk {
   walSyncs = 0
   areSegmentSyncsStuck = false
 
-  override writev(file: DiskFile, buffers: ReadonlyArray<Uint8Array>, position: number): number {
-    const count = super.writev(file, buffers, position)
-    if (file.path.endsWith(".log")) this.segmentBytes += count
-    if (file.path.endsWith(".wal")) this.walBytes += count
-    return count
-  }
-
   override async write(file: DiskFile, buffer: Uint8Array, position: number): Promise<number> {
     const count = await super.write(file, buffer, position)
     if (file.path.endsWith(".log")) this.segmentBytes += count
+    if (file.path.endsWith(".wal") && !isFiller(buffer)) this.walBytes += count
     return count
   }
 

@@ -11,9 +11,9 @@ import { appendBatch, batchOf, entryOf, plainOptions, put, run, seeded, startBar
 class WatchedDisk extends SimulatedDisk {
   onSegmentWrite = () => {}
 
-  override writev(file: DiskFile, buffers: ReadonlyArray<Uint8Array>, position: number): number {
+  override write(file: DiskFile, buffer: Uint8Array, position: number): Promise<number> {
     if (file.path.endsWith(".log")) this.onSegmentWrite()
-    return super.writev(file, buffers, position)
+    return super.write(file, buffer, position)
   }
 }
 

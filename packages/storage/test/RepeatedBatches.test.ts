@@ -6,15 +6,14 @@ import type { DiskFile } from "@effectmq/storage/disk/Disk"
 import type { Shard } from "@effectmq/storage/Shard"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
-import { batchOf, entryOf, plainOptions, put, readAll, run, seeded, startBare } from "./Support.js"
+import { batchOf, entryOf, isFiller, plainOptions, put, readAll, run, seeded, startBare } from "./Support.js"
 
 class CountingDisk extends SimulatedDisk {
   walBytes = 0
 
-  override writev(file: DiskFile, buffers: ReadonlyArray<Uint8Array>, position: number): number {
-    const count = super.writev(file, buffers, position)
-    if (file.path.endsWith(".wal")) this.walBytes += count
-    return count
+  override write(file: DiskFile, buffer: Uint8Array, position: number): Promise<number> {
+    if (file.path.endsWith(".wal") && !isFiller(buffer)) this.walBytes += buffer.length
+    return super.write(file, buffer, position)
   }
 }
 

@@ -10,7 +10,7 @@ import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { describe, expect, it } from "vitest"
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
-import { batchOf, entryOf, idOf, plainOptions, put, readAll, run, seeded, startBare } from "./Support.js"
+import { batchOf, entryOf, isFiller, idOf, plainOptions, put, readAll, run, seeded, startBare } from "./Support.js"
 
 const seeds = process.env.EFFECTMQ_TEST_FULL === "1" ? 1500 : 60
 const applied: ShardOptions = { ...plainOptions, durability: "os" }
@@ -21,10 +21,9 @@ const valuesOf = async (shard: Shard) => (await readAll(shard)).map(({ value }) 
 class CountingDisk extends SimulatedDisk {
   writtenBytes = 0
 
-  override writev(file: DiskFile, buffers: ReadonlyArray<Uint8Array>, position: number): number {
-    const count = super.writev(file, buffers, position)
-    this.writtenBytes += count
-    return count
+  override write(file: DiskFile, buffer: Uint8Array, position: number): Promise<number> {
+    if (!isFiller(buffer) && !file.path.includes("catalog")) this.writtenBytes += buffer.length
+    return super.write(file, buffer, position)
   }
 }
 

@@ -92,6 +92,9 @@ export const entryOf = (...batches: ReadonlyArray<Uint8Array>) => {
   return { entry, embedded: batches.map(({ length }) => ({ start: end, end: (end += length) })) }
 }
 
+/** A new file of the write-ahead log is filled with zeros, which is not the cost of an append. */
+export const isFiller = (buffer: Uint8Array): boolean => buffer.every((byte) => byte === 0)
+
 /** Appends as a journal does. */
 export const put = (shard: Shard, batch: Uint8Array, options?: StoredOptions) =>
   new Promise<void>((resolve, reject) => {

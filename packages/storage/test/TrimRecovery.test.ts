@@ -2,7 +2,7 @@
  * Trimming, and what a restart makes of it.
  */
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { describe, expect, it } from "vitest"
+import { describe, expect, it, vi } from "vitest"
 import { saveCatalog } from "../src/internal/file/Catalog.js"
 import { append, idOf, readAll, run, startBare, until } from "./Support.js"
 
@@ -38,9 +38,9 @@ describe("a trimmed shard of the file engine", () => {
     await append(shard, records("a", "b", "c", "d"))
     await run(shard.trim(2))
     // Saves the catalog without writing anything behind.
-    const calls = disk.calls
+    const unlink = vi.spyOn(disk, "unlink")
     await run(before.engine.remove(idOf("other")))
-    await until(() => disk.calls > calls + 4 && disk.callAt(disk.calls).startsWith("unlink /data/segments"))
+    await until(() => unlink.mock.calls.some(([path]) => path.startsWith("/data/segments")))
     disk.crash()
 
     const after = await startBare(disk.restarted("kept"))

@@ -2,10 +2,11 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { DiskError } from "@effectmq/storage/disk/Disk"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
+import { frameHeaderSizeBytes } from "../src/internal/file/WalFrame.js"
 import { append, fileLayer, idOf, plainOptions, seeded, start, startBare } from "./Support.js"
 
 it("writes a backlog of small batches in several turns, in order", async () => {
-  const running = await start(fileLayer(new SimulatedDisk(seeded(1)), { walFileBytes: 4 << 20, groupBytesMax: 256 << 10 }))
+  const running = await start(fileLayer(new SimulatedDisk(seeded(1)), { walFileBytes: 4 << 20, groupBytesMax: 2 << 20 }))
   const shard = await running.open("a", { ...plainOptions, durability: "os" })
   const builder = new RecordBatchBuilder()
   const count = 20_000
@@ -40,10 +41,12 @@ const almostFull = async (hasSegment = true) => {
   const shard = await open("a")
   await append(shard, records)
   if (hasSegment) await fileLog.checkpoint()
-  const writev = disk.writev.bind(disk)
-  disk.writev = () => {
-    disk.writev = writev
-    throw new DiskError("ENOSPC", "no space")
+  const write = disk.write.bind(disk)
+  disk.write = (file, buffer, position) => {
+    // A mark is no entry, and its failure is ignored.
+    if (buffer.length === frameHeaderSizeBytes) return write(file, buffer, position)
+    disk.write = write
+    return Promise.reject(new DiskError("ENOSPC", "no space"))
   }
   return { close, disk, fileLog, shard }
 }

@@ -21,6 +21,10 @@ export class NumberedBatches {
   private readonly releasesBySender = new Map<string, { before: SourceId; sweep: number }>()
   private sweepCount = 0
   private isSweepDue = false
+  /** A batch has begun since the sweep was scheduled. */
+  private isBusy = false
+  /** The sweep waits for the next batch, so that its removals share that batch's sync. */
+  private isSweepWaiting = false
 
   constructor(private readonly time: WriterTime) {}
 
@@ -35,11 +39,23 @@ export class NumberedBatches {
     this.releasesBySender.set(senderOf(before), { before, sweep: this.sweepCount })
     if (this.isSweepDue) return
     this.isSweepDue = true
-    this.time.after(sweepMs, () => this.sweep())
+    this.isBusy = false
+    this.time.after(sweepMs, () => {
+      if (!this.isBusy) return this.sweep()
+      this.isSweepWaiting = true
+      const { sweepCount } = this
+      this.time.after(sweepMs, () => this.sweepCount === sweepCount && this.sweep())
+    })
+  }
+
+  /** The table is about to write a new batch. */
+  beforeBatch(): void {
+    this.isBusy = true
+    if (this.isSweepWaiting) this.sweep()
   }
 
   private sweep(): void {
-    this.isSweepDue = false
+    this.isSweepDue = this.isSweepWaiting = false
     const oldestKept = ++this.sweepCount - keptSweepsMax
     for (const [number, { batch, owner, sweep }] of this.batchesByNumber) {
       if (batch.state === "writing") continue

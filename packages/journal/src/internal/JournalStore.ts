@@ -164,10 +164,10 @@ export class JournalStore {
     return writes.append(this.state, batchOf(key, value && toJson(value)))
   }
 
-  /** The engine syncs in order, so whatever was appended to its shards before is durable with it. */
-  async save(checkpoint: Checkpoint | undefined): Promise<void> {
+  /** The engine syncs in order, so whatever was appended to its shards before is durable with it. `canWait` is as in `StoredOptions`. */
+  async save(checkpoint: Checkpoint | undefined, { canWait = false } = {}): Promise<void> {
     const writes = new Writes()
-    writes.append(this.state, batchOf(checkpointKey, checkpoint && toJson(checkpoint)))
+    writes.append(this.state, batchOf(checkpointKey, checkpoint && toJson(checkpoint)), { canWait })
     await writes.settled()
     if (checkpoint !== undefined) await this.run(this.log.trim(checkpoint.offset))
   }

@@ -384,7 +384,7 @@ export class ShardSet {
     if (kind === "drop") return held.shard.drop?.(...parseChecked(DropRange, payload))
     const offset = parseChecked(TrimOffset, payload)
     if (offset > held.shard.committedOffset()) await writes.settled()
-    writes.add(this.run(held.shard.trim(offset)))
+    writes.add(this.run(held.shard.trim(offset, { isJournaled: true })))
   }
 
   /** The catalog names a shard before it has records. */

@@ -8,7 +8,8 @@
 import { randomBytes } from "node:crypto"
 import { dirname } from "node:path"
 import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
-import { DiskError, type DiskFile, type DiskService, writevFully } from "./Disk.js"
+import { DiskError, type DiskFile, type DiskService, writeFully } from "./Disk.js"
+import { makeDirectoryLater, openLater, renameLater, unlinkLater, withBackground } from "./internal/backgroundCalls.js"
 
 const growthStepBytes = 256 * 1024
 /** A file system needs some blocks of its own beside those of a write. */
@@ -18,6 +19,10 @@ const attemptsMax = 7
 
 const isNoSpace = (error: unknown): boolean => error instanceof DiskError && error.code === "ENOSPC"
 
+/** A call is first made off the main thread. Only the call that takes freed space has to be synchronous. */
+const ifNoSpace = <A>(call: Promise<A>, repeat: () => A): Promise<A> =>
+  call.catch((error) => (isNoSpace(error) ? repeat() : Promise.reject(error)))
+
 export class Ballast {
   /** As of the last operation on the file. */
   sizeBytes = 0
@@ -25,6 +30,8 @@ export class Ballast {
   targetBytes = 0
   private restoring: Promise<void> | undefined
   private isClosed = false
+  /** The smallest size that the file has had since the latest write to it began. */
+  private shortestBytes = 0
 
   constructor(
     private readonly disk: DiskService,
@@ -60,19 +67,25 @@ export class Ballast {
       const bytes = buffers.reduce((sum, { length }) => sum + length, 0)
       return this.drawing(bytes, () => disk.writev(file, buffers, position))
     }
+    // `ENOSPC` also stands for a lack of file descriptors, which the ballast cannot remedy.
+    const open: DiskService["open"] = (path, mode) =>
+      this.isDiskFull ? this.drawing(0, () => disk.open(path, mode)) : disk.open(path, mode)
+    const rename: DiskService["rename"] = (from, to) => this.drawing(0, () => disk.rename(from, to))
     return {
       makeDirectory: (path) => disk.makeDirectory(path),
       list: (directory) => disk.list(directory),
-      // `ENOSPC` also stands for a lack of file descriptors, which the ballast cannot remedy.
-      open: (path, mode) => (this.isDiskFull ? this.drawing(0, () => disk.open(path, mode)) : disk.open(path, mode)),
+      open: withBackground(open, (path, mode) => ifNoSpace(openLater(disk, path, mode), () => open(path, mode))),
       close: (file) => disk.close(file),
       sizeBytes: (file) => disk.sizeBytes(file),
       writev,
-      write: async (file, buffer, position) => writev(file, [buffer], position),
+      write: (file, buffer, position) => ifNoSpace(disk.write(file, buffer, position), () => writev(file, [buffer], position)),
       read: (file, target, position) => disk.read(file, target, position),
       sync: (file) => disk.sync(file),
-      rename: (from, to) => this.drawing(0, () => disk.rename(from, to)),
-      unlink: (path) => disk.unlink(path),
+      rename: withBackground(rename, (from, to) => ifNoSpace(renameLater(disk, from, to), () => rename(from, to))),
+      unlink: withBackground(
+        (path) => disk.unlink(path),
+        (path) => unlinkLater(disk, path)
+      ),
       syncDirectory: (path) => disk.syncDirectory(path),
       lock: (directory) => disk.lock(directory)
     }
@@ -104,10 +117,20 @@ export class Ballast {
   private async grow(): Promise<void> {
     // A file system that compresses would store zeros in no space.
     const noise = randomBytes(growthStepBytes)
-    this.disk.makeDirectory(dirname(this.path))
+    await makeDirectoryLater(this.disk, dirname(this.path))
     while (this.canGrow) {
       const piece = noise.subarray(0, Math.min(noise.length, this.missingBytes))
-      this.withFile("write", (file) => writevFully(this.disk, file, [piece], this.disk.sizeBytes(file)))
+      const file = await openLater(this.disk, this.path, "write")
+      try {
+        const position = this.disk.sizeBytes(file)
+        this.shortestBytes = position
+        await writeFully(this.disk, file, piece, position)
+        // A write behind the new end of a shortened file leaves a hole, which holds no space.
+        if (this.shortestBytes < position) this.disk.truncate?.(file, this.shortestBytes)
+      } finally {
+        this.sizeBytes = this.disk.sizeBytes(file)
+        this.disk.close(file)
+      }
       await untilNextTurnOf("storage.ballast")
     }
   }
@@ -129,6 +152,7 @@ export class Ballast {
     } catch (error) {
       if (!(error instanceof DiskError)) throw error
     }
+    this.shortestBytes = Math.min(this.shortestBytes, this.sizeBytes)
     return this.sizeBytes < before
   }
 

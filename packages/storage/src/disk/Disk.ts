@@ -7,6 +7,7 @@
  */
 import { dirname } from "node:path"
 import * as Context from "effect/Context"
+import { makeDirectoryLater, openLater } from "./internal/backgroundCalls.js"
 import { beginRead, replaceFile } from "./internal/replaceFile.js"
 
 /** `ENOSPC`: no room, within a quota too, or as many files open as may be: it passes. `ENOENT`: no such file. `ELOCKED`: another process holds the directory. `EIO`: anything else. */
@@ -27,6 +28,13 @@ export class DiskError extends Error {
 
 /** An open file; only the disk that opened it looks inside. */
 export interface DiskFile {
+  readonly path: string
+}
+
+/** A call that has begun and has not returned. */
+export interface DiskCall {
+  /** What it does to the path, as in "sync". */
+  readonly action: string
   readonly path: string
 }
 
@@ -66,6 +74,8 @@ export interface DiskService {
   readonly isThere?: (file: DiskFile) => boolean
   /** The inode number of a file or directory, which a copy of it does not share. */
   readonly inodeOf?: (path: string) => bigint
+  /** The call for a file below the directory that has been pending for the longest time. It is the same object until the call returns. */
+  readonly oldestCall?: (directory: string) => DiskCall | undefined
 }
 
 export class Disk extends Context.Tag("@effectmq/storage/Disk")<Disk, DiskService>() {}
@@ -127,8 +137,8 @@ export const readWhole = async (disk: DiskService, path: string): Promise<Buffer
 /** Replaces a small text file atomically, and resolves once it is durable. The text may get trailing spaces. */
 export const replaceWhole = async (disk: DiskService, path: string, text: string): Promise<void> => {
   const temporary = `${path}.new`
-  disk.makeDirectory(dirname(path))
-  const file = disk.open(temporary, "write")
+  await makeDirectoryLater(disk, dirname(path))
+  const file = await openLater(disk, temporary, "write")
   try {
     // The spaces cover what a failed attempt has left in the file.
     await writeFully(disk, file, Buffer.from(text.padEnd(disk.sizeBytes(file))), 0)

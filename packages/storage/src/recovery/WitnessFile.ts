@@ -10,6 +10,7 @@
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { type DiskFile, type DiskService, readWhole, writevFully } from "../disk/Disk.js"
+import { type DiskWrite, writeLater } from "../disk/internal/DiskWrite.js"
 
 const sectorBytes = 512
 const checksumBytes = 4
@@ -41,10 +42,21 @@ export class WitnessFile {
 
   /** Writes into the system's cache without waiting. Consecutive values of `turn` go to different sectors. */
   write(record: Uint8Array, turn: number): void {
+    const { buffers, position } = this.writeOf(record, turn)
+    writevFully(this.disk, this.file, buffers, position)
+  }
+
+  /** Like `write`, but off the main thread. */
+  writeLater(record: Uint8Array, turn: number): Promise<void> {
+    return writeLater(this.disk, this.writeOf(record, turn))
+  }
+
+  /** The write for a caller that makes it together with other calls. */
+  writeOf(record: Uint8Array, turn: number): DiskWrite {
     const bytes = Buffer.allocUnsafe(record.length + checksumBytes)
     bytes.set(record)
     bytes.writeUInt32BE(crc32c(record), record.length)
-    writevFully(this.disk, this.file, [bytes], (turn % 2) * sectorBytes)
+    return { file: this.file, buffers: [bytes], position: (turn % 2) * sectorBytes }
   }
 
   sync(): Promise<void> {

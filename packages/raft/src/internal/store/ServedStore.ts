@@ -108,14 +108,12 @@ export const serve = (options: ServedStoreOptions, { database, content, wal, wit
   /** Makes all commits durable. It is never tried again: what failed to sync may be gone from the system's cache. */
   const sync = Effect.mapError(wal.sync, (cause) => storeError("syncing", `${filename}-wal`, "io", cause.message, cause))
 
-  const testify = Effect.sync(() => {
-    try {
-      witness.write({ storeId, sequence: head.sequence, checksum: head.checksum })
-    } catch (error) {
+  const testify = Effect.promise(() =>
+    witness.write({ storeId, sequence: head.sequence, checksum: head.checksum }).catch((error) => {
       // What it says then is older, and still true.
       if (!(error instanceof DiskError && error.code === "ENOSPC")) throw error
-    }
-  })
+    })
+  )
 
   /** A row without entries is written over: the newest one says all that it said. */
   const nextSlot = (): number => (head.entries.length === 0 ? headSlot : headSlot + 1)
@@ -135,7 +133,9 @@ export const serve = (options: ServedStoreOptions, { database, content, wal, wit
       }
       writer.reset(bufferBytesKept)
       const checksum = encodeWrite(writer, start, record)
-      return insert("INSERT OR REPLACE INTO writes VALUES (?, ?)", [slot, writer.copy()], writer.position).pipe(
+      // SQLite writes on the main thread. Repeating the witness first makes the store wait elsewhere while the file system is frozen.
+      return testify.pipe(
+        Effect.zipRight(insert("INSERT OR REPLACE INTO writes VALUES (?, ?)", [slot, writer.copy()], writer.position)),
         Effect.tap(() => {
           // The entries themselves are not needed any more, only that there are some.
           head = { ...record, entries: record.entries.slice(0, 1), checksum }

@@ -171,7 +171,7 @@ export const openWitness = (filename: string, content: StoreContent, outerPath: 
       (open) => Effect.sync(() => open.close())
     )
     yield* onDisk(async () => {
-      witness.write({ storeId, sequence: head.sequence, checksum: head.checksum })
+      await witness.write({ storeId, sequence: head.sequence, checksum: head.checksum })
       await witness.sync()
       // The names of the witness and of SQLite's log.
       await disk.syncDirectory(dirname(filename))

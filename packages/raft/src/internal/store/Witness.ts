@@ -50,10 +50,10 @@ export class Witness {
     this.files = paths.map((path) => new WitnessFile(disk, path))
   }
 
-  /** Into the system's cache, at once. */
-  write(testimony: Testimony): void {
+  /** Writes into the system's cache, off the main thread. */
+  async write(testimony: Testimony): Promise<void> {
     const record = encode(testimony)
-    for (const file of this.files) file.write(record, testimony.sequence)
+    for (const file of this.files) await file.writeLater(record, testimony.sequence)
   }
 
   async sync(): Promise<void> {

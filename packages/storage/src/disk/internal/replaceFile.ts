@@ -2,6 +2,7 @@
  * Renames a file over another one. Windows refuses that while the target is open, so the rename waits for the reads of `readWhole`.
  */
 import { dirname } from "node:path"
+import { renameLater } from "./backgroundCalls.js"
 
 interface RenamingDisk {
   rename(from: string, to: string): void
@@ -32,6 +33,6 @@ export const replaceFile = async (disk: RenamingDisk, from: string, to: string):
   for (const { path, waiting } of readsByDisk.get(disk) ?? []) {
     if (path === to) await new Promise<void>((resolve) => waiting.push(resolve))
   }
-  disk.rename(from, to)
+  await renameLater(disk, from, to)
   await disk.syncDirectory(dirname(to))
 }

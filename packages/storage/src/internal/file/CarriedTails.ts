@@ -11,6 +11,7 @@
  */
 import { finishInSteps, Steps } from "@effectmq/schemas/Ticks"
 import { type DiskFile, type DiskService, writeFully } from "../../disk/Disk.js"
+import { openLater } from "../../disk/internal/backgroundCalls.js"
 import { giveBack } from "../../batches/LentBatch.js"
 import type { Catalog } from "./Catalog.js"
 import type { TailChoice } from "./chooseCarried.js"
@@ -97,12 +98,12 @@ export class CarriedTails {
     const { carried, carriedBytes } = choice
     const { disk, segmentsDirectory } = this.log
     if (carried.length === 0) return this.#replace(undefined)
-    const kept = this.isDamaged || !this.#isIntact() ? undefined : this.file
+    const kept = this.isDamaged || !(await this.#isIntact()) ? undefined : this.file
     const isNew = kept === undefined || kept.sizeBytes > 1.5 * carriedBytes
     const target = isNew ? tailsFileOf(++this.#generation) : kept
     try {
       this.log.audit.beforeWrite(target.logPath(segmentsDirectory))
-      const file = disk.open(target.logPath(segmentsDirectory), "write")
+      const file = await openLater(disk, target.logPath(segmentsDirectory), "write")
       const sizeBytes = await this.#write(file, target.sizeBytes, choice).finally(() => disk.close(file))
       if (isNew) await disk.syncDirectory(segmentsDirectory)
       target.sizeBytes = sizeBytes
@@ -118,12 +119,13 @@ export class CarriedTails {
   }
 
   /** Appending to a file that another program has removed or truncated would leave a hole in it. */
-  #isIntact(): boolean {
+  async #isIntact(): Promise<boolean> {
     const { disk, segmentsDirectory } = this.log
-    if (this.file === undefined) return false
-    const file = disk.open(this.file.logPath(segmentsDirectory), "write")
+    const kept = this.file
+    if (kept === undefined) return false
+    const file = await openLater(disk, kept.logPath(segmentsDirectory), "write")
     try {
-      return disk.sizeBytes(file) >= this.file.sizeBytes
+      return disk.sizeBytes(file) >= kept.sizeBytes
     } finally {
       disk.close(file)
     }

@@ -13,6 +13,7 @@ import { join } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { finishAtOnce, finishInSteps } from "@effectmq/schemas/Ticks"
 import { type DiskService, readWhole, writeFully } from "../../disk/Disk.js"
+import { openLater, unlinkLater } from "../../disk/internal/backgroundCalls.js"
 import { replaceFile } from "../../disk/internal/replaceFile.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
 import { Segment } from "./Segment.js"
@@ -213,12 +214,9 @@ export const saveCatalog = async (
   const temporary = join(directory, "catalog.new")
   const bytes = await encodeCatalogInSteps(catalog)
   await before()
-  try {
-    disk.unlink(temporary)
-  } catch {
-    // What a failed try left is there seldom; where it stays, writing over it fails as well or its length shows.
-  }
-  const file = disk.open(temporary, "write")
+  // A failed attempt has rarely left the file. If it cannot be removed, writing over it fails as well, or its length shows.
+  await unlinkLater(disk, temporary).catch(() => undefined)
+  const file = await openLater(disk, temporary, "write")
   try {
     await writeFully(disk, file, bytes, 0)
     await disk.sync(file)

@@ -2,13 +2,12 @@
  * The segments that their shards no longer have. Their files are removed once a saved catalog has forgotten them, and no copy of the log needs them.
  */
 import { Steps } from "@effectmq/schemas/Ticks"
-import type { DiskService } from "../../disk/Disk.js"
 import type { FileHandles } from "./FileHandles.js"
 import type { FileShard } from "./FileShard.js"
 import type { LargeBatches } from "./LargeBatches.js"
 import type { Segment } from "./Segment.js"
 
-/** Removing a file takes about 0.2 ms for each MiB of it that is in the system's cache. */
+/** Some disks remove files on the main thread. That takes about 0.2 ms for each MiB of a file that is in the system's cache. */
 const turnBytesMax = 32 * 1024 * 1024
 /** The two files of an empty segment take as long as this many bytes. */
 const fileCostBytes = 512 * 1024
@@ -29,7 +28,6 @@ class RemovalPacing {
 }
 
 export interface DiscardingLog {
-  readonly disk: DiskService
   readonly handles: FileHandles
   readonly large: LargeBatches
   readonly segmentsDirectory: string
@@ -74,7 +72,7 @@ export class DiscardedSegments {
       for (const [name, segment] of held) {
         if (!mayRemove()) break
         held.delete(name)
-        this.#unlink(segment)
+        await this.#unlink(segment)
         if (pacing.isDueAfter(segment)) await pacing.pause()
       }
       if (this.#held === held) this.#held = undefined
@@ -86,30 +84,26 @@ export class DiscardedSegments {
   async removeAll(segments: ReadonlyArray<Segment>): Promise<void> {
     const pacing = new RemovalPacing()
     for (const [at, segment] of segments.entries()) {
-      this.removeFiles(segment)
+      await this.removeFiles(segment)
       if (pacing.isDueAfter(segment) && at + 1 < segments.length) await pacing.pause()
     }
   }
 
-  removeFiles(segment: Segment): void {
-    if (this.#held === undefined) this.#unlink(segment)
+  /** Never rejects. */
+  async removeFiles(segment: Segment): Promise<void> {
+    if (this.#held === undefined) await this.#unlink(segment)
     else this.#held.set(segment.name, segment)
   }
 
-  #unlink(segment: Segment): void {
-    const { disk, handles, large, segmentsDirectory, shardsByNumber } = this.log
+  async #unlink(segment: Segment): Promise<void> {
+    const { handles, large, segmentsDirectory, shardsByNumber } = this.log
     // It is discarded again when the log needs it no more.
     if (large.referencesInto(segment) !== undefined) return
     // A file whose large batches were never committed may have become a segment since it was discarded.
     const shard = shardsByNumber.get(segment.shardNumber)
     if ([shard?.flushed, ...(shard?.segments ?? [])].some((one) => one !== segment && one?.name === segment.name)) return
-    for (const path of [segment.logPath(segmentsDirectory), segment.indexPath(segmentsDirectory)]) {
-      handles.drop(path)
-      try {
-        disk.unlink(path)
-      } catch {
-        // A file that no catalog names is removed at the next start.
-      }
-    }
+    const paths = [segment.logPath(segmentsDirectory), segment.indexPath(segmentsDirectory)]
+    // A file that stays is removed at the next start, because no catalog names it.
+    await Promise.allSettled(paths.map((path) => handles.remove(path)))
   }
 }

@@ -2,18 +2,23 @@
  * The open files of segments, opened when first needed and closed when long unused, so that shards cost no descriptors.
  *
  * Invariant: a file is not closed between `hold` and its `release`; beyond those in use at most `filesMax` are open.
+ * Files are opened and removed off the main thread. These calls for one path run in the order in which they were requested.
  * Reads take turns, because thousands at once would use up the descriptors, delay the syncs of the log, and end in one turn of the event loop.
  */
 import type { DiskFile, DiskService } from "../../disk/Disk.js"
+import { openLater, unlinkLater } from "../../disk/internal/backgroundCalls.js"
 
 interface Handle {
-  readonly file: DiskFile
+  readonly opened: Promise<DiskFile>
+  readonly mode: "read" | "write"
+  /** Absent until the file is open. */
+  file?: DiskFile
   users: number
   dropped: boolean
 }
 
 export interface HeldFile {
-  readonly file: DiskFile
+  readonly opened: Promise<DiskFile>
   release(): void
 }
 
@@ -24,6 +29,8 @@ export class FileHandles {
   beforeWrite: (path: string) => void = () => {}
   /** In order of last use, oldest first. */
   readonly #handleByPath = new Map<string, Handle>()
+  /** The latest open or removal of each path that has not ended. These promises never reject. */
+  readonly #turnByPath = new Map<string, Promise<unknown>>()
   #runningReadCount = 0
   /** The waiting reads. The oldest is at the end of `#nextReads`, and the newest at the end of `#laterReads`. */
   #nextReads: Array<() => void> = []
@@ -44,7 +51,7 @@ export class FileHandles {
     let held: HeldFile | undefined
     try {
       held = this.hold(path, mode)
-      return await run(held.file)
+      return await run(await held.opened)
     } finally {
       if (mode === "read") this.#endRead()
       held?.release()
@@ -62,27 +69,55 @@ export class FileHandles {
 
   hold(path: string, mode: "read" | "write"): HeldFile {
     if (mode === "write") this.beforeWrite(path)
-    let handle = this.#handleByPath.get(path)
-    if (handle === undefined) {
-      if (mode === "read") this.disk.close(this.disk.open(path, "read"))
-      handle = { file: this.disk.open(path, "write"), users: 0, dropped: false }
-    } else this.#handleByPath.delete(path)
+    const known = this.#handleByPath.get(path)
+    // An open for reading fails if the file is missing, and must not take a writer with it.
+    if (known?.file === undefined && known?.mode === "read" && mode === "write") this.drop(path)
+    const handle = this.#handleByPath.get(path) ?? this.#open(path, mode)
+    this.#handleByPath.delete(path)
     this.#handleByPath.set(path, handle)
     handle.users++
     this.#shrink()
     const release = () => {
       handle.users--
-      if (handle.dropped && handle.users === 0) this.disk.close(handle.file)
+      this.#closeIfUnused(handle)
     }
-    return { file: handle.file, release }
+    return { opened: handle.opened, release }
+  }
+
+  #open(path: string, mode: "read" | "write"): Handle {
+    const opened = this.#inTurn(path, async () => {
+      try {
+        if (mode === "read") this.disk.close(await openLater(this.disk, path, "read"))
+        const file = await openLater(this.disk, path, "write")
+        handle.file = file
+        this.#closeIfUnused(handle)
+        return file
+      } catch (error) {
+        if (this.#handleByPath.get(path) === handle) this.#handleByPath.delete(path)
+        throw error
+      }
+    })
+    const handle: Handle = { opened, mode, users: 0, dropped: false }
+    return handle
+  }
+
+  #inTurn<A>(path: string, call: () => Promise<A>): Promise<A> {
+    const result = this.#turnByPath.get(path)?.then(call) ?? call()
+    const ended = () => this.#turnByPath.get(path) === turn && this.#turnByPath.delete(path)
+    const turn: Promise<unknown> = result.then(ended, ended)
+    this.#turnByPath.set(path, turn)
+    return result
+  }
+
+  #closeIfUnused({ dropped, file, users }: Handle): void {
+    if (dropped && users === 0 && file !== undefined) this.disk.close(file)
   }
 
   #shrink(): void {
     if (this.#handleByPath.size <= this.filesMax) return
     for (const [path, handle] of this.#handleByPath) {
       if (handle.users > 0) continue
-      this.#handleByPath.delete(path)
-      this.disk.close(handle.file)
+      this.drop(path)
       if (this.#handleByPath.size <= this.filesMax) return
     }
   }
@@ -93,11 +128,19 @@ export class FileHandles {
     if (handle === undefined) return
     this.#handleByPath.delete(path)
     handle.dropped = true
-    if (handle.users === 0) this.disk.close(handle.file)
+    this.#closeIfUnused(handle)
   }
 
-  close(): void {
+  /** A later use of the path gets a new file. */
+  remove(path: string): Promise<void> {
+    this.drop(path)
+    return this.#inTurn(path, () => unlinkLater(this.disk, path))
+  }
+
+  /** Resolves when no file is being opened or removed. */
+  async close(): Promise<void> {
     this.#isClosed = true
     for (const path of [...this.#handleByPath.keys()]) this.drop(path)
+    await Promise.all(this.#turnByPath.values())
   }
 }

@@ -40,8 +40,9 @@ import { isNoSpace } from "./StorageFailure.js"
 import { storeReferenced } from "./storeReferenced.js"
 import type { WalFiles } from "./WalFiles.js"
 import { type FrameFields, frameKind, frameSizeBytes } from "./WalFrame.js"
+import type { WalOwner } from "./WalOwner.js"
 import { withCatalog } from "./withCatalog.js"
-import { type WalOwner, WriteAheadLog } from "./WriteAheadLog.js"
+import { WriteAheadLog } from "./WriteAheadLog.js"
 import { WriteBehind } from "./WriteBehind.js"
 
 const noBytes = new Uint8Array(0)
@@ -140,8 +141,6 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     } else if (this.#saveWanted) this.#saveSoon()
   }
 
-  // Shards
-
   refusal(batchBytes = 0): StorageError | undefined {
     if (this.wal.error !== undefined) return this.wal.error
     // If the log accepted the batch, it would refuse all waiting entries with it, including the small ones that free space.
@@ -234,6 +233,10 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     return this.large.isSynced
   }
 
+  writeReferenced(): Promise<boolean> | undefined {
+    return this.frames.writeReferenced()
+  }
+
   syncReferenced(entries: ReadonlyArray<LogEntry> | "all"): Promise<void> {
     const isAlone = entries !== "all" && entries.every(({ syncsAlone }) => syncsAlone)
     return this.large.sync(isAlone ? entries.map(({ shard }) => shard) : "all")
@@ -315,7 +318,7 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
         this.walSequence = Math.max(this.walSequence, Math.min(begun, this.wal.cutSequence))
         await this.#save()
         // A log that was fenced or closed meanwhile may have saved no catalog.
-        if (this.#goOn()) this.wal.release(this.walSequence)
+        if (this.#goOn()) await this.wal.release(this.walSequence)
       })
       this.#retryCheckpoint = !done
     }
@@ -403,8 +406,8 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     return result
   }
 
-  removeFiles(segment: Segment): void {
-    this.#discarded.removeFiles(segment)
+  removeFiles(segment: Segment): Promise<void> {
+    return this.#discarded.removeFiles(segment)
   }
 
   /** Lets a log that was full take entries again, if it gets a file. */
@@ -423,8 +426,6 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     await this.resume()
     if (++this.#ticks % referenceTicksMax === 0) await this.#durably(() => storeReferenced(this, () => this.#save()))
   }
-
-  // Retention and compaction
 
   /** Retention and compaction, by default of all shards; `all` also of what would not be worth it yet. Rejects with the first damage found. */
   clean(which: "due" | "all", shards?: Iterable<FileShard>): Promise<void> {
@@ -492,6 +493,6 @@ export class FileLog implements ShardHost, WalOwner<LogEntry> {
     await this.#saving
     await this.readAhead.close()
     this.large.close()
-    this.handles.close()
+    await this.handles.close()
   }
 }

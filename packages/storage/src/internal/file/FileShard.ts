@@ -15,7 +15,16 @@ import { withChecked } from "../../batches/CheckedBatch.js"
 import type { Reserve } from "../../disk/DiskReserve.js"
 import { withKeyTest } from "../../KeyPatterns.js"
 import { giveBack } from "../../batches/LentBatch.js"
-import type { AppendCallback, Durability, ReadOptions, ReadResult, Shard, ShardOptions, StoredOptions } from "../../Shard.js"
+import type {
+  AppendCallback,
+  Durability,
+  ReadOptions,
+  ReadResult,
+  Shard,
+  ShardOptions,
+  StoredOptions,
+  TrimOptions
+} from "../../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { handOver } from "../../encryption/internal/Handover.js"
 import { BaseShard } from "../../shards/internal/BaseShard.js"
@@ -52,6 +61,11 @@ export class LogEntry {
   get syncsAlone(): boolean {
     return this.shard.options.syncsAlone === true
   }
+
+  /** The trim of a journal's log only frees space. */
+  get canWait(): boolean {
+    return this.hints?.canWait === true || (this.kind === frameKind.trimmed && this.syncsAlone)
+  }
 }
 
 /** What a shard needs of its engine. */
@@ -76,7 +90,7 @@ export interface ShardHost {
   /** These segments are no longer the shard's: forget them in the catalog, then remove their files. */
   discard(segments: ReadonlyArray<Segment>): void
   /** Removes the files of a segment that the catalog on disk does not name, unless the log or a copy still needs them. */
-  removeFiles(segment: Segment): void
+  removeFiles(segment: Segment): Promise<void>
 }
 
 export class FileShard extends BaseShard implements Shard {
@@ -227,18 +241,18 @@ export class FileShard extends BaseShard implements Shard {
     return low
   }
 
-  trim(offset: number): Effect.Effect<void, StorageError> {
+  trim(offset: number, options?: TrimOptions): Effect.Effect<void, StorageError> {
     return Effect.async<void, StorageError>((resume) => {
       const error = this.host.refusal()
       if (error !== undefined && error.reason !== "full") return resume(Effect.fail(error))
-      this.moveStart(offset, (failure) =>
+      const done: AppendCallback = (failure) =>
         resume(failure === undefined || failure.reason === "full" ? Effect.void : Effect.fail(failure))
-      )
+      this.moveStart(offset, done, options?.isJournaled === true ? this.options.durability : "fsync")
     })
   }
 
   /** Moves the start, in memory at once and in the log as soon as it takes entries. */
-  moveStart(offset: number, done?: AppendCallback): void {
+  moveStart(offset: number, done?: AppendCallback, durability: Durability = "fsync"): void {
     const to = Math.min(offset, this.committed)
     if (to <= this.start || this.removed) {
       done?.(undefined, to)
@@ -247,7 +261,7 @@ export class FileShard extends BaseShard implements Shard {
     this.trimNow(to)
     const payload = Buffer.alloc(8)
     payload.writeBigInt64BE(BigInt(to))
-    this.host.log(new LogEntry(frameKind.trimmed, this, payload, "fsync", to, to, done))
+    this.host.log(new LogEntry(frameKind.trimmed, this, payload, durability, to, to, done))
     // Without space there is no telling when that is; the next catalog has it anyway.
     if (this.host.refusal()?.reason === "full") done?.(undefined, to)
   }

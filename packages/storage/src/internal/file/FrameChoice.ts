@@ -52,6 +52,15 @@ export class FrameChoice {
     return large.write(entry, this.#query(shard, entry.baseOffset, [])) ?? entry
   }
 
+  /** See `LargeBatches.writePlanned`. */
+  writeReferenced(): Promise<boolean> | undefined {
+    return this.parts.large.writePlanned()?.then((isWritten) => {
+      // The frames will have other positions.
+      if (!isWritten) this.repeated.clear()
+      return isWritten
+    })
+  }
+
   /** Stages the large batches of a journal's entry in their segments, and notes where the log has the others. */
   #frameOfEntry(entry: LogEntry, embedded: ReadonlyArray<EmbeddedRange>, position: number): FrameFields {
     const { payload, shard, syncsAlone } = entry

@@ -14,7 +14,7 @@
  * - A referenced file stays open until it is synced, and a failed sync of it is final: no other sync may hide the error.
  */
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import { DiskError, type DiskService, writevFully } from "../../disk/Disk.js"
+import { DiskError, type DiskService, writeFully } from "../../disk/Disk.js"
 import { lendRecords } from "../../batches/FrameMemory.js"
 import { giveBack, keep } from "../../batches/LentBatch.js"
 import { type BatchPlace, type PlaceQuery, placeOf } from "./BatchPlace.js"
@@ -47,7 +47,17 @@ interface ReferencedFile {
   /** In offset order. */
   references: Array<BatchReference>
   staged: Array<StagedBatch>
-  writes: number
+  /** Counts the writes that were planned or have ended. */
+  changes: number
+  pendingWrites: number
+  /** This process has opened the file for a write. */
+  isCreated: boolean
+}
+
+interface PlannedWrite {
+  readonly file: ReferencedFile
+  readonly batch: Uint8Array
+  readonly position: number
 }
 
 export interface NeededFile {
@@ -71,7 +81,13 @@ export class LargeBatches {
   readonly #filesByShard = new Map<number, Array<ReferencedFile>>()
   readonly #unsynced = new Map<ReferencedFile, HeldFile>()
   readonly #syncByName = new Map<string, Promise<unknown>>()
+  #planned: Array<PlannedWrite> = []
+  /** Each takes back one reference of the group that is being encoded. */
+  #undos: Array<() => void> = []
+  /** The group is encoded again after its large batches have found no space. */
+  #isRepeating = false
   #madeFiles = false
+  #directorySyncs = 0
   #failure: DiskError | undefined
 
   constructor(
@@ -82,7 +98,7 @@ export class LargeBatches {
 
   /** Whether all referenced batches are durable. */
   get isSynced(): boolean {
-    return this.#unsynced.size === 0 && !this.#madeFiles && this.#failure === undefined
+    return this.#unsynced.size === 0 && !this.#madeFiles && this.#directorySyncs === 0 && this.#failure === undefined
   }
 
   /** Whether a file is kept only for batches that have been removed, so that the next catalog may release it. */
@@ -140,7 +156,7 @@ export class LargeBatches {
     }
   }
 
-  /** Writes the entry's batch, unless it is staged, and returns the frame that refers to it; undefined where it has to go into the log itself. */
+  /** Plans the write of the entry's batch, unless it is staged, and returns the frame that refers to it; undefined where it has to go into the log itself. */
   write(entry: LogEntry, query: PlaceQuery): FrameFields | undefined {
     const { payload, shard, syncsAlone } = entry
     const place = this.#place(query)
@@ -148,10 +164,11 @@ export class LargeBatches {
     if (file === undefined) return undefined
     const reference = referenceTo(payload, place, entry)
     file.references.push(reference)
+    this.#undos.push(() => (file.references = file.references.filter((one) => one !== reference)))
     return { kind: frameKind.reference, shardNumber: shard.number, payload: encodeReference(reference), syncsAlone }
   }
 
-  /** Writes a batch that the entry contains to its place in `query.shard`. Returns undefined where it has to stay in the entry. */
+  /** Plans the write of a batch that the entry contains to its place in `query.shard`. Returns undefined where it has to stay in the entry. */
   stage(entry: LogEntry, batch: Uint8Array, query: PlaceQuery): BatchReference | undefined {
     const place = this.#place(query)
     const file = this.#put(query.shard, place, batch)
@@ -159,7 +176,41 @@ export class LargeBatches {
     const reference = referenceTo(batch, place, entry)
     lendRecords(batch)
     file.staged.push({ reference, journal: entry.shard, entryEnd: entry.endOffset, bytes: batch })
+    this.#undos.push(() => (file.staged = file.staged.filter((one) => one.reference !== reference)))
     return reference
+  }
+
+  /**
+   * Makes the writes that the frames of a group have planned. Returns undefined if there are none. Resolves with false if the disk has no
+   * space for them. The group must then be encoded again at once, and its batches go into the log, which has its room already.
+   */
+  writePlanned(): Promise<boolean> | undefined {
+    this.#isRepeating = false
+    if (this.#undos.length === 0) return undefined
+    const [planned, undos] = [this.#planned.splice(0), this.#undos.splice(0)]
+    if (planned.length === 0) return undefined
+    return Promise.allSettled(planned.map((write) => this.#writeOne(write))).then((results) => {
+      const errors = results.flatMap((result) => (result.status === "rejected" ? [result.reason] : []))
+      if (errors.length === 0) return true
+      for (const error of errors) if (!isNoSpace(error)) throw error
+      for (const undo of undos) undo()
+      this.#isRepeating = true
+      return false
+    })
+  }
+
+  async #writeOne({ batch, file, position }: PlannedWrite): Promise<void> {
+    try {
+      await this.handles.use(file.segment.logPath(this.directory), "write", async (open) => {
+        // The file exists only now, so an earlier sync of the directory has not covered it.
+        this.#madeFiles ||= !file.isCreated
+        file.isCreated = true
+        await writeFully(this.disk, open, batch, position)
+      })
+    } finally {
+      file.pendingWrites--
+      file.changes++
+    }
   }
 
   #place(query: PlaceQuery): BatchPlace {
@@ -177,28 +228,26 @@ export class LargeBatches {
   }
 
   #put(shard: FileShard, { position, segmentBase }: BatchPlace, batch: Uint8Array): ReferencedFile | undefined {
+    if (this.#isRepeating) return undefined
     const known = this.#find(shard.number, segmentBase)
     if (known?.staged.some((staged) => overlaps(staged, position, position + batch.length))) return undefined
-    let held = known && this.#unsynced.get(known)
-    if (held === undefined && this.#unsynced.size >= this.handles.filesMax) return undefined
+    const isHeld = known !== undefined && this.#unsynced.has(known)
+    if (!isHeld && this.#unsynced.size >= this.handles.filesMax) return undefined
     const file = known ?? this.#add(shard.number, shard, segmentBase)
-    try {
-      if (held === undefined) {
-        held = this.handles.hold(file.segment.logPath(this.directory), "write")
-        this.#unsynced.set(file, held)
-      }
-      if (file.writes++ === 0) this.#madeFiles = true
-      writevFully(this.disk, held.file, [batch], position)
-    } catch (error) {
-      // The log has its room already.
-      if (isNoSpace(error)) return undefined
-      throw error
+    if (!isHeld) {
+      const held = this.handles.hold(file.segment.logPath(this.directory), "write")
+      this.#unsynced.set(file, held)
+      held.opened.catch(() => this.#unsynced.get(file) === held && this.#close(file))
     }
+    file.pendingWrites++
+    file.changes++
+    this.#planned.push({ file, batch, position })
     return file
   }
 
   #add(shardNumber: number, shard: FileShard | undefined, segmentBase: number): ReferencedFile {
-    const file = { shard, segment: new Segment(shardNumber, segmentBase, 0, 0), references: [], staged: [], writes: 0 }
+    const segment = new Segment(shardNumber, segmentBase, 0, 0)
+    const file = { shard, segment, references: [], staged: [], changes: 0, pendingWrites: 0, isCreated: false }
     this.#filesByShard.set(shardNumber, [...(this.#filesByShard.get(shardNumber) ?? []), file])
     return file
   }
@@ -231,7 +280,10 @@ export class LargeBatches {
     const isWanted = ({ shard, staged }: ReferencedFile) =>
       shards === "all" || shards.some((one) => one === shard || staged.some(({ journal }) => journal === one))
     const syncs = [...this.#unsynced.keys()].filter(isWanted).map(({ segment }) => this.syncFile(segment))
-    if (this.#madeFiles) syncs.push(this.#syncDirectory())
+    if (this.#madeFiles) {
+      this.#directorySyncs++
+      syncs.push(this.#syncDirectory().finally(() => this.#directorySyncs--))
+    }
     for (const result of await Promise.allSettled(syncs)) if (result.status === "rejected") throw result.reason
     if (this.#failure !== undefined) throw this.#failure
   }
@@ -263,7 +315,7 @@ export class LargeBatches {
     if (this.#failure !== undefined) throw this.#failure
     const find = () => (segment.generation === 0 ? this.#find(segment.shardNumber, segment.baseOffset) : undefined)
     const file = find()
-    const writes = file?.writes
+    const changes = file?.changes
     await this.handles.use(segment.logPath(this.directory), "write", (open) =>
       this.disk.sync(open).catch((cause: Error) => {
         const now = find()
@@ -272,7 +324,7 @@ export class LargeBatches {
         throw this.#failure
       })
     )
-    if (file !== undefined && file.writes === writes) this.#close(file)
+    if (file !== undefined && file.changes === changes && file.pendingWrites === 0) this.#close(file)
   }
 
   #close(file: ReferencedFile): void {
@@ -291,7 +343,7 @@ export class LargeBatches {
         const { segment, shard } = file
         file.references = file.references.filter(({ endOffset }) => endOffset > stored)
         file.staged = file.staged.filter(({ entryEnd, journal }) => entryEnd > storedOf(journal.number))
-        if (file.references.length > 0 || file.staged.length > 0) return true
+        if (file.references.length > 0 || file.staged.length > 0 || file.pendingWrites > 0) return true
         if (shard?.flushed?.name === segment.name) return true
         this.#close(file)
         if (!shard?.segments.some(({ name }) => name === segment.name)) unused.push(segment)

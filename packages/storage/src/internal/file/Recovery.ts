@@ -20,7 +20,7 @@ import { definiteError } from "../../shards/WriteOutcome.js"
 import { readWalFile } from "./readWalFile.js"
 import { optionsUntilOpened, Replay } from "./Replay.js"
 import { corrupt, isNoSpace } from "./StorageFailure.js"
-import { WalFiles } from "./WalFiles.js"
+import { WalFiles, witnessRecordOf } from "./WalFiles.js"
 import { decodeWalHeader, scanWal, type WalHeader, walHeaderSizeBytes } from "./WalFrame.js"
 import { readSyncedEnd, type SyncedEnd, witnessAdvice } from "./WalWitness.js"
 import { withCatalog } from "./withCatalog.js"
@@ -176,7 +176,7 @@ export const recover = async (
     if (synced !== undefined) await witness.preserve().catch(() => undefined)
     await witness.close()
     for (const { file } of found) disk.close(file)
-    log.handles.close()
+    await log.handles.close()
     throw error
   }
 }
@@ -243,7 +243,7 @@ const build = async (log: FileLog, found: Array<FoundFile>, synced: SyncedEnd | 
     })
   }
   // Replayed frames count as synced from now on. After a cut they include a reference whose batch is lost, which the witness must not vouch for.
-  if (replay.cuts.length === 0) files.witnessSynced(files.older[files.older.length - 1])
+  if (replay.cuts.length === 0) await files.options.witness.record(witnessRecordOf(files.older[files.older.length - 1]))
   await log.recovered(replay.cuts)
   if (sequence.length > 1) void log.checkpoint()
 }

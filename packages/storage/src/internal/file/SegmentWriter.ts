@@ -5,7 +5,7 @@ import { isReadByKey } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { finishInSteps, untilNextTurnOf } from "@effectmq/schemas/Ticks"
-import { type DiskFile, type DiskService, writeFully, writevFully } from "../../disk/Disk.js"
+import { type DiskFile, type DiskService, writeFully } from "../../disk/Disk.js"
 import { baseOffsetOf } from "./BatchReference.js"
 import type { FileHandles } from "./FileHandles.js"
 import type { FileShard } from "./FileShard.js"
@@ -16,8 +16,6 @@ import type { SegmentTables } from "./SegmentTables.js"
 
 /** Batches of this size are written from where they are, smaller ones together. */
 const pieceBytesMin = 256 * 1024
-/** So much goes into the system's cache sooner than another thread could be asked to write it. */
-const atOnceBytesMax = 512 * 1024
 
 /** What was written behind the end of a segment and does not count yet. */
 export class SegmentGrowth {
@@ -115,8 +113,7 @@ export class SegmentWriter {
 
   #put(path: string, pieces: ReadonlyArray<Uint8Array>, bytes: number, position: number): Promise<void> {
     return this.handles.use(path, "write", async (file) => {
-      if (bytes <= atOnceBytesMax) return writevFully(this.disk, file, pieces, position)
-      if (bytes < pieces.length * pieceBytesMin) return this.#putTogether(file, pieces, bytes, position)
+      if (pieces.length > 1 && bytes < pieces.length * pieceBytesMin) return this.#putTogether(file, pieces, bytes, position)
       let at = position
       for (const piece of pieces) {
         await writeFully(this.disk, file, piece, at)

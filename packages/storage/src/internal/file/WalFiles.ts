@@ -9,10 +9,11 @@
 import { basename, join } from "node:path"
 import { DiskError, type DiskFile, type DiskService, writeFully } from "../../disk/Disk.js"
 import type { Reserve } from "../../disk/DiskReserve.js"
+import { openLater, unlinkLater } from "../../disk/internal/backgroundCalls.js"
 import type { EngineWitness } from "../../recovery/internal/EngineWitness.js"
 import { isNoSpace } from "./StorageFailure.js"
 import { encodeWalHeader, frameHeaderSizeBytes, walHeaderSizeBytes } from "./WalFrame.js"
-import { recordSyncedEnd } from "./WalWitness.js"
+import { recordOfSyncedEnd } from "./WalWitness.js"
 
 const zerosBytes = 1024 * 1024
 const smallFileBytes = 256 * 1024
@@ -46,6 +47,18 @@ export class WalFile {
 /** A file of the log that is no longer written. */
 export type WalPartFile = Pick<WalFile, "file" | "sizeBytes" | "sequence" | "salt" | "durable">
 
+/** Says that the newest part is synced up to `position`. The witness must have it before anything in that range is acknowledged. */
+export const witnessRecordOf = (part: WalPartFile, position = part.durable): ReadonlyArray<number> => {
+  const { file, salt, sequence, sizeBytes } = part
+  return recordOfSyncedEnd({
+    sequence,
+    salt,
+    position,
+    fileNumber: Number.parseInt(basename(file.path), 10),
+    fileBytes: sizeBytes
+  })
+}
+
 export interface WalFilesOptions {
   readonly witness: EngineWitness
   readonly directory: string
@@ -68,6 +81,8 @@ export class WalFiles {
   isRemovalExpected = true
   /** Allows one tiny file after that part is used up. Other writers may fill a file that was made for a removal before the removal arrives. */
   mayMakeTinyFile = false
+  /** Resolves when the files that were given up so far are removed. */
+  removals: Promise<void> = Promise.resolve()
   #preparing: Promise<void> | undefined
   /** Of the file that is being made. */
   #unwrittenBytes = 0
@@ -88,12 +103,6 @@ export class WalFiles {
     this.#nextNumber = Math.max(this.#nextNumber, number + 1)
     if (part !== undefined) this.older.push({ file, sizeBytes, ...part })
     else this.spares.push({ file, sizeBytes })
-  }
-
-  /** Records in the witness how far the newest part is synced. That must precede the acknowledgement of what was synced. */
-  witnessSynced({ durable, file, salt, sequence, sizeBytes }: WalPartFile): void {
-    const fileNumber = Number.parseInt(basename(file.path), 10)
-    recordSyncedEnd(this.options.witness, { sequence, salt, position: durable, fileNumber, fileBytes: sizeBytes })
   }
 
   /** The files of the log, oldest first, with the position up to which each is synced. */
@@ -202,7 +211,7 @@ export class WalFiles {
     const { directory } = this.options
     const path = WalFiles.pathOf(directory, this.#nextNumber++)
     this.#unwrittenBytes = fileBytes
-    const file = disk.open(path, "write")
+    const file = await openLater(disk, path, "write")
     try {
       const zeros = Buffer.alloc(Math.min(zerosBytes, fileBytes))
       for (let at = 0; at < fileBytes; at += zeros.length) {
@@ -214,11 +223,8 @@ export class WalFiles {
       await this.disk.syncDirectory(directory)
     } catch (error) {
       this.disk.close(file)
-      try {
-        this.disk.unlink(path)
-      } catch {
-        // It is seen as spare, or without a header, at the next start.
-      }
+      // A file that stays is seen as spare, or without a header, at the next start.
+      await unlinkLater(this.disk, path).catch(() => undefined)
       throw error
     }
     this.spares.push({ file, sizeBytes: fileBytes })
@@ -275,12 +281,12 @@ export class WalFiles {
   }
 
   #remove(file: DiskFile): void {
-    try {
+    const remove = async () => {
       this.disk.close(file)
-      this.disk.unlink(file.path)
-    } catch {
-      // It is removed at the next start.
+      await unlinkLater(this.disk, file.path)
     }
+    // A file that stays is removed at the next start.
+    this.removals = Promise.all([this.removals, remove().catch(() => undefined)]).then(() => undefined)
   }
 
   /** The files of the log from a sequence on, oldest first, with what has been written to each. */
@@ -305,6 +311,7 @@ export class WalFiles {
 
   async close(): Promise<void> {
     await this.#preparing?.catch(() => undefined)
+    await this.removals
     const files = [...this.older, ...this.spares, ...(this.current === undefined ? [] : [this.current])]
     for (const { file } of files) this.disk.close(file)
     await this.options.witness.close()

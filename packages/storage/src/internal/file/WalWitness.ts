@@ -14,8 +14,13 @@ export interface SyncedEnd {
   readonly fileBytes: number
 }
 
-export const recordSyncedEnd = (witness: EngineWitness, end: SyncedEnd): void =>
-  witness.record([end.sequence, end.salt, end.position, end.fileNumber, end.fileBytes])
+export const recordOfSyncedEnd = (end: SyncedEnd): ReadonlyArray<number> => [
+  end.sequence,
+  end.salt,
+  end.position,
+  end.fileNumber,
+  end.fileBytes
+]
 
 export const readSyncedEnd = async (witness: EngineWitness): Promise<SyncedEnd | undefined> => {
   const numbers = await witness.read(5)

@@ -116,10 +116,10 @@ export class WriteBehind {
         segment.hasGap = true
       }
       shard.flushed = segment
-      const growth = await this.#write(shard, segment, run, limit).catch((error) => {
+      const growth = await this.#write(shard, segment, run, limit).catch(async (error) => {
         shard.endFlush()
         // No catalog names the new files, so they would stay until the next start if the shard were removed now.
-        if (isNew && isNoSpace(error)) shard.host.removeFiles(segment)
+        if (isNew && isNoSpace(error)) await shard.host.removeFiles(segment)
         throw error
       })
       shard.endFlush()

@@ -31,7 +31,11 @@ export const prepareFileBackup = (log: FileLog, reports: ScrubReports): Effect.E
       Effect.sync(() => log.wal.pause()),
       (resume) => Effect.sync(resume)
     )
-    const capture = Effect.map(pause, (): CapturedBackup => {
+    const paused = Effect.zipRight(
+      pause,
+      Effect.promise(() => log.wal.writeEnded())
+    )
+    const capture = Effect.map(paused, (): CapturedBackup => {
       const captured = copy.capture()
       // A failure is reported when the files are requested.
       captured.catch(() => undefined)

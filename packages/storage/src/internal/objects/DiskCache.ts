@@ -6,6 +6,7 @@ import { createHash } from "node:crypto"
 import { join } from "node:path"
 import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
 import { DiskError, type DiskService, readWhole, writeFully } from "../../disk/Disk.js"
+import { openLater, unlinkLater } from "../../disk/internal/backgroundCalls.js"
 
 export interface DiskCacheOptions {
   readonly directory: string
@@ -30,7 +31,7 @@ export class DiskCache {
     const { directory } = options()
     this.files = new LeastRecent(
       () => options().bytesMax,
-      (name) => this.remove(name)
+      (name) => void unlinkLater(disk, this.pathOf(name)).catch(orNothing)
     )
     try {
       disk.makeDirectory(directory)
@@ -66,7 +67,7 @@ export class DiskCache {
     const name = nameOf(block)
     if (this.files.has(name) || bytes.length > this.options().bytesMax) return
     try {
-      const file = this.disk.open(this.pathOf(name), "write")
+      const file = await openLater(this.disk, this.pathOf(name), "write")
       try {
         await writeFully(this.disk, file, bytes, 0)
       } finally {

@@ -7,6 +7,7 @@
 import { join } from "node:path"
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
 import { DiskError, type DiskService, readWhole, writeFully } from "../../disk/Disk.js"
+import { makeDirectoryLater, openLater, renameLater, unlinkLater } from "../../disk/internal/backgroundCalls.js"
 
 export class ShardNames {
   private readonly path: string
@@ -26,22 +27,22 @@ export class ShardNames {
     const result = this.turn.then(run).catch((error: unknown) => {
       if (!(error instanceof DiskError)) throw error
       this.names = undefined
-      this.remove(this.path)
+      return this.remove(this.path)
     })
     this.turn = result.catch(() => {})
     return result
   }
 
-  private remove(path: string): void {
+  private async remove(path: string): Promise<void> {
     try {
-      this.disk.unlink(path)
+      await unlinkLater(this.disk, path)
     } catch (error) {
       if (!(error instanceof DiskError)) throw error
     }
   }
 
   private async append(path: string, text: string): Promise<void> {
-    const file = this.disk.open(path, "write")
+    const file = await openLater(this.disk, path, "write")
     try {
       await writeFully(this.disk, file, Buffer.from(text), this.disk.sizeBytes(file))
       await this.disk.sync(file)
@@ -72,10 +73,10 @@ export class ShardNames {
       const { names: before } = this
       if (before?.size === names.size && [...names].every((name) => before.has(name))) return
       const unfinished = `${this.path}.new`
-      this.disk.makeDirectory(this.directory)
-      this.remove(unfinished)
+      await makeDirectoryLater(this.disk, this.directory)
+      await this.remove(unfinished)
       await this.append(unfinished, [...names].map((name) => `+${name}\n`).join(""))
-      this.disk.rename(unfinished, this.path)
+      await renameLater(this.disk, unfinished, this.path)
       await this.disk.syncDirectory(this.directory)
       this.names = names
     })

@@ -249,7 +249,7 @@ export class RocksLog implements RocksHost {
         this.#fence(cause as Error, group)
         return
       }
-      if (sync) this.witness?.record([this.syncCount])
+      if (sync) await this.witness?.record([this.syncCount])
       if (!sync && entries.some(({ durability }) => durability === "interval")) this.#syncLater()
       this.#stored(group, growing)
     }

@@ -6,6 +6,7 @@
  */
 import { dirname } from "node:path"
 import { DiskError, type DiskService } from "../../disk/Disk.js"
+import { type DiskWrite, writeLater } from "../../disk/internal/DiskWrite.js"
 import { readWitnessFile, WitnessFile } from "../WitnessFile.js"
 
 /** After a power loss, the witness may lack the acknowledgements of this much time. */
@@ -41,19 +42,31 @@ export class EngineWitness {
     await this.#sync()
   }
 
-  record(numbers: ReadonlyArray<number>): void {
-    if (this.#isClosed) return
+  /** One record at a time. Never rejects. */
+  async record(numbers: ReadonlyArray<number>): Promise<void> {
+    const write = this.nextWrite(numbers)
+    if (write !== undefined) this.written(await writeLater(this.disk, write).catch((error: unknown) => error))
+  }
+
+  /** The write of the next record, or undefined if none can be made. A caller that makes it must then call `written`. */
+  nextWrite(numbers: ReadonlyArray<number>): DiskWrite | undefined {
+    if (this.#isClosed) return undefined
     const record = Buffer.allocUnsafe(8 * (numbers.length + 1))
     record.writeDoubleBE(this.#count + 1, 0)
     for (let index = 0; index < numbers.length; index++) record.writeDoubleBE(numbers[index], 8 * (index + 1))
     try {
       if (this.#file === undefined) this.disk.makeDirectory(dirname(this.path))
       this.#file ??= new WitnessFile(this.disk, this.path)
-      this.#file.write(record, this.#count + 1)
-      this.#count++
+      return this.#file.writeOf(record, this.#count + 1)
     } catch (error) {
-      return this.#failed(error)
+      this.#failed(error)
+      return undefined
     }
+  }
+
+  written(error: unknown): void {
+    if (error !== undefined) return this.#failed(error)
+    this.#count++
     this.#timer ??= setTimeout(() => void this.#sync(), syncDelayMs)
   }
 
