@@ -7,6 +7,7 @@
  */
 import { clusterHas } from "@effectmq/schemas/Features"
 import { acceptOwner } from "@effectmq/journal/acceptOwner"
+import { DiskPace } from "@effectmq/journal/DiskPace"
 import { acceptRepair } from "@effectmq/journal/acceptRepair"
 import { Replica } from "@effectmq/journal/Replica"
 import { probe } from "@effectmq/journal/ShardServer"
@@ -111,6 +112,7 @@ const make = (options: MovingGroupsOptions) =>
     let phase: "starting" | "running" | "stopping" = "starting"
     const isBroker = () => metadata.image().nodesById.get(String(nodeId))?.roles.includes("broker") !== false
     const isStarved = yield* watchStarvation(metadata, nodeId, () => phase === "running")
+    const pace = new DiskPace((message) => void run(Effect.logWarning(message)))
     const turns = new Map<number, Effect.Semaphore>()
     const balancer = yield* makeBalancer(nodeId, transport, options.balance)
     const host: TenureHost = {
@@ -176,6 +178,7 @@ const make = (options: MovingGroupsOptions) =>
         volatileEngines,
         logEngine: inGroup(logEngine),
         run,
+        pace,
         warn
       })
       return new LocalGroup(groupId, replica, host, incarnation, tier)
@@ -228,7 +231,7 @@ const make = (options: MovingGroupsOptions) =>
           {
             replicaFor,
             isPast,
-            canOwn: (groupId) => phase === "running" && !isStarved() && locals.get(groupId)?.hasFailed() === false
+            canOwn: (groupId) => phase === "running" && !isStarved() && !pace.isSlow && locals.get(groupId)?.hasFailed() === false
           },
           link
         )

@@ -4,8 +4,8 @@
  * Such a directory is consistent in itself, so only other nodes can tell. Each node counts generations on its disk and reports them, and the
  * others store what they have seen. See docs/reference/damage-detection.md.
  *
- * Storing a generation also probes the disk. While that write hangs, the node drops its links as a rolled-back node does. Otherwise its
- * heartbeats would keep it from being fenced, and it would be given groups that it cannot serve.
+ * Storing a generation also probes the disk. While that write or any other call hangs, the node drops its links as a rolled-back node does.
+ * Otherwise its heartbeats would keep it from being fenced, and it would be given groups that it cannot serve.
  *
  * Invariants
  * - A node opens no link to another before the two have compared generations, unless the other is of a release that has none.
@@ -30,12 +30,12 @@ import {
 } from "@effectmq/network/NodeTransport"
 import { type GenerationReport, generationsChannel } from "@effectmq/schemas/rpc/Generations"
 import { Ticker } from "@effectmq/schemas/Ticks"
-import { Disk } from "@effectmq/storage/disk/Disk"
+import { Disk, type DiskCall } from "@effectmq/storage/disk/Disk"
+import { DiskWatchdog, watchdogTickMs } from "@effectmq/storage/disk/DiskWatchdog"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
-import { DiskWatchdog } from "./internal/DiskWatchdog.js"
 import { readGenerations, writeGenerations } from "./internal/GenerationFile.js"
 import { Generations } from "./internal/Generations.js"
 import { HeldLink } from "./internal/HeldLink.js"
@@ -44,6 +44,8 @@ import { ReportCodec } from "./internal/ReportCodec.js"
 export interface RollbackGuardOptions {
   /** A file in the data directory. undefined for a node that stores nothing: it only remembers the others, in memory. */
   readonly path: string | undefined
+  /** The data directory. A disk call for any file below it can show that the disk hangs. */
+  readonly directory?: string | undefined
   /** Of the node's Raft store, if it has one. */
   readonly storeId?: string | undefined
   /** Is told what the node waits for while it is rolled back or its disk hangs, as in `Waits`. */
@@ -63,7 +65,7 @@ interface Exchange {
 }
 
 /** The directory is written once in this time. A copy that is older by twice as much is always recognised. */
-const generationMs = 5_000
+const generationMs = watchdogTickMs
 
 const unanswered = "the link ended before the node had answered"
 
@@ -78,7 +80,7 @@ const isDispensable = (image: Image, nodeId: number): boolean =>
 
 const make = (
   base: NodeTransportService,
-  { path, storeId, waitsFor }: RollbackGuardOptions,
+  { directory, path, storeId, waitsFor }: RollbackGuardOptions,
   metadata: () => MetadataService | undefined
 ) =>
   Effect.gen(function* () {
@@ -86,6 +88,7 @@ const make = (
     const stored = path === undefined ? undefined : yield* Effect.promise(() => readGenerations(disk, path))
     const generations = new Generations(stored, randomId(), path !== undefined)
     let saving: Promise<void> | undefined
+    let saveCall: DiskCall | undefined
     let isSaveDue = false
     let isStoreReplaced = false
     yield* Effect.addFinalizer(() => Effect.promise(async () => saving))
@@ -114,12 +117,12 @@ const make = (
       provenOlderReleases.delete(nodeId)
     }
 
-    const watchdog = new DiskWatchdog((isHanging) => {
-      if (!generations.isRolledBack) waitsFor(isHanging ? "its disk, which has not completed a write for 15 s" : undefined)
-      if (!isHanging) return void run(Effect.logWarning("the disk responds again, so this node rejoins the cluster"))
-      run(
-        Effect.logError(`the disk has not completed a write to ${path} for 15 s, so this node leaves the cluster until it does`)
-      )
+    const oldestCalls = () => [saveCall, directory === undefined ? undefined : disk.oldestCall?.(directory)]
+    const watchdog = new DiskWatchdog(oldestCalls, (call) => {
+      if (!generations.isRolledBack) waitsFor(call && "its disk, which has not completed a call for 15 s")
+      if (call === undefined) return void run(Effect.logWarning("the disk responds again, so this node rejoins the cluster"))
+      const what = `a call to ${call.action} ${call.path}`
+      run(Effect.logError(`the disk has not completed ${what} for 15 s, so this node leaves the cluster until it does`))
       closeLinks()
     })
 
@@ -127,7 +130,7 @@ const make = (
     const reasonToWithdraw = (): string | undefined => {
       if (generations.isRolledBack || isStoreReplaced)
         return `the data directory of node ${base.nodeId} was replaced by an older copy`
-      return watchdog.isHanging ? `the disk of node ${base.nodeId} hangs` : undefined
+      return watchdog.hangingCall && `the disk of node ${base.nodeId} hangs`
     }
 
     const closeLinks = (): void => {
@@ -140,15 +143,15 @@ const make = (
       if (isSaveDue) return
       const next = generations.next()
       const written = path === undefined ? Promise.resolve() : writeGenerations(disk, path, next)
-      watchdog.writeBegan()
+      saveCall = path === undefined ? undefined : { action: "replace", path }
       saving = written
         .then(
           () => generations.advanced(next),
           () => undefined
         )
         .then(() => {
-          saving = undefined
-          watchdog.writeEnded()
+          saving = saveCall = undefined
+          watchdog.check()
           for (const exchange of exchanges) if (exchange.report !== undefined) send(exchange)
           if (isSaveDue) advance()
         })
@@ -298,7 +301,9 @@ const make = (
         if (reason !== undefined) link.close(reason)
         return {
           onFrame: (frame) =>
-            generations.isRolledBack || isStoreReplaced || watchdog.isHanging ? undefined : handler.onFrame(frame),
+            generations.isRolledBack || isStoreReplaced || watchdog.hangingCall !== undefined
+              ? undefined
+              : handler.onFrame(frame),
           onDrain: () => handler.onDrain?.(),
           onClose: (reason) => {
             otherLinks.delete(link)
@@ -313,7 +318,7 @@ const make = (
     )
     const tick = (): void => {
       // A node that runs alone must not advance, or it could pass the generation that the others have seen.
-      if (latestByNode.size === 0) return
+      if (latestByNode.size === 0) return watchdog.check()
       watchdog.tick()
       advance()
     }

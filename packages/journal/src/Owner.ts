@@ -21,6 +21,7 @@ import { Follower } from "./internal/Follower.js"
 import type { Done, JournalWriter } from "./internal/JournalShard.js"
 import { journalEngine } from "./internal/journalEngine.js"
 import { ReadBarriers } from "./internal/ReadBarriers.js"
+import { SyncRace } from "./internal/SyncRace.js"
 import type { Replica, ReplicaWriter } from "./Replica.js"
 
 export interface OwnerOptions {
@@ -77,6 +78,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
   private voters: ReadonlyArray<ReadonlyArray<number>>
   private readonly followers = new Map<number, Follower>()
   private readonly readBarriers: ReadBarriers
+  private readonly race: SyncRace
   private isAdmitted = false
   /** A majority of the voters follows this owner. That may be so without a commit, as when their disks are full. */
   private hasMajority = false
@@ -99,6 +101,8 @@ export class Owner implements ReplicaWriter, JournalWriter {
     this.replica = options.replica
     this.voters = [options.replicas]
     this.readBarriers = new ReadBarriers(options.nodeId, this.followers, () => this.voters)
+    const syncedByOther = (nodeId: number) => this.followers.get(nodeId)?.synced ?? -1
+    this.race = new SyncRace(this.replica.options.pace, () => committedIndex(this.voters, syncedByOther, 0))
     this.engines = this.replica.options.engines.map((engine) => journalEngine(engine, this.replica.shards, this))
     this.configure(this.voters, [])
     this.replica.admit(this).then(
@@ -251,6 +255,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     if (this.failure !== undefined || !this.isAdmitted) return
     if (this.recovery.is !== "open") return this.recover()
     const { pending, replica } = this
+    this.race.progressed(replica.synced)
     const committed = committedIndex(this.voters, this.syncedBy, this.epochStart)
     this.hasMajority = committed >= 0 || committedIndex(this.voters, this.syncedBy, 0) >= 0
     replica.commit(this.pauses > 0 ? Math.min(committed, replica.committed) : committed, this.floor)
@@ -350,6 +355,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     this.gatheredBytes = 0
     const index = replica.tail.last + 1
     this.pending.push({ index, callbacks })
+    this.race.sent(index)
     replica.append(encodeEntry(index, this.epoch, operations), { isOwn: true })
     for (const follower of this.followers.values()) {
       follower.sendEntries()
@@ -365,6 +371,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
       follower.sendCommit(this.announcedCommit, this.floor)
     }
     this.readBarriers.tick()
+    this.race.tick()
     this.reportHealth()
     // Recovery may have to copy much before there is a quorum, and no client waits for it.
     if (!this.isOpen || this.pending.length === 0 || ++this.stalledTicks < stalledTicksMax) return

@@ -406,8 +406,8 @@ export class Replica {
     this.resetToCheckpoint()
   }
 
-  private async save(state: Checkpoint): Promise<void> {
-    await this.store.save(state)
+  private async save(state: Checkpoint, canWait = false): Promise<void> {
+    await this.store.save(state, { canWait })
     this.state = state
   }
 
@@ -425,7 +425,9 @@ export class Replica {
     const isFull = this.options.logEngine.space?.isExhausted() === true
     const largeAt = isFull ? waiting.findIndex(({ bytes }, at) => at > 0 && bytes.length > fullDiskEntryBytes) : -1
     const entries = largeAt < 0 ? waiting : waiting.slice(0, largeAt)
+    const startMs = performance.now()
     return this.store.write(entries).then(() => {
+      this.options.pace?.synced(performance.now() - startMs)
       this.synced += entries.length
     })
   }
@@ -482,12 +484,11 @@ export class Replica {
   private checkpoint(): Promise<void> {
     const atMs = agreedNowMs()
     this.unsavedBytes = 0
-    return this.save({
-      lineage: this.state.lineage,
-      applied: this.tail.endAt(this.applied),
-      offset: this.appliedOffset,
-      isWhole: true,
-      atMs
-    })
+    const { isWhole, lineage } = this.state
+    // Only a replica that has been copied waits for its checkpoint.
+    return this.save(
+      { lineage, applied: this.tail.endAt(this.applied), offset: this.appliedOffset, isWhole: true, atMs },
+      isWhole
+    )
   }
 }

@@ -7,6 +7,8 @@ const adviceByAlarm: Readonly<Record<string, string>> = {
   "storage-reserve-reached": "Delete a topic, purge a queue, lower a retention or enlarge the disk. Publishers then resume.",
   "storage-damaged": "Check this node's disk. The node repairs the damage from other nodes; without one, restore a backup.",
   "storage-set-aside": "Once all shard groups are online, delete the folder that the alarm names, and check this node's disk.",
+  "storage-hangs":
+    "Check the volume, and whether its file system is frozen for a snapshot. The node resumes when the disk responds.",
   "storage-slow": "Look for other programs that use this disk. Topics with durability interval do not wait for syncs.",
   "object-store-away": "Check that S3 or HDFS is reachable and accepts the credentials. Topics of other engines keep working.",
   "object-store-behind": "Look for slow or failing requests to S3 or HDFS in the log, or spread the partitions over more nodes.",

@@ -135,6 +135,7 @@ const tlsOf = (settings: Settings): TlsOptions | undefined => {
 
 const rollbackGuard = (settings: Settings, waits: Waits, storeId?: string): RollbackGuard =>
   new RollbackGuard({
+    directory: settings["data.dir"],
     storeId,
     path: isObserver(settings) && !settings["node.roles"].includes("journal") ? undefined : witnessPath(settings, "generations"),
     waitsFor: (what) => waits.set("rollback", what)

@@ -1,5 +1,5 @@
 /**
- * The alarms about damaged files.
+ * The alarms about damaged files and a disk that hangs.
  */
 import { basename } from "node:path"
 import { NodeState } from "@effectmq/admin/NodeState"
@@ -16,6 +16,7 @@ import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"
 import type { AfterScrub } from "./internal/healStores.js"
 import { scrubStores } from "./internal/scrubStores.js"
+import { watchHangingDisk } from "./internal/watchHangingDisk.js"
 import * as Machine from "./Machine.js"
 import { damagedRaftFolder, rocksDirectory, shardsDirectory } from "./Storage.js"
 
@@ -31,6 +32,7 @@ export const layer = (
       const passesByStore = new Map(stores.flatMap(({ name, scrub }) => (scrub === undefined ? [] : [[name, scrub] as const])))
       const damagedStores = yield* scrubStores(passesByStore, live, afterScrub)
       const dataDir = live.current["data.dir"]
+      yield* watchHangingDisk(dataDir)
       const isPresent = (folder: string) => disk.list(dataDir).includes(basename(folder))
       const folders = [
         { folder: damagedFolder(directory), isThere: () => hasDamagedFiles(disk, directory) },

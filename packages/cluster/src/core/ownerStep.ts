@@ -18,7 +18,7 @@ const lagBytesMax = 32 * 1024 * 1024
 export const isDirect = ({ copies, replicas, target }: ShardGroup): boolean =>
   copies === 1 && replicas.length === 1 && isSameSet(replicas, target)
 
-/** `mustLeave`: the node stops, or its disk takes no writes. `isOverdue`: a new group has waited too long for all its replicas. */
+/** `mustLeave`: the node stops, or its disk takes no writes or is slow. `isOverdue`: a new group has waited too long for all its replicas. */
 export const ownerStep = (
   group: ShardGroup,
   progressOf: (nodeId: number) => ReplicaProgress,

@@ -300,7 +300,10 @@ export class Tenure {
     // A full disk may still take small writes, while it refuses the entry that the replica needs next.
     const isDiskUnusable =
       logEngine.fenced() !== undefined || (replica.fault !== undefined && logEngine.space?.isExhausted() === true)
-    return ownerStep(group, progressOf, isStopping || isDiskUnusable, this.isOverdue(group))
+    const mustLeave = isStopping || isDiskUnusable
+    // A slow primary goes on as usual while no other replica can take over.
+    const leaving = !mustLeave && replica.options.pace?.isSlow === true ? ownerStep(group, progressOf, true) : undefined
+    return leaving ?? ownerStep(group, progressOf, mustLeave, this.isOverdue(group))
   }
 
   /** A group that is written directly has nobody to keep up with, whatever an epoch with a journal has reported. */
@@ -354,7 +357,10 @@ export class Tenure {
         const opened = yield* this.openForDeparture(group)
         yield* this.deactivate(group.epoch + 1)
         yield* attempt(() => owner.sendVolatile(to))
-        yield* this.propose(owner, opened, replicas, this.passedTo(opened, to))
+        // A slow disk may need longer than a barrier waits. If the replicas stay the same, the group can move as in a failover.
+        if (this.replica.options.pace?.isSlow === true && isSameSet(replicas, opened.replicas))
+          yield* Effect.ignore(changeGroup(this.host, opened, this.passedTo(opened, to)))
+        else yield* this.propose(owner, opened, replicas, this.passedTo(opened, to))
       })
       const lists = yield* Effect.forEach(this.replica.options.volatileEngines, ({ list }) => list)
       if (lists.every(({ length }) => length === 0)) return yield* move

@@ -2,6 +2,7 @@
  * What a `Replica` needs from its node, and from the owner that writes to it.
  */
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
+import type { DiskPace } from "../DiskPace.js"
 import type { Run } from "./calls.js"
 
 export interface ReplicaOptions {
@@ -15,6 +16,8 @@ export interface ReplicaOptions {
   readonly volatileEngines: ReadonlyArray<ShardEngineService>
   readonly run: Run
   readonly warn: (message: string) => void
+  /** Is told how long syncs take. */
+  readonly pace?: DiskPace | undefined
   /** Applied entries that stay in memory for replicas that lag; 64 MiB. */
   readonly tailBytesMax?: number | undefined
 }

@@ -31,7 +31,7 @@ groups:
           summary: Shard group {{ $labels.group }} has replicas that are not in sync
           action: Restart no other node. Find the one that lags with effectmq cluster status, and check its disk and network.
       - alert: EffectMQStorageFails
-        expr: effectmq_alarm_active{job=~"effectmq.*",name=~"storage-takes-no-writes|metadata-fault|object-store-away"} > 0
+        expr: effectmq_alarm_active{job=~"effectmq.*",name=~"storage-takes-no-writes|storage-hangs|metadata-fault|object-store-away"} > 0
         for: 1m
         labels: { severity: critical }
         annotations:
