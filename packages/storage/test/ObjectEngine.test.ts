@@ -6,6 +6,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
+import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { describe, expect, it } from "vitest"
@@ -185,6 +186,8 @@ describe("object engine over a store that fails", () => {
       const reader = await start(engineOver({ ...inner, get }, { cacheBytes: 1, diskCache: { directory, bytesMax } }))
       expect(await valuesOf(await reader.open("a"))).toEqual(Array.from({ length: 40 }, (_, index) => `${index}`))
       await reader.close()
+      // What was read last may still be on its way to the disk.
+      await until(() => NodeDisk.make.oldestCall?.(directory) === undefined)
       return bytes
     }
     const sizeBytes = () => readdirSync(directory).reduce((sum, name) => sum + statSync(join(directory, name)).size, 0)
@@ -194,8 +197,7 @@ describe("object engine over a store that fails", () => {
       for (const name of readdirSync(directory)) writeFileSync(join(directory, name), Buffer.alloc(500, "damaged"))
       expect(await bytesAsked(1_000_000)).toBeGreaterThan(36_000)
       await bytesAsked(15_000)
-      // What was read last may still be on its way to the disk.
-      await until(() => sizeBytes() <= 15_000)
+      expect(sizeBytes()).toBeLessThanOrEqual(15_000)
       expect(sizeBytes()).toBeGreaterThan(0)
     } finally {
       rmSync(directory, { recursive: true })
