@@ -212,7 +212,7 @@ export const mutants = {
     path: "packages/metadata/src/internal/Submitter.ts",
     find: "stop = whenShown(outcome.reply, one.deadlineMs, resume)",
     replace: "resume(Effect.succeed(outcome.reply))",
-    seed: 1
+    seed: 2
   },
   "a retried command of the metadata is carried out again": {
     suite: "metadata",
@@ -337,14 +337,14 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "left.epoch - right.epoch || ",
     replace: "",
-    seed: 25
+    seed: 7
   },
   "a returning replica keeps what the owner does not have": {
     suite: "journal",
     path: "packages/journal/src/core/Quorum.ts",
     find: "next === undefined ? (end?.index ?? -1) : next.index - 1",
     replace: "end?.index ?? -1",
-    seed: 18
+    seed: 5
   },
   "a replica acknowledges before it has synced": {
     suite: "journal",
@@ -358,7 +358,7 @@ export const mutants = {
     path: "packages/journal/src/Replica.ts",
     find: ": formerEnd,",
     replace: ": (formerEnd ?? noCopy.applied),",
-    seed: 4
+    seed: 7
   },
   "entries are applied before they are committed": {
     suite: "journal",
@@ -372,14 +372,14 @@ export const mutants = {
     path: "packages/journal/src/internal/ShardSet.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
-    seed: 32
+    seed: 5
   },
   "a replica forgets its promise in a restart": {
     suite: "journal",
     path: "packages/cluster/src/MovingGroups.ts",
     find: "yield* persist(metadata.sync)",
     replace: "",
-    seed: 35
+    seed: 13
   },
   "a replica takes entries of an older epoch": {
     suite: "journal",
@@ -412,21 +412,21 @@ export const mutants = {
         this.replica.cutAfter(this.replica.committed)
         for (const { callbacks } of this.pending.splice(0)) for (const done of callbacks) done(asStorageError("late"))
       }`,
-    seed: 2
+    seed: 1
   },
   "new replicas count before the metadata name them": {
     suite: "journal",
     path: "packages/cluster/src/internal/Tenure.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
-    seed: 79
+    seed: 10
   },
   "a Fetch names aborted ranges whose marker was compacted": {
     suite: "kafka",
     path: "packages/kafka/src/internal/abortedInFetch.ts",
     find: "lastOffset >= nextOffset || markerOffsets.has(lastOffset)",
     replace: "true",
-    seed: 1
+    seed: 6
   },
   "a former owner confirms its ownership for Kafka's offsets": {
     suite: "owners",
