@@ -1,39 +1,72 @@
 /**
  * A replicated cluster of an earlier release is upgraded node by node under the load of all protocols. After each step another node is
  * killed, so that groups fail over while both releases run. Nothing that was acknowledged is lost, and the compatibility level stays.
+ * The cluster then goes back to the previous release in the same way.
  */
 import { newestLevel } from "@effectmq/schemas/config/Compatibility"
+import { version as ownVersion } from "@effectmq/schemas/Version"
 import { expect, it } from "vitest"
 import { isFull } from "../support/Full.js"
 import { buildRelease, bundleRelease, hasRelease } from "../support/Releases.js"
 import { RetainedLoad } from "./RetainedLoad.js"
 import { type LoadedClusterOptions, underLoad } from "./underLoad.js"
 
-const upgrade = async (version: string, level: number, options: Pick<LoadedClusterOptions, "bin" | "settings">) => {
+/** The new release creates these before the cluster goes back. */
+const definitions = {
+  "tenants/later": {},
+  "topics/later": { partitions: 3 },
+  "amqp/queues/later": {},
+  "connectors/later": { type: "webhook", url: "http://127.0.0.1:1/", topic: "later", isPaused: true },
+  "rules/later": { sql: 'SELECT topic FROM "later"', actions: [{ to: "topic", topic: "later" }] }
+}
+
+interface Options extends Pick<LoadedClusterOptions, "bin" | "settings"> {
+  readonly goesBack?: boolean
+}
+
+const upgrade = async (version: string, level: number, { goesBack = false, ...options }: Options) => {
   const { cluster, load, settled, well, without } = await underLoad({ nodes: 3, ...options })
   const retained = new RetainedLoad(() => Array.from(well, (nodeId) => cluster.node(nodeId)))
-  for (const nodeId of cluster.nodeIds) {
+  const compatibility = (nodeId: number, method: string, body?: object) =>
+    cluster.call(nodeId, method, "cluster/compatibility", body)
+  const replace = async (nodeId: number, versionBefore: string, bin: string | undefined) => {
     const node = cluster.node(nodeId)
     await settled()
     await retained.progress()
-    expect((await cluster.call(nodeId, "GET", "status")).body).toMatchObject({ version })
-    node.bin = undefined
+    expect((await cluster.call(nodeId, "GET", "status")).body).toMatchObject({ version: versionBefore })
+    node.bin = bin
     await without(
       nodeId,
       () => node.stop(),
       () => node.start()
     )
     await settled()
-    const compatibility = (method: string, body?: object) => cluster.call(nodeId, method, "cluster/compatibility", body)
-    expect((await compatibility("GET")).body).toMatchObject({ level })
-    if (nodeId < 3 && level < newestLevel)
-      expect((await compatibility("PUT", { level: level + 1 })).body).toMatchObject({ error: "UpgradeNeeded" })
+    expect((await compatibility(nodeId, "GET")).body).toMatchObject({ level })
+  }
+  const killNext = (nodeId: number) => {
     const other = (nodeId % 3) + 1
-    await without(
+    return without(
       other,
       () => cluster.node(other).kill9(),
       () => cluster.node(other).start()
     )
+  }
+  for (const nodeId of cluster.nodeIds) {
+    await replace(nodeId, version, undefined)
+    if (nodeId < 3 && level < newestLevel)
+      expect((await compatibility(nodeId, "PUT", { level: level + 1 })).body).toMatchObject({ error: "UpgradeNeeded" })
+    await killNext(nodeId)
+  }
+  if (goesBack) {
+    await settled()
+    for (const [path, body] of Object.entries(definitions))
+      expect((await cluster.call(1, "PUT", path, body)).status, path).toBeLessThan(300)
+    for (const nodeId of cluster.nodeIds) {
+      await replace(nodeId, ownVersion, options.bin)
+      await killNext(nodeId)
+    }
+    await settled()
+    for (const path of Object.keys(definitions)) expect((await cluster.call(1, "GET", path)).status, path).toBe(200)
   }
   await settled()
   await retained.verify()
@@ -42,7 +75,13 @@ const upgrade = async (version: string, level: number, options: Pick<LoadedClust
 
 const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
 
-it.runIf(hasRelease("1604d468"))("a cluster of 0.8.9 is upgraded, with failovers while both releases run", async () =>
+it.runIf(hasRelease("b65476e9"))(
+  "a cluster of 0.9.0 is upgraded and goes back, with failovers while both releases run",
+  { timeout: 600_000 },
+  async () => upgrade("0.9.0", 10, { bin: await bundleRelease("b65476e9"), settings, goesBack: true })
+)
+
+it.runIf(isFull && hasRelease("1604d468"))("a cluster of 0.8.9 is upgraded, with failovers while both releases run", async () =>
   upgrade("0.8.9", 9, { bin: await bundleRelease("1604d468"), settings })
 )
 

@@ -106,6 +106,19 @@ it("a cluster of 0.6.0 behaves as before until its level is raised, which needs 
   expect(await setting("kafka.processPortStep")).toMatchObject({ value: 0, source: "default of compatibility level 1" })
 })
 
+it("a node refuses a directory of a level that it does not know", async () => {
+  const folder = emptyDirectory()
+  const store = Layer.merge(SqliteRaftStore.layer({ filename: join(folder, "raft.sqlite") }), PrometheusMeters.layerMemory)
+  const metadata = MetadataStore.layer({
+    node: { nodeId: 1, name: "new", version: "99.0.0", addresses: [], roles: ["meta", "broker"] }
+  })
+  const raise = Definitions.put(compatibilityLevel, compatibilityLevelName, { level: newestLevel + 1 })
+  await quietly(Effect.provide(Definitions.change(defaultTenant, [raise]), Layer.provide(metadata, store)))
+  const refusal = new RegExp(`compatibility level ${newestLevel + 1}.*Start the release that raised the level`)
+  await expect(startInProcess({ "data.dir": folder })).rejects.toThrow(refusal)
+  await expect(quietly(Effect.provide(Effect.void, Presets.onDisk(folder)))).rejects.toThrow(refusal)
+})
+
 it("a cluster of 0.7.0 keeps that behaviour, and its level can only rise", async () => {
   const { clients, raise } = await start("0.7.0")
   expect(await behaviour(clients, "kept")).toEqual(of070)

@@ -6,6 +6,7 @@ import { opendir } from "node:fs/promises"
 import http from "node:http"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import process from "node:process"
 import { setTimeout as sleep } from "node:timers/promises"
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
@@ -292,6 +293,24 @@ it("a crash that needs no fault fails the check, although a fault came before it
   await expect(
     checkApplication(Presets.simulated(), application, { directory, runs: 1, scenario, shrinkRuns: 0 })
   ).rejects.toThrow(/"service" crashed without a fault: it exited because of SyntaxError.*fails without any fault/s)
+})
+
+it("without mayCrash, a service that exits until its dependency has started causes one warning", async () => {
+  const written = vi.spyOn(process.stderr, "write").mockReturnValue(true)
+  onTestFinished(() => written.mockRestore())
+  const application: Application = ({ mqttUrl }) => {
+    let isReady = false
+    return {
+      processes: {
+        prices: () => sleep(500).then(() => (isReady = true)),
+        orders: async () => (isReady ? mqtt.connectAsync(mqttUrl) : process.exit(1))
+      },
+      workload: { job: async () => (await mqtt.connectAsync(mqttUrl)).publishAsync("t", "x", { qos: 1 }) },
+      goals: { always: () => true }
+    }
+  }
+  await checkApplication(Presets.simulated(), application, { runs: 2, scenario: () => oneNode([]), onProgress: () => {} })
+  expect(written.mock.calls.flat()).toEqual([expect.stringContaining('the process "orders" crashed without a fault')])
 })
 
 it("a failure warns if it does not repeat", async () => {
