@@ -99,6 +99,20 @@ const withoutStackProbe = {
     }))
 }
 
+/**
+ * In Effect 3.22, a concurrent `Effect.all`, `Effect.forEach` or `Layer.mergeAll` never ends if it is interrupted before its first part has
+ * started: it drops the parts, and still waits for one of them.
+ */
+const endsEmptiedConcurrency = {
+  name: "ends-emptied-concurrency",
+  setup: (build) =>
+    build.onLoad({ filter: /effect[\\/]dist[\\/]esm[\\/]internal[\\/]fiberRuntime\.js$/ }, ({ path }) => {
+      const [source, start] = [readFileSync(path, "utf8"), "for (let i = 0; i < fibersCount; i++) {"]
+      if (!source.includes(start)) throw new Error(`${path} has changed: check whether it still needs this correction`)
+      return { contents: source.replace(start, `if (target === 0) return resume(core.succeed(core.exitVoid));\n${start}`) }
+    })
+}
+
 const bundleLibrariesOf = (build, loader) => {
   const names = Array.from(readFileSync(join(root, loader), "utf8").matchAll(/load\(("[^"]+")\)/g), ([, name]) => name)
   const contents = `module.exports = { ${names.map((name) => `${name}: () => require(${name})`).join(", ")} }`
@@ -274,7 +288,7 @@ export const bundle = async () => {
   rmSync(inputsPath, { force: true })
   const { build } = createRequire(import.meta.url)("esbuild")
   const options = commonOptions()
-  options.plugins.push(withoutOptionParsers, onlyPrometheusRegistry, withoutStackProbe)
+  options.plugins.push(withoutOptionParsers, onlyPrometheusRegistry, withoutStackProbe, endsEmptiedConcurrency)
   const embedded = { ...options, plugins: [...options.plugins] }
   options.plugins.push(ownEffectGlobals("effectmq"))
   const { metafile } = await build({
