@@ -34,8 +34,9 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     const waitMs = Math.round(world.nowMs - message.sentMs)
     if (holder === undefined && waitMs > delayMsMax && run.scenario.operations === undefined)
       run.violation(`${label} of ${topic} waited ${waitMs} ms, although members were idle`)
-    // A node that stops may not have read the acknowledgement.
-    if (holder !== undefined && (qos === 2 || holder.isPresent() || (isDone && holder.isNodeUp())))
+    // A node that stops may not have read the acknowledgement, and a move disconnects a member that has stalled.
+    const isKept = isDone ? holder?.isNodeUp() : holder?.isPresent() && run.scenario.operations === undefined
+    if (holder !== undefined && (qos === 2 || isKept))
       run.violation(`${label} of ${topic} went to ${holder.name}, and then to ${stay.name}`)
     if (holder !== undefined) run.count("shared messages that a member left to another")
     job.holder = stay
