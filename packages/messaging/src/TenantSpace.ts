@@ -160,7 +160,7 @@ export class TenantSpace implements StreamReaders {
   receive(message: Message, acknowledger?: Acknowledger, token = 0, isStoredOnly = false): number {
     const route = this.routes.routeWithCrowd(message.topic)
     const received = isStoredOnly ? { ...receivedRoute(route), live: [], crowd: route.crowd?.loggedOnly() } : receivedRoute(route)
-    const chosen = message.shared === undefined ? received : this.shared.routeOf(message, route, received)
+    const chosen = message.shared === undefined ? received : this.shared.routeOf(message, route, received, isStoredOnly)
     return this.take(message, chosen, acknowledger, token)
   }
 

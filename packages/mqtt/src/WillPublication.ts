@@ -37,7 +37,7 @@ export class WillPublication implements Acknowledger {
     private readonly done: () => void = () => {},
     readonly willConnection: number | undefined = undefined,
     readonly waitedMs: () => number = () => 0,
-    /** Called after `done`, when no later message can overtake it. */
+    /** Called when no later message can overtake it, or when it is given up. */
     private readonly arrived: () => void = () => {}
   ) {}
 
@@ -61,7 +61,10 @@ export class WillPublication implements Acknowledger {
   /** If the broker stops first, a stored will is published after the next start. */
   private publishWhenDecided(decision: Promise<Pipeline>): void {
     const listeners = this.context.space.interruptionListeners
-    const cancel = (): boolean => listeners.delete(cancel)
+    const cancel = (): void => {
+      listeners.delete(cancel)
+      this.arrived()
+    }
     listeners.add(cancel)
     void decision.then((decided) => {
       if (listeners.delete(cancel)) this.publish(decided)

@@ -21,3 +21,17 @@ it("the keeper's copy and the published will name the same connection, and a rep
   expect(new Set(kept).size).toBe(2)
   expect(published).toEqual(kept)
 })
+
+it("a new connection waits for the former one's will, but not for a will that an outage has cancelled", async () => {
+  const world = await MqttWorld.make()
+  const { registry, space } = world.tenant
+  const undecided = { mayWait: true, decide: () => new Promise(() => {}) }
+  Object.defineProperty(registry["context"], "pipeline", { value: undecided })
+  world.connect("client", { will: { topic: "wills", payload: Buffer.from("gone") } }).cut()
+  const next = world.connect("client")
+  expect(next.connack).toBeUndefined()
+
+  for (const listener of space.interruptionListeners) listener(0)
+  world.settle()
+  expect(next.take()).toMatchObject([{ cmd: "connack", reasonCode: 0 }])
+})

@@ -19,6 +19,11 @@ import { transferOriginOf } from "./Transfer.js"
 const checkMs = 100
 /** A check passes on no more than this from the members' queues, so the receivers can report a stall before their own queues overflow. */
 const shedPerCheckMax = 500
+/**
+ * Stalled members pass on this many messages between two checks at first. The quota doubles while the receivers keep up, and halves while
+ * they do not. Without it, slow members would send the whole backlog to each other after every acknowledgement.
+ */
+const quotaMin = 16
 const transfersMax = 256
 const retryMs = 1000
 const scanBytesMax = 256 * 1024
@@ -54,8 +59,11 @@ export class GroupOverflow implements Overflow {
   isResolving = false
   /** The members that were given messages beyond their capacity. */
   private backlogged: Set<Subscriber> | undefined
-  /** Logged messages that are too large for a link, and wait for a member here. */
-  private oversized: Array<LogEntry> = []
+  /** The places of logged messages that are too large for a link, and wait for a member here. */
+  private readonly oversized: Array<Pick<LogEntry, "source" | "offset">> = []
+  private quota = quotaMin
+  /** The messages that were passed on since the last check. */
+  private passedCount = 0
   private transferCount = 0
   private isCheckDue = false
   private hadCapacity = false
@@ -69,7 +77,7 @@ export class GroupOverflow implements Overflow {
 
   get capacity(): number {
     const { group, owner } = this
-    if (group.online && !this.isStalled) return 0
+    if (group.online && (!this.isStalled || this.passedCount >= this.quota)) return 0
     const { remote } = owner
     if (remote?.canStore !== true || owner.isDeparting) return 0
     return remote.canTransfer(this.key, this.need) ? transfersMax - this.transferCount : 0
@@ -89,7 +97,7 @@ export class GroupOverflow implements Overflow {
     const { group, owner } = this
     const { source, offset } = entry
     const message = entry.message.compact()
-    if (owner.remote?.fits(message) !== true) return void this.oversized.push({ message, source, offset })
+    if (owner.remote?.fits(message) !== true) return void this.oversized.push({ source, offset })
     const send = (origin?: string): void => {
       const isSent = owner.remote?.transfer(
         this.key,
@@ -107,6 +115,7 @@ export class GroupOverflow implements Overflow {
       // If the record of a QoS 2 message may have been stored, the next activation decides.
       else if (message.qos < 2 || !isOutcomeUnknown) owner.space.time.after(retryMs, () => group.release(source, offset))
     }
+    if (group.online) this.passedCount++
     this.transferCount++
     owner.transferCount++
     if (message.qos < 2) return send()
@@ -175,8 +184,12 @@ export class GroupOverflow implements Overflow {
   private keptUp(): void {
     this.hadCapacity = true
     this.backlogged = undefined
+    this.quota = quotaMin
+    this.passedCount = 0
     this.setStalled(false)
-    for (const { message, offset, source } of this.oversized.splice(0)) this.group.release(source, offset, message)
+    // The group looks again when it has read the message, so only one is in memory at a time.
+    const place = this.group.capacity > 0 ? this.oversized.shift() : undefined
+    if (place !== undefined) this.group.release(place.source, place.offset)
   }
 
   private setStalled(isStalled: boolean): void {
@@ -201,13 +214,17 @@ export class GroupOverflow implements Overflow {
     if (group.size === 0) return owner.review(group)
     if (this.hadCapacity || group.memberCapacity > 0) return this.look()
     this.setStalled(true)
-    if (owner.remote?.canTransfer(this.key, needs.liveBacklog) === true) this.shedQueues()
+    const hasReceiver = owner.remote?.canTransfer(this.key, needs.liveBacklog) === true
+    this.quota = hasReceiver ? Math.max(this.quota, 2 * this.passedCount) : Math.max(quotaMin, Math.floor(this.quota / 2))
+    this.passedCount = 0
+    if (hasReceiver) this.shedQueues()
     if (this.backlogged !== undefined || group.hasLoggedBacklog) group.pump()
   }
 
   private shedQueues(): void {
     const { backlogged, group } = this
-    let left = shedPerCheckMax
+    const countMax = Math.min(this.quota, shedPerCheckMax)
+    let left = countMax
     this.isShedding = true
     for (const member of backlogged ?? []) {
       left -= member.returnWaiting?.(group, left) ?? 0
@@ -215,6 +232,7 @@ export class GroupOverflow implements Overflow {
       backlogged?.delete(member)
     }
     this.isShedding = false
+    this.passedCount += countMax - left
     if (backlogged?.size === 0) this.backlogged = undefined
   }
 }

@@ -154,15 +154,25 @@ export class SharedSubscriptions implements OverflowOwner {
     return true
   }
 
-  /** The route of a message for which another shard group has made the choices. `received` is `route` without shared subscriptions. */
-  routeOf(message: Message, route: Route, received: Route): Route {
+  /**
+   * The route of a message for which another shard group has made the choices. `received` is `route` without shared subscriptions.
+   * `mayBeRepeated`: a member without a stored session may have had the message, for example before a crash of this group.
+   */
+  routeOf(message: Message, route: Route, received: Route, mayBeRepeated: boolean): Route {
     const ownId = this.space.peers?.nodeId
     const isLiveTransfer = isTransfer(message) && this.remote?.canStore !== true
     let { groups } = route
     for (const subscription of chosenSubscriptions(message.shared ?? {})) {
       const { filter, groupId, name } = subscription
       if (groupId !== ownId) continue
-      if (!isLiveTransfer && groups.some((group) => group.name === name && group.filter === filter)) continue
+      const own = groups.find((group) => group.name === name && group.filter === filter)
+      if (mayBeRepeated && message.qos === 2 && !(own?.durable ?? this.isStoredElsewhere(subscription))) {
+        // [MQTT-4.8.2-5]
+        groups = groups.filter((group) => group !== own)
+        this.drop()
+        continue
+      }
+      if (!isLiveTransfer && own !== undefined) continue
       // The last member here has left while the message was on its way.
       if (isLiveTransfer || message.qos === 0 || !this.isStoredElsewhere(subscription)) this.passOn(subscription, message)
       else groups = [...groups, this.createWithoutMembers(subscription)]
