@@ -283,6 +283,7 @@ export class QueueServer implements SessionServer {
   private attach(session: ServedSession, { call, handle }: Attach, queue: Queue | undefined): void {
     if (queue !== undefined) session.queuesByHandle.set(handle, queue)
     const releasesSourceIds = this.ports.releaseSourceIds !== undefined
-    session.answer(call, { isDone: true, state: queue && stateOf(queue), takesSourceIds: true, releasesSourceIds })
+    const state = queue && stateOf(queue)
+    session.answer(call, { isDone: true, state, takesSourceIds: true, takesRepeats: true, releasesSourceIds })
   }
 }

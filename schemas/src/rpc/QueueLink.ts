@@ -16,7 +16,7 @@
  *
  * For a consumer that acknowledges nothing, taking a delivery settles it.
  *
- * A link whose `hello` has a `linkId` is resumable if the server answers with `welcome`. Only then are `repeat`, `claim` and the requests
+ * A link whose `hello` has a `linkId` is resumable if the server answers with `welcome`. Only then are `claim` and the requests
  * of a resumption sent, and `deliver` has the priority and the arrival time after the offset. These three are the *place* of a message.
  * The user answers `welcome` with one `resume` for each queue in use, a `claim` for each open delivery, and `resumed`.
  *
@@ -233,6 +233,8 @@ const QueueAnswer = Schema.Struct({
   takesSourceIds: OptionalFlag,
   /** Of an attach: the server knows `release-ids` and `copy`. False if its queues keep no source ids. Since 0.9.0. */
   releasesSourceIds: OptionalFlag,
+  /** Of an attach: the server knows the operation `repeat`. Since 0.10.0. */
+  takesRepeats: OptionalFlag,
   /** Of a consume on a resumable link. */
   rank: Schema.optional(Schema.Number),
   unfinished: Schema.optional(Ids),
@@ -251,6 +253,8 @@ export const QueueNotice = orLaterKinds(
     kind("welcome", { epoch: Schema.Number }),
     /** The server does not hold these claimed deliveries for the user, so their messages may be delivered again. */
     kind("lost", { ids: Ids }),
+    /** These consumers were resumed too late, and have new ranks behind the others. */
+    kind("demoted", { ranks: Schema.Array(Schema.Tuple(consumer, Schema.Number)) }),
     /** A planned move has stored these deliveries, which were only in memory. */
     kind("placed", { places: Schema.Array(Schema.Tuple(Schema.Number, Place)) }),
     /** The server's node is short of memory or disk; without `reason`, no longer. */

@@ -45,6 +45,7 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
   private readonly calls = new Map<number, Answered>()
   private lastCall = 0
   private takesSourceIds = false
+  private takesRepeats = false
   private releasesSourceIds: boolean | undefined
   private readonly fanOut = new FanOut()
   private releasedCount = 0
@@ -68,7 +69,7 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
     publish.bytes = (isCopy ? 0 : message.sizeBytes) + publishBytes
     this.sent.push(publish)
     this.pressure.add(publish.bytes)
-    if ((publish.isRepeat || message.mayBeRepeat) && this.ownerEpoch !== undefined) this.wire.begin(QueueOperation.repeat)
+    if ((publish.isRepeat || message.mayBeRepeat) && this.takesRepeats) this.wire.begin(QueueOperation.repeat)
     const writer = this.wire.begin(
       isCopy ? QueueOperation.copy : this.takesSourceIds ? QueueOperation.sourced : QueueOperation.publish
     )
@@ -87,9 +88,9 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
     if (notice.is === "welcome") {
       this.ownerEpoch = notice.epoch
       this.greet()
-    } else if (notice.is === "lost") {
-      const ids = new Set(notice.ids)
-      deliveries.lose(({ id }) => ids.has(id))
+    } else if (notice.is === "lost") deliveries.loseClaims(notice.ids)
+    else if (notice.is === "demoted") {
+      for (const [consumer, rank] of notice.ranks) this.consumers.get(consumer)?.demoted(rank)
     } else if (notice.is === "placed") {
       const places = new Map(notice.places)
       for (const delivery of deliveries.all()) {
@@ -100,6 +101,7 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
       if (!this.isGreeted) this.greet()
       if (notice.delivery !== undefined) deliveries.lastId = notice.delivery.id
       this.takesSourceIds ||= notice.takesSourceIds === true
+      this.takesRepeats ||= notice.takesRepeats === true
       this.releasesSourceIds ??= notice.releasesSourceIds
       this.releaseIdsLater()
       const answered = this.calls.get(notice.call)

@@ -25,6 +25,8 @@ export interface LinkedConsumer {
   readonly hasTimedOut: boolean
   arrived(delivery: LinkedDelivery): void
   settled(delivery: LinkedDelivery): void
+  /** It was resumed too late, and has this rank instead. */
+  demoted(rank: number): void
   cancelled(reason: "deleted" | "timeout"): void
 }
 
@@ -79,6 +81,8 @@ export class LinkedDelivery implements Delivery {
   }
 }
 
+const isKept = ({ queue }: LinkedDelivery): boolean => queue !== undefined
+
 export class OpenDeliveries {
   /** The latest session that has had the claims. It may have ended. */
   private session: DeliverySession | undefined
@@ -88,6 +92,8 @@ export class OpenDeliveries {
   /** Both are in the order of their settlement. */
   private confirming: Array<LinkedDelivery> = []
   private settled: Array<LinkedDelivery> = []
+  /** The open deliveries that the latest resumption has claimed. */
+  private readonly claimsById = new Map<number, LinkedDelivery>()
   private settledSinceRequest = 0
   private isConfirming = false
   private stopTimer: (() => void) | undefined
@@ -122,23 +128,39 @@ export class OpenDeliveries {
     }
     if (queue !== undefined) this.unlink(delivery)
     if (queue !== undefined && !delivery.isLost) this.remember(delivery, settlement)
+    else this.close(delivery)
     holder?.settled(delivery)
   }
 
   /** Gives up the deliveries that match. Their settlement has no effect from then on. */
   lose(matches: (delivery: LinkedDelivery) => boolean = () => true): void {
-    for (const delivery of this.all()) {
-      if (!matches(delivery)) continue
-      if (delivery.settlement === unsettled) this.unlink(delivery)
-      delivery.queue = undefined
+    for (const delivery of this.all()) if (matches(delivery)) this.giveUp(delivery)
+    this.confirming = this.confirming.filter(isKept)
+    this.settled = this.settled.filter(isKept)
+  }
+
+  /** Each queue reports its own lost claims, so this must not visit the deliveries of all queues. */
+  loseClaims(ids: ReadonlyArray<number>): void {
+    for (const id of ids) {
+      const delivery = this.claimsById.get(id)
+      if (delivery !== undefined) this.giveUp(delivery)
     }
-    this.confirming = this.confirming.filter(({ queue }) => queue !== undefined)
-    this.settled = this.settled.filter(({ queue }) => queue !== undefined)
+  }
+
+  /** A settled delivery stays in its list until the next confirmation or resumption. */
+  private giveUp(delivery: LinkedDelivery): void {
+    if (delivery.settlement === unsettled) this.unlink(delivery)
+    delivery.queue = undefined
+    this.close(delivery)
+  }
+
+  private close(delivery: LinkedDelivery): void {
+    if (this.claimsById.get(delivery.id) === delivery) this.claimsById.delete(delivery.id)
   }
 
   /** Settled deliveries come first. */
   all(): ReadonlyArray<LinkedDelivery> {
-    const all = this.confirming.concat(this.settled)
+    const all = this.confirming.concat(this.settled).filter(isKept)
     for (let delivery = this.first; delivery !== undefined; delivery = delivery.next) all.push(delivery)
     return all
   }
@@ -148,6 +170,7 @@ export class OpenDeliveries {
     this.session = session
     this.lose(({ isLost, queue }) => isLost || queue?.isResumable !== true)
     const deliveries = this.all()
+    for (const delivery of deliveries) this.claimsById.set(delivery.id, delivery)
     for (const queue of new Set([...subscribed, ...deliveries.map(({ queue }) => queue)]))
       if (queue?.isResumable === true) queue.resume?.(session)
     for (const { arrivedAtMs, deliveryCount, failures, holder, id, lane, offset, queue, settlement } of deliveries) {
@@ -174,7 +197,7 @@ export class OpenDeliveries {
   private remember(delivery: LinkedDelivery, settlement: number): void {
     delivery.settlement = settlement
     if (this.settled.length < unconfirmedMax) this.settled.push(delivery)
-    else delivery.queue = undefined
+    else this.giveUp(delivery)
     if (++this.settledSinceRequest >= confirmAfter.count) this.confirm()
     else this.confirmLater()
   }
@@ -197,6 +220,8 @@ export class OpenDeliveries {
     const answered = (answer: QueueAnswer | undefined): void => {
       const unfinished = new Set(answer?.unfinished)
       const kept = answer?.isDone === true ? this.confirming.filter(({ id }) => unfinished.has(id)) : this.confirming
+      if (answer?.isDone === true && this.claimsById.size > 0)
+        for (const delivery of this.confirming) if (!unfinished.has(delivery.id)) this.close(delivery)
       this.settled = kept.concat(this.settled)
       this.confirming = []
       this.isConfirming = false

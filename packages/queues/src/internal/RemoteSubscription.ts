@@ -73,6 +73,11 @@ export class RemoteSubscription implements Subscription, LinkedConsumer, TurnTak
     return { consumer: number, options: this.linkedOptions(), rank, wasServed }
   }
 
+  demoted(rank: number): void {
+    this.rank = rank
+    this.wasServed = false
+  }
+
   private join(session: LinkSession): void {
     this.session = session
     this.earlierCount = this.heldCount

@@ -41,6 +41,8 @@ export class Resumptions implements DeliveryLease {
   private readonly absent = new Map<ServedLink, () => void>()
   /** By the id of the queue, until that is open. */
   private readonly pendingById = new Map<string, ReadonlyArray<ResumedQueue>>()
+  /** The pending ids of queues without a placement, which may be opened under a new id. */
+  private readonly formerIdsByName = new Map<string, Set<string>>()
   /** Subscriptions that wait for the adoption, or for the outcome of an absent consumer. */
   private waitingTasks: Array<() => void> = []
   private lastRank = 0
@@ -102,7 +104,10 @@ export class Resumptions implements DeliveryLease {
       link.hasResumed = true
       link.expect(queues, claims, lastId)
       // The queues have gone on without this node, so other consumers may have had its messages.
-      if (this.state === "open") link.abandon(claims)
+      if (this.state === "open") {
+        link.abandon(claims)
+        link.demote(consumers, () => this.nextRank())
+      }
       this.adopt(queues)
     }
     if (this.state !== "open") this.resumedOrigins.add(origin)
@@ -122,9 +127,12 @@ export class Resumptions implements DeliveryLease {
   }
 
   opened(id: string): void {
-    const pending = this.state === "open" ? this.pendingById.get(id) : undefined
-    if (pending === undefined) return
-    this.pendingById.delete(id)
+    if (this.state !== "open" || this.pendingById.size === 0) return
+    const name = this.queueOf(id)?.name ?? ""
+    const ids = [...(this.formerIdsByName.get(name) ?? new Set<string>()).add(id)]
+    const pending = ids.flatMap((one) => this.pendingById.get(one) ?? [])
+    this.formerIdsByName.delete(name)
+    for (const one of ids) this.pendingById.delete(one)
     this.adopt(pending)
   }
 
@@ -164,12 +172,18 @@ export class Resumptions implements DeliveryLease {
   private adopt(queues: ReadonlyArray<ResumedQueue>): void {
     const resumedByQueue = new Map<Queue, ReadonlyArray<ResumedQueue>>()
     for (const resumed of queues) {
-      const { id } = resumed
       const queue = this.state === "open" ? this.find(resumed) : undefined
-      if (queue === undefined) this.pendingById.set(id, [...(this.pendingById.get(id) ?? []), resumed])
+      if (queue === undefined) this.postpone(resumed)
       else resumedByQueue.set(queue, [...(resumedByQueue.get(queue) ?? []), resumed])
     }
     for (const [queue, resumed] of resumedByQueue) adoptConsumers(queue, resumed)
+  }
+
+  private postpone(resumed: ResumedQueue): void {
+    const { id, name, tenant } = resumed
+    this.pendingById.set(id, [...(this.pendingById.get(id) ?? []), resumed])
+    if (tenant !== undefined && this.state === "open")
+      this.formerIdsByName.set(name, (this.formerIdsByName.get(name) ?? new Set<string>()).add(id))
   }
 
   private find({ id, name, tenant }: ResumedQueue): Queue | undefined {

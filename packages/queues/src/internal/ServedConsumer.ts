@@ -34,6 +34,8 @@ export class ServedConsumer implements Consumer {
   subscription: Subscription | undefined
   /** Why its queue has ended it. */
   endReason: "deleted" | "timeout" | undefined
+  /** Replaces the rank that its user has reported, if it was resumed too late. */
+  lateRank: number | undefined
   countLimit = 0
   bytesLimit = 0
   /** The ids of the last deliveries, which the user has not reported as taken. */

@@ -176,8 +176,12 @@ export class ServedLink implements ConsumerOwner {
     const numbers = new Set(consumers.map(({ consumer }) => consumer))
     for (const consumer of this.consumers.values()) {
       consumer.resetCredit()
-      if (!numbers.has(consumer.number)) this.cancel(consumer.number, 0, undefined)
+      if (numbers.has(consumer.number)) continue
+      // The user subscribes again if it has missed the answer to its subscription.
+      consumer.queue?.spare?.(spareMs)
+      this.cancel(consumer.number, 0, undefined)
     }
+    this.reportRanks(consumers)
     for (const consumer of numbers) {
       const known = this.consumers.get(consumer)
       const reason = known === undefined ? "deleted" : known.endReason
@@ -192,6 +196,21 @@ export class ServedLink implements ConsumerOwner {
       else if (this.held.get(id) === undefined && !this.claims.has(id)) lost.push(id)
     }
     this.reportLost(lost)
+  }
+
+  /** Puts the consumers of a late resumption behind all others, in their former order. */
+  demote(consumers: ReadonlyArray<ResumedConsumer>, nextRank: () => number): void {
+    for (const { consumer } of consumers.toSorted((left, right) => left.rank - right.rank))
+      (this.consumers.get(consumer) as ServedConsumer).lateRank = nextRank()
+    this.reportRanks(consumers)
+  }
+
+  private reportRanks(consumers: ReadonlyArray<ResumedConsumer>): void {
+    const ranks = consumers.flatMap(({ consumer, rank }) => {
+      const lateRank = this.consumers.get(consumer)?.lateRank ?? rank
+      return lateRank === rank ? [] : [[consumer, lateRank] as const]
+    })
+    if (ranks.length > 0) this.session?.wire.control({ is: "demoted", ranks })
   }
 
   isClaimed(claim: LinkClaim): boolean {

@@ -24,10 +24,13 @@ const latestClaims = (claims: ReadonlyArray<LinkClaim>): ReadonlyArray<LinkClaim
   return [...claimsByPlace.values()]
 }
 
-/** Subscribes the consumers in their former order. Returns the first one that has had a delivery. */
+/** Subscribes the consumers in their former order. Returns the first one that has had a delivery and was resumed in time. */
 const subscribe = (queue: Queue, resumed: ReadonlyArray<ResumedQueue>): ServedConsumer | undefined => {
   const consumers = resumed.flatMap(({ consumers, link }) =>
-    consumers.map(({ consumer, rank, wasServed }) => ({ rank, wasServed, served: link.consumers.get(consumer) }))
+    consumers.map(({ consumer, rank, wasServed }) => {
+      const served = link.consumers.get(consumer)
+      return served?.lateRank === undefined ? { rank, wasServed, served } : { rank: served.lateRank, wasServed: false, served }
+    })
   )
   consumers.sort((left, right) => left.rank - right.rank)
   for (const { served } of consumers) if (served?.subscribe(queue) === false) served.cancelled("deleted")
@@ -43,7 +46,8 @@ export const adoptConsumers = (queue: Queue, resumed: ReadonlyArray<ResumedQueue
     for (const { claims, link } of resumed)
       link.adopted(queue, new Map(claims.map((claim) => [claim, resultsByClaim.get(claim) ?? "settled"])))
   }
-  if (queue.adopt === undefined) return done(claims.map(() => "lost"))
+  const active = working ?? firstServed
+  if (queue.adopt === undefined || (claims.length === 0 && active === undefined)) return done(claims.map(() => "lost"))
   const withConsumers = claims.map((claim) => ({ ...claim, consumer: claim.holder }))
-  queue.adopt(withConsumers, working ?? firstServed, done)
+  queue.adopt(withConsumers, active, done)
 }
