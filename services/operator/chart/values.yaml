@@ -17,8 +17,8 @@ cluster:
   enabled: true
   # false: the pool `nodes` has all roles. true: the pools `meta`, `journals` and `brokers`. It cannot be changed later.
   separateRoles: false
-  # A pool without a memory limit gets its memory request as the limit. An upgrade adds no limit to a pool that runs without one.
-  limitMemory: true
+  # Gives each pool that has no memory limit its memory request as the limit. This is recommended.
+  limitMemory: false
   # Each pool also takes nodeSelector, tolerations and podTemplate; storage also takes className.
   nodes:
     replicas: 3

@@ -33,12 +33,12 @@ it.each([
   "cluster.externalKafka.type=Ingress"
 ])("refuses %s", (values) => expect(render(values)).rejects.toThrow("schema"))
 
-it("limits the memory of a pool to its request, unless told otherwise", async () => {
+it("limits the memory of a pool to its request, if told to", async () => {
   const limitsOf = async (values: string) =>
-    (await render(`operator.enabled=false,${values}`)).match(/(?<=limits:\s+memory: )\S+/g)
+    (await render(`operator.enabled=false,cluster.limitMemory=true,${values}`)).match(/(?<=limits:\s+memory: )\S+/g)
   expect(await limitsOf("cluster.nodes.resources.requests.memory=4Gi")).toEqual(["1Gi", "4Gi"])
   expect(await limitsOf("cluster.nodes.resources.limits.memory=2Gi")).toEqual(["1Gi", "2Gi"])
-  expect(await limitsOf("cluster.limitMemory=false")).toBeNull()
+  expect(await render("operator.enabled=false")).not.toContain("limits:")
 })
 
 it("installs the operator alone, or a cluster alone", async () => {

@@ -6,11 +6,9 @@
 {{- end }}
 {{- $_ := set $spec "brokers" (set (deepCopy $cluster.brokers) "replicas" (include "effectmq.brokerReplicas" . | int)) }}
 {{- if $cluster.limitMemory }}
-{{- $running := dict }}
-{{- if .Release.IsUpgrade }}{{ $running = dig "spec" dict (lookup "effectmq.io/v1alpha1" "EffectMQCluster" .Release.Namespace .Release.Name) }}{{ end }}
 {{- range $name, $pool := pick $spec "nodes" "meta" "journals" "brokers" }}
 {{- $request := dig "resources" "requests" "memory" "" $pool }}
-{{- if and $request (or (not $running) (dig $name "resources" "limits" "memory" "" $running)) }}
+{{- if $request }}
 {{- $_ := set $spec $name (merge (deepCopy $pool) (dict "resources" (dict "limits" (dict "memory" $request)))) }}
 {{- end }}
 {{- end }}
