@@ -169,6 +169,12 @@ describe("a service for RabbitMQ", { timeout: 60_000 }, () => {
     const [client, old] = [await mqtt("steady"), await mqtt("steady", { protocolVersion: 4 })]
     await client.subscribeAsync("known", { qos: 1 })
     await client.publishAsync("known", "", { qos: 1 })
+    const channel = await (await amqp("steady"))()
+    await channel.assertExchange("outer", "fanout")
+    await channel.bindExchange("amq.topic", "outer", "")
+    const isConfirmed = (key: string) =>
+      new Promise((resolve) => channel.publish("outer", key, Buffer.from(""), {}, (error) => resolve(!error)))
+    expect([await isConfirmed("known.key"), await isConfirmed("secret.key")]).toEqual([true, true])
     override = () => 503
     await until(() => broker.output.includes("rights cannot be asked"), "a refresh has failed")
     const delivered = next(client, "message")
@@ -176,6 +182,8 @@ describe("a service for RabbitMQ", { timeout: 60_000 }, () => {
     await delivered
     await expect(client.publishAsync("unknown", "", { qos: 1 })).rejects.toMatchObject({ code: 0x87 })
     await expect(mqtt("newcomer")).rejects.toMatchObject({ code: 0x88 })
+    // The second message comes while the failed question is not asked again.
+    expect(await Promise.all(["new.key", "new.key", "known.key"].map(isConfirmed))).toEqual([false, false, true])
     // An acknowledgement would make a client of MQTT 3 forget its message.
     let isAcknowledged = false
     old.on("packetreceive", ({ cmd }) => (isAcknowledged ||= cmd === "puback")).publish("unknown", "", { qos: 1 }, () => {})

@@ -87,8 +87,9 @@ export interface Permissions {
   /**
    * Present if an outside service is asked for rights. A right whose answer is not known counts as denied. This runs `check`, and returns a promise
    * if it has met such a right. The caller then waits and checks again. The promise gives false if the service has not answered, and never rejects.
+   * `lacksAnswer` tells whether `check` has met such a right so far, also if the service has just failed and is not asked again.
    */
-  readonly learn?: ((check: () => void) => Promise<boolean> | undefined) | undefined
+  readonly learn?: ((check: (lacksAnswer?: () => boolean) => void) => Promise<boolean> | undefined) | undefined
 }
 
 /** A check stops at its first denial, so each round may find further rights to ask for. */

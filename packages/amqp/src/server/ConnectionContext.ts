@@ -28,7 +28,7 @@ export interface NameRights extends PublisherRights {
   write(name: string, kind?: "queue" | "exchange"): boolean
   read(name: string, kind?: "queue" | "exchange"): boolean
   /** As in `Permissions`. */
-  readonly learn?: ((check: () => void) => Promise<boolean> | undefined) | undefined
+  readonly learn?: ((check: (lacksAnswer?: () => boolean) => void) => Promise<boolean> | undefined) | undefined
   /** May it publish with this routing key to a topic exchange? */
   writeTopic(exchange: string, routingKey: string): boolean
   /** Present if a publish to the default exchange needs a right to each queue that it names. */

@@ -9,8 +9,8 @@ import type { AmqpMessage } from "../AmqpMessage.js"
 import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
 import { replyAddress, replyTakerOf } from "../../amqp091/replies.js"
 import type { Exchange } from "../../exchanges/Exchange.js"
-import { mayWriteTopicOf } from "../../exchanges/Route.js"
-import { RoutedMessage } from "../../exchanges/RoutedMessage.js"
+import { mayWriteTopicOf, sharedExchange } from "../../exchanges/Route.js"
+import { mayHaveCopies, RoutedMessage } from "../../exchanges/RoutedMessage.js"
 import type { HostClient } from "../../access/internal/HostClient.js"
 import { decideMessage, type PassedMessage, passMessage, reachOf, routeTraced } from "./passMessage.js"
 import { checkLimit, limits } from "../../server/internal/limits.js"
@@ -73,6 +73,24 @@ export const learnToPublish = (client: HostClient, message: AmqpMessage, hasCopi
     }
   })
 
+/** Whether the route depends on a right to `amq.topic` that an outside service has not told. The router would leave that branch out. */
+const lacksRouteRights = (
+  { host, rights }: HostClient,
+  exchange: Exchange,
+  message: AmqpMessage,
+  hasHeaders: boolean
+): boolean => {
+  const moreKeys = hasHeaders && mayHaveCopies(message) ? new RoutedMessage(message, message.routingKey).copyKeys() : []
+  // The publish has checked its own key.
+  if (exchange.name === sharedExchange && moreKeys.length === 0) return false
+  let isLacking = false
+  void rights.learn?.((lacksAnswer) => {
+    host.router.allowedRoute(exchange, message, moreKeys, rights)
+    isLacking = lacksAnswer?.() === true
+  })
+  return isLacking
+}
+
 const sourceAndGuardOf = (client: HostClient, exchange: Exchange, message: AmqpMessage) => {
   const { connection, host } = client
   const { clientId, context, opened, username: user } = connection
@@ -128,6 +146,10 @@ export const give = (
 ): number => {
   if (trace !== undefined) return giveTraced(client, exchange, message, trace, publisher, tag)
   if (exchange.name !== "" || !message.routingKey.startsWith(replyAddress)) {
+    if (client.rights.learn !== undefined && publisher !== undefined && lacksRouteRights(client, exchange, message, hasHeaders)) {
+      publisher.settled(tag, false)
+      return 1
+    }
     return client.host.router.publish(exchange, message, hasHeaders, publisher, tag, client.rights)
   }
   // At most once.

@@ -38,6 +38,7 @@ export class ClientQuestions {
   private readonly neededByUse = new NeededByUse(bytesMax)
   /** Set while `learn` runs. */
   private missing: Map<Needed, Question> | undefined
+  private missCount = 0
   private backgroundCount = 0
 
   constructor(
@@ -62,11 +63,11 @@ export class ClientQuestions {
     return verdict
   }
 
-  learn(check: () => void): Promise<boolean> | undefined {
-    const [outer, missing] = [this.missing, new Map<Needed, Question>()]
+  learn(check: (lacksAnswer: () => boolean) => void): Promise<boolean> | undefined {
+    const [outer, missing, countBefore] = [this.missing, new Map<Needed, Question>(), this.missCount]
     this.missing = missing
     try {
-      check()
+      check(() => this.missCount > countBefore)
     } finally {
       this.missing = outer
     }
@@ -88,6 +89,7 @@ export class ClientQuestions {
   }
 
   private miss(needed: Needed, question: Question): void {
+    this.missCount++
     if (this.rights.options.nowMs() - needed.failedAtMs < failurePauseMs) return
     if (this.missing !== undefined) this.missing.set(needed, question)
     else if (question.asking === undefined && this.backgroundCount < askersMax) {

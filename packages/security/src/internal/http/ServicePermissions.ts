@@ -55,7 +55,7 @@ export class ServicePermissions implements Permissions {
     return (this.viewsByQos[qos] ??= new ServicePermissions(this.decisions, qos))
   }
 
-  learn(check: () => void): Promise<boolean> | undefined {
+  learn(check: (lacksAnswer: () => boolean) => void): Promise<boolean> | undefined {
     return this.decisions.questions.learn(check)
   }
 
