@@ -21,8 +21,10 @@ export const handOver = (
 ): Pick<EmbeddedBroker, "handle" | "handleUpgrade"> => {
   /** A broker that admits everybody serves only this machine, as its own listeners do. */
   const admits = (stream: Duplex, below: Duplex): boolean => {
-    const { remoteAddress } = below as Socket
-    if (authenticate !== undefined || remoteAddress === undefined || isLoopback(clientAddress(remoteAddress))) return true
+    const { localAddress, remoteAddress } = below as Socket
+    // A TCP socket that its client has reset has no remote address, but its input can still be read.
+    const isLocal = remoteAddress === undefined ? localAddress === undefined : isLoopback(clientAddress(remoteAddress))
+    if (authenticate !== undefined || isLocal) return true
     reporter.warnOnce("to serve clients of other machines, pass the option authenticate")
     stream.on("error", () => {}).destroy()
     return false
