@@ -10,6 +10,7 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { decompressBatch, unpackedBytesMax } from "@effectmq/storage/DecompressBatch"
+import { compressBatch } from "@effectmq/storage/topics/TopicCompression"
 import { describe, expect, it } from "vitest"
 
 const load = createRequire(import.meta.url)
@@ -65,5 +66,25 @@ describe("a batch compressed with", () => {
     expect(() => decompressBatch(packed(plain, number, records.subarray(0, records.length / 2)))).toThrow(
       expect.objectContaining({ name: "BytesError" })
     )
+  })
+})
+
+describe("a batch that the broker compresses", () => {
+  const stored = (valueBytes: number) => {
+    const builder = new RecordBatchBuilder()
+    builder.append(0, "key", Buffer.alloc(valueBytes))
+    const plain = builder.finish()
+    return { plain, batch: compressBatch(plain, { codec: "lz4", level: undefined }) }
+  }
+
+  it("is read as it was built", () => {
+    const { batch, plain } = stored(1024 * 1024)
+    expect(batch.length).toBeLessThan(plain.length)
+    expect(Buffer.compare(decompressBatch(batch), plain)).toBe(0)
+  })
+
+  it("stays plain if it is too large to be decompressed", () => {
+    const { batch, plain } = stored(unpackedBytesMax + 1)
+    expect(batch.length).toBe(plain.length)
   })
 })

@@ -5,6 +5,7 @@ import type { TopicConfig } from "@effectmq/schemas/metadata/Topic"
 import { batchHeaderSizeBytes, type Compression } from "@effectmq/schemas/record/RecordBatch"
 import { codecOf } from "../batches/internal/Codecs.js"
 import { withPackedRecords } from "../batches/internal/withPackedRecords.js"
+import { unpackedBytesMax } from "../DecompressBatch.js"
 
 export interface TopicCompression {
   readonly codec: Compression
@@ -36,6 +37,8 @@ export const compressionOf = ({ settings }: Pick<TopicConfig, "settings">): Topi
 
 /** Fewer bytes of records do not pay for the frame of a codec. */
 const packedBytesMin = 128
+/** A larger batch stays plain, so its engine refuses it. Compressed, it could be stored although no reader may decompress it. */
+const packedBytesMax = unpackedBytesMax / 4
 /** A higher level, or any but the lowest for a larger batch, would hold up the event loop for tens of milliseconds. */
 const inlineLevelMax = 6
 const inlineBytesMax = 256 * 1024
@@ -49,7 +52,8 @@ export const compressBatch = <Batch extends Uint8Array>(
   compression: TopicCompression | undefined
 ): Batch | Buffer => {
   const recordBytes = batch.length - batchHeaderSizeBytes
-  if (compression === undefined || compression.codec === "none" || recordBytes < packedBytesMin) return batch
+  if (compression === undefined || compression.codec === "none") return batch
+  if (recordBytes < packedBytesMin || recordBytes > packedBytesMax) return batch
   const { codec, level } = compression
   const isLarge = recordBytes > inlineBytesMax
   const isDefault = level === undefined || (codec === "gzip" && level < 0)
