@@ -12,6 +12,7 @@ import { isFull } from "../support/Full.js"
 import { freePort } from "../support/BrokerProcess.js"
 import { hasTool, Tool } from "../support/Tool.js"
 import { checkBesideEffect4 } from "./checkBesideEffect4.js"
+import { bundlerPackages, checkBundlers } from "./checkBundlers.js"
 import { checkLauncher } from "./checkLauncher.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
 import { checkNotices } from "./checkNotices.js"
@@ -78,6 +79,11 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     await project.install(tarball("effectmq"))
     expect(await project.serves()).toBe("hello")
     await checkBesideEffect4(project)
+  })
+
+  it.runIf(isFull)("the embedded broker runs as CommonJS, and after esbuild and webpack", async () => {
+    await project.install(tarball("effectmq"), ...bundlerPackages)
+    await checkBundlers(project)
   })
 
   it.runIf(isFull)("the libraries ask for Effect 3 under pnpm too", async () => {

@@ -2,10 +2,12 @@ import { expect, it } from "@effect/vitest"
 import { ShardGroups } from "@effectmq/cluster/ShardGroups"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import type { AppendCallback } from "@effectmq/storage/Shard"
 import { RemoteShard } from "@effectmq/topics/RemoteShard"
 import { allLocal, TopicPartitions } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
-import { makeBatchForwarder } from "../src/internal/BatchForwarder.js"
+import * as TestClock from "effect/TestClock"
+import { BatchForwarder, makeBatchForwarder } from "../src/internal/BatchForwarder.js"
 
 it.scopedLive("a batch with acks=0 gets the longer wait for its leader until the shard group goes offline", () =>
   Effect.gen(function* () {
@@ -30,5 +32,30 @@ it.scopedLive("a batch with acks=0 gets the longer wait for its leader until the
     expect(waitsLonger?.()).toBe(true)
     isOffline = true
     expect(waitsLonger?.()).toBe(false)
+  })
+)
+
+it.effect("a node has finished forwarding when the batches that it had are stored, even if later ones are not", () =>
+  Effect.gen(function* () {
+    const pending: Array<AppendCallback> = []
+    const forwarder = new BatchForwarder(
+      () => ({ append: (_batch, done) => pending.push(done) }),
+      () => true
+    )
+    const forward = () => {
+      const builder = new RecordBatchBuilder()
+      builder.append(1, "key", Buffer.from("value"))
+      forwarder.forward({ topicId: 1 } as Topic, 0, Buffer.from(builder.finish()), () => {})
+    }
+    forward()
+    yield* forwarder.finish([{ topicId: 1, index: 1 }])
+    const finishing = yield* Effect.fork(forwarder.finish([{ topicId: 1, index: 0 }]))
+    yield* TestClock.adjust("1 second")
+    expect(finishing.unsafePoll()).toBeNull()
+    forward()
+    pending[0]?.(undefined, 0)
+    yield* TestClock.adjust("1 second")
+    yield* finishing.await
+    expect(forwarder.pendingCount).toBe(1)
   })
 )
