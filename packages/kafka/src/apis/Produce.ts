@@ -437,19 +437,19 @@ const placeOf = ({ topicId }: Topic, index: number): string => `${topicId}/${ind
 const topicOf = ({ name, topicId }: TopicData, { client, version }: Call): Topic | undefined =>
   version >= 13 ? client.topics.byUuid(topicId) : client.topics.get(name)
 
-/** The partitions of the request that this node leads: all of them, or those that nobody has used since the start. */
-const ledPartitions = (request: Request, call: Call, which: "all" | "closed"): ReadonlyArray<readonly [Topic, number]> => {
-  const led: Array<readonly [Topic, number]> = []
+/** The partitions of the request that exist: all of them, or those that this node leads and nobody has used since the start. */
+const partitionsOf = (request: Request, call: Call, which: "all" | "closed"): ReadonlyArray<readonly [Topic, number]> => {
+  const found: Array<readonly [Topic, number]> = []
   for (const data of request.topicData) {
     const topic = topicOf(data, call)
     if (topic === undefined) continue
     for (const { index } of data.partitionData) {
       if (index < 0 || index >= topic.partitions) continue
       if (which === "closed" && call.client.topics.opened(topic.name, index) !== undefined) continue
-      if (call.client.topics.leads(topic, index)) led.push([topic, index])
+      if (which === "all" || call.client.topics.leads(topic, index)) found.push([topic, index])
     }
   }
-  return led
+  return found
 }
 
 const delaying = Effect.flatMap(Broker, ({ nodeId, options }) => makeHoldDelayed(options, nodeId))
@@ -477,8 +477,8 @@ export const produce = api(
       }
       return (request, call) => {
         call.session.droppedRequests = request.acks === acksNone ? dropped : undefined
-        const closed = ledPartitions(request, call, "closed")
-        const forwarded = request.acks === acksNone ? barrier?.(call.session, ledPartitions(request, call, "all")) : undefined
+        const closed = partitionsOf(request, call, "closed")
+        const forwarded = request.acks === acksNone ? barrier?.(call.session, partitionsOf(request, call, "all")) : undefined
         if (closed.length === 0 && forwarded === undefined) return begin(request, call)
         const unopenable = new Set<string>()
         const open = (topic: Topic, index: number) =>

@@ -1,10 +1,10 @@
 /**
  * Keeps the order of a producer with acks=0 that changes over from a partition's former leader to the new one. The first request of a
- * connection to a partition that has moved waits until the other nodes have stored the batches that they were forwarding.
+ * connection in each leader epoch of a partition waits until the other nodes have stored the batches that they were forwarding.
  */
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
-import { canServe } from "@effectmq/metadata/core/Groups"
-import { leaderEpochOf } from "@effectmq/metadata/core/Placement"
+import { canServe, ownerNodeOf } from "@effectmq/metadata/core/Groups"
+import { leaderEpochOf, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
@@ -21,7 +21,7 @@ import type { BatchForwarder } from "./BatchForwarder.js"
 /** A node that does not answer within this time is not waited for. */
 const waitMsMax = 10_000
 
-/** Returns undefined if the request need not wait. The partitions are those of the request that this node leads. */
+/** Returns undefined if the request need not wait. */
 export type ForwardBarrier = (
   session: Session,
   partitions: ReadonlyArray<readonly [Topic, number]>
@@ -59,8 +59,10 @@ export const makeForwardBarrier = Effect.fnUntraced(function* (forwarder: BatchF
   /** For each connection: the leader epoch in which it last wrote to a partition. */
   const epochsBySession = new WeakMap<Session, WeakMap<Topic, Map<number, number>>>()
   const isFirstWrite = (session: Session, topic: Topic, index: number): boolean => {
-    const epoch = leaderEpochOf(metadata.image(), topic, index)
-    if (epoch === 0) return false
+    const image = metadata.image()
+    // Producers learn of a new leader from the metadata, which is before it has opened the partition.
+    if (ownerNodeOf(image, ownerOf(image, topic, index))?.nodeId !== transport.nodeId) return false
+    const epoch = leaderEpochOf(image, topic, index)
     const epochsByTopic = epochsBySession.get(session) ?? new WeakMap<Topic, Map<number, number>>()
     const epochByIndex = epochsByTopic.get(topic) ?? new Map<number, number>()
     if (epochByIndex.get(index) === epoch) return false
@@ -68,8 +70,8 @@ export const makeForwardBarrier = Effect.fnUntraced(function* (forwarder: BatchF
     return true
   }
 
-  const barrier: ForwardBarrier = (session, led) => {
-    const partitions = led.flatMap(([topic, index]) =>
+  const barrier: ForwardBarrier = (session, written) => {
+    const partitions = written.flatMap(([topic, index]) =>
       isFirstWrite(session, topic, index) ? [{ topicId: topic.topicId, index }] : []
     )
     if (partitions.length === 0) return undefined
