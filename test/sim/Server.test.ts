@@ -59,6 +59,10 @@ it("consumers get the same promises on one node, on three, and through planned m
   for (const name of happenings) expect(sum(name), name).toBeGreaterThan(0)
 })
 
+it.runIf(isFull)("a node that stops beside a drained one hands its sessions over", { timeout: 900_000 }, async () => {
+  await expectSeedsToPass("consumers", 1, 3026)
+})
+
 it.runIf(isFull)("a group that moves on at once still receives the messages for its queues", { timeout: 900_000 }, async () => {
   for (const seed of [1068, 1140]) await expectSeedsToPass("planned", 1, seed)
 })

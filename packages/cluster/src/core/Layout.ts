@@ -150,9 +150,9 @@ export class Layout {
     ])
   }
 
-  /** The changes that begin a new epoch under this primary. Without a live broker the owner stays. */
-  passedTo(group: ShardGroup, primary: number): Partial<ShardGroup> {
-    return nextEpoch(group, primary, this.ownersFor(group, primary)[0] ?? group.owner)
+  /** The changes that begin a new epoch under this primary. A node that is `stopping` is not chosen. Without a live broker the owner stays. */
+  passedTo(group: ShardGroup, primary: number, stopping?: number): Partial<ShardGroup> {
+    return nextEpoch(group, primary, this.ownersFor(group, primary).find((nodeId) => nodeId !== stopping) ?? group.owner)
   }
 
   /** The group with this preferred owner, which is also to be its primary if it is to store the group. */

@@ -230,7 +230,8 @@ export class Tenure {
   }
 
   private passedTo(group: ShardGroup, primary: number): Partial<ShardGroup> {
-    return new Layout(this.host.metadata.image()).passedTo(group, primary)
+    const { host } = this
+    return new Layout(host.metadata.image()).passedTo(group, primary, host.isStopping() ? host.nodeId : undefined)
   }
 
   /** Returns whether the tenure goes on. */
