@@ -91,6 +91,15 @@ it("waits for the operator after each restore that the records do not show, and 
   for (const site of [source, target]) expect(await site.configs("changed")).not.toHaveProperty([configName])
 })
 
+/** A rule that wrote only topics of its own site would not take over from the source's rule. */
+const rule = {
+  sql: 'SELECT offset FROM "$topics/orders"',
+  actions: [
+    { to: "topic", topic: "copies" },
+    { to: "mqtt", topic: "copied" }
+  ]
+}
+
 /** `prepare` makes what the backup of the source holds. */
 const sitesWithBackup = async (prepare: (source: Broker) => Promise<void>) => {
   const [source, target] = await Promise.all([Broker.start(), Broker.start()])
@@ -119,7 +128,6 @@ it("a job skips no record of a restored source that has not reported it since", 
     await source.produce("orders", 0, ["x".repeat(200_000)])
   })
   const mirror = { brokers: [source.address], topics: ["orders"], groups: [] }
-  const rule = { sql: 'SELECT offset FROM "$topics/orders"', actions: [{ to: "topic", topic: "copies" }] }
   await target.createTopic("copies")
   await target.admin("PUT", "mirrors/site", { ...mirror, bytesPerSecondMax: 1024 })
   await caughtUp(source, target, "orders")
@@ -143,7 +151,6 @@ it("a third site's job skips no record that the second site has written after it
   onTestFinished(async () => void (await Promise.all(sites.map((site) => site.remove()))))
   const [first, second, third] = sites
   const mirrorOf = (source: Broker) => ({ brokers: [source.address], topics: ["orders"], groups: [] })
-  const rule = { sql: 'SELECT offset FROM "$topics/orders"', actions: [{ to: "topic", topic: "copies" }] }
   for (const site of sites) await site.createTopic("copies")
   await first.createTopic("orders")
   // This record uses up the rate for minutes, so the rule's position gets ahead of the copy.
@@ -169,7 +176,6 @@ it("a third site's job skips no record that the second site has written after it
 })
 
 it("a job skips no copied record that a restore has replaced at the source", { timeout: 90_000 }, async () => {
-  const rule = { sql: 'SELECT offset FROM "$topics/orders"', actions: [{ to: "topic", topic: "copies" }] }
   const { restore, source, target } = await sitesWithBackup(async (source) => {
     for (const topic of ["copies", "orders"]) await source.createTopic(topic)
     await source.admin("PUT", "rules/copy", { ...rule, isPaused: true })
