@@ -80,7 +80,14 @@ describe("a mirror's target", { timeout: 120_000 }, () => {
 
     // As a source, the cluster reports the positions that its rules on MQTT filters have on all nodes.
     await nodes[0].admin("PUT", "topics/readings", { partitions: 6, mqttFilter: "plant/#" })
-    const rule = { sql: 'SELECT topic FROM "plant/#"', actions: [{ to: "topic", topic: "alerts" }] }
+    // A rule that wrote only the unmirrored topic would not wait.
+    const rule = {
+      sql: 'SELECT topic FROM "plant/#"',
+      actions: [
+        { to: "topic", topic: "alerts" },
+        { to: "mqtt", topic: "pagers" }
+      ]
+    }
     for (const site of [nodes[0], source]) await site.admin("PUT", "rules/alert", rule)
     await source.admin("PUT", "mirrors/back", { brokers: [nodes[0].address], topics: ["readings"] })
     await source.shows("back", /"partitions":6,"unknownPartitions":0/)

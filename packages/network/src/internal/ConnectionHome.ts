@@ -154,7 +154,8 @@ export class ConnectionHome {
   /** Makes the connection and its protocol's handler. Nothing may be received before this returns. */
   accept(carrier: Carrier, socket: unknown, peer: PeerAddress, certificate: PeerCertificate | undefined): StreamConnection {
     const connection = new StreamConnection(carrier, socket, this, peer, certificate)
-    if (this.connections.size === 0 && this.memoryBudgets.length > 0) processMemory.consumers.add(this)
+    // A simulated node has no budget. If it were listed, it would stay in memory after it is killed.
+    if (Number.isFinite(processMemory.limitBytes) && this.memoryBudgets.length > 0) processMemory.consumers.add(this)
     this.connections.add(connection)
     this.newestId = connection.id
     this.deadlines.watch(connection)
