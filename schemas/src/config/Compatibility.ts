@@ -188,11 +188,6 @@ const changesByName = {
     description:
       "Kafka's broker configs broker.rack, log.retention.ms and log.roll.ms are null unless they are set. The defaults are then shown as log.retention.hours and log.roll.hours."
   },
-  "waiting-jobs": {
-    level: 10,
-    description:
-      "A rule or connector stops reading the topics of a mirror from before 0.9.0 while the source has the same job. It takes over after a switch."
-  },
   "own-topic-rules": {
     level: 11,
     description:

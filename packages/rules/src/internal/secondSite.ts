@@ -9,7 +9,7 @@ import { clusterHas } from "@effectmq/schemas/Features"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { activeMirrorOf, holdsJobs, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
+import { activeMirrorOf, holdsAllJobs, holdsJobs, mirrorStateOf } from "@effectmq/metadata/MirroredTopics"
 import { clusterMirrors, mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
 import { compatibilityLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { choosesTopic } from "@effectmq/schemas/metadata/MirrorPatterns"
@@ -35,7 +35,7 @@ export interface Handover extends JobPosition {
  * so the rule neither waits nor takes over.
  */
 export const writesOnlyOwnTopics = (image: Image, input: Topic, { actions = [], deadLetterTopic }: Identity): boolean => {
-  if (actions.length === 0 || (hasChange(image, "waiting-jobs") && !hasChange(image, "own-topic-rules"))) return false
+  if (actions.length === 0 || (holdsAllJobs(image) && !hasChange(image, "own-topic-rules"))) return false
   const { tenant } = input
   const isCopied = (name: string) => {
     const topic = topicOf(image, tenant, name)
