@@ -229,6 +229,6 @@ export const nodeMutants: ReadonlyArray<Mutant> = [
       )
     })),
     saidOf: /retainedOncePerSubscribe/,
-    from: 21
+    from: 16
   }
 ]
