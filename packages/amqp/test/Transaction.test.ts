@@ -23,6 +23,7 @@ const make = (answer: (publisher: Publisher) => void = (publisher) => publisher.
     id: 1,
     unacked,
     lastDeliveryTag: 0,
+    rights: {},
     host: { router: { publish } },
     connection: {
       budget: { charge: () => true, memory: { give: () => {} } },
