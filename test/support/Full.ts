@@ -71,6 +71,7 @@ export const extended = [
   "test/clients/logins/",
   "test/clients/mqttjs.test.ts",
   "test/clients/rocketmq/admin.test.ts",
+  "test/clients/rocketmq/moves.test.ts",
   "test/clients/rocketmq/remoting.test.ts",
   "test/clients/rules.test.ts",
   "test/clients/typed/network.test.ts",

@@ -80,6 +80,11 @@ export class Claims<Holder, Message extends Claim<Holder>> {
     return this.timed.filter((_, at) => (this.dueMsOfTimed[at] as number) <= nowMs)
   }
 
+  /** The messages that are held for a limited time, each with the end of that time. */
+  *deadlines(): Generator<readonly [Message, number]> {
+    for (const [at, message] of this.timed.entries()) yield [message, this.dueMsOfTimed[at] as number]
+  }
+
   /** What these holders have for a limited time. */
   heldBy(holders: ReadonlySet<Holder | undefined>): ReadonlyArray<Message> {
     return this.timed.filter(({ holder }) => holders.has(holder))

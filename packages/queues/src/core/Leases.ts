@@ -62,13 +62,19 @@ export class Leases {
   private readonly returned = new Returned<Outstanding>(({ offset }) => offset)
   private readonly recordsByOffset = new Map<number, Outstanding>()
 
+  /** `leasesByOffset` has the unsettled records that stay with their holders. */
   constructor(
     { end, runs }: LeasesState,
-    public limits: LeaseLimits
+    public limits: LeaseLimits,
+    leasesByOffset?: ReadonlyMap<number, Lease>
   ) {
     this.ledger = new OffsetLedger(runs[0]?.from ?? end)
     for (const { deliveryCount, from, to } of runs) {
-      for (let offset = from; offset < to; offset++) this.returned.push(this.enter(offset, deliveryCount))
+      for (let offset = from; offset < to; offset++) {
+        const [record, lease] = [this.enter(offset, deliveryCount), leasesByOffset?.get(offset)]
+        if (lease === undefined) this.returned.push(record)
+        else this.claims.give(record, lease.holder, lease.dueMs)
+      }
     }
     this.ledger.settle(this.ledger.end, end)
   }
@@ -147,6 +153,10 @@ export class Leases {
 
   get leasedCount(): number {
     return this.claims.heldCount
+  }
+
+  leasesByOffset(): Map<number, Lease> {
+    return new Map(Array.from(this.claims.deadlines(), ([{ holder = "", offset }, dueMs]) => [offset, { holder, dueMs }]))
   }
 
   /** Whether the record is leased, and this is the delivery with that number. */

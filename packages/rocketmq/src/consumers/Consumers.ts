@@ -4,9 +4,8 @@
  *
  * Consumer groups and held records share the slots of Kafka's groups, and so are placed, replicated and moved as those are.
  */
-import type { Ownership } from "@effectmq/cluster/Ownership"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
-import { register } from "@effectmq/cluster/ShardGroups"
+import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
 import { generalGroupsOf } from "@effectmq/metadata/core/Groups"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { consumerShardGroupOf, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
@@ -33,6 +32,7 @@ import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { admitCall, type SlotCall } from "../internal/admitCall.js"
+import { LeaseHandover } from "../internal/LeaseHandover.js"
 import { type Calls, type ConsumerPorts, type ConsumerRules, refused, unavailable } from "./ConsumerPorts.js"
 import { Coordinator, type GroupCall } from "./Coordinator.js"
 import { Cursors } from "./Cursors.js"
@@ -64,12 +64,13 @@ const repeats = Schedule.intersect(Schedule.spaced(100), Schedule.recurs(25))
 
 type NodeParts = Omit<ConsumerPorts, "ownership" | "run">
 
-const activate = (parts: NodeParts, ownership: Ownership) =>
+const activate = (parts: NodeParts, { handover, ownership }: ActiveGroup) =>
   Effect.gen(function* () {
     const engines = yield* ShardEngines
     const ports: ConsumerPorts = { ...parts, ownership, run: yield* FiberSet.makeRuntime<never>() }
     const engine = engines.engine(engines.all.some(({ name }) => name === "file") ? "file" : "memory")
     const homesByTenant = new Map<string, ConsumerHome>()
+    const leases = yield* LeaseHandover.make(handover)
     const opening = inTurns(1)
     const retirement = yield* makeTenantRetirement({
       metadata: parts.metadata,
@@ -92,6 +93,7 @@ const activate = (parts: NodeParts, ownership: Ownership) =>
         const cursors = yield* Cursors.open(yield* shardOf(cursorsTopic), () => ports.rules.offsetsMax?.())
         const coordinator = new Coordinator(tenant, cursors, ports)
         const held = yield* retirement.scoped(tenant, HeldRecords.open(tenant, yield* shardOf(heldTopic), ports))
+        yield* leases.restore(tenant, coordinator)
         const home = { tenant, coordinator, held }
         homesByTenant.set(tenant, home)
         return home
@@ -110,6 +112,7 @@ const activate = (parts: NodeParts, ownership: Ownership) =>
     const sweep = Effect.suspend(() => Effect.forEach([...homesByTenant.values()], ({ coordinator }) => coordinator.sweep))
     const left = yield* Deferred.make<never, ConsumerRefused>()
     yield* Effect.addFinalizer(() => Effect.zipRight(maintain, Deferred.fail(left, refused("elsewhere", "the group has moved"))))
+    yield* Effect.addFinalizer(() => leases.save(Array.from(homesByTenant.values(), ({ coordinator }) => coordinator)))
     yield* Effect.forkScoped(maintain.pipe(repeatEvery(1000)))
     yield* Effect.forkScoped(Effect.zipRight(openStored, sweep.pipe(repeatEvery(10_000))))
     const open = (tenant: string) => {
@@ -125,7 +128,7 @@ const serve = (parts: NodeParts) =>
   Effect.gen(function* () {
     const { metadata } = parts
     const reads = yield* partitionReads
-    const local = yield* register(({ ownership }) => activate(parts, ownership))
+    const local = yield* register((group) => activate(parts, group))
     const hostOf = (shardGroupId: number | undefined) => {
       const host = sharesPartitions(metadata.image()) ? local.get(shardGroupId) : local.all()[0]
       return host === undefined ? Effect.fail(refused("elsewhere", "the shard group is not available")) : Effect.succeed(host)

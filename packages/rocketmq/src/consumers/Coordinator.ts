@@ -4,7 +4,9 @@
  * Members are not stored. Each node reports those that are connected to it again and again, and a report that is not repeated ends.
  */
 import { type Image, topicWithId } from "@effectmq/metadata/core/Image"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { CallOf, ConsumerRefused, Member } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
 import * as Effect from "effect/Effect"
 import { type Calls, type ConsumerPorts, refused } from "./ConsumerPorts.js"
 import { type Cursor, type CursorPlace, type Cursors, moveCursor, stateOf } from "./Cursors.js"
@@ -28,6 +30,9 @@ const uptimeMs = () => performance.now()
 export class Coordinator implements Calls<GroupCall> {
   private readonly reportsByGroup = new Map<string, Map<number, NodeReport>>()
   private readonly readersByGroup = new Map<string, Map<number, SharedReader>>()
+  /** The holders of the leases that came with a move. Those that no node has reported by `carriedUntilMs` have left. */
+  private readonly carriedHoldersByGroup = new Map<string, Set<string>>()
+  private carriedUntilMs = 0
   private quietUntilMs = 0
 
   constructor(
@@ -108,8 +113,38 @@ export class Coordinator implements Calls<GroupCall> {
     for (const [group, reports] of this.reportsByGroup) {
       for (const [nodeId, { atMs }] of reports) if (uptimeMs() - atMs > reportMsMax) this.replaceReport(group, nodeId, [])
     }
+    if (uptimeMs() > this.carriedUntilMs) this.releaseCarriedHolders()
     this.cursors.flush()
     this.logRefusals()
+  }
+
+  /** Yields the leases of all groups for the shard group's next owner. */
+  *leave(): Generator<CarriedLeases> {
+    for (const readers of this.readersByGroup.values()) for (const reader of readers.values()) yield* reader.leave()
+  }
+
+  continueLeases(carried: CarriedLeases): void {
+    const { group, leases, life, topic: name, topicId } = carried
+    const topic = topicWithId(this.ports.metadata.image(), this.tenant, name, topicId)
+    if (topic === undefined) return
+    this.readerIn(topic, group, life).continueLeases(carried)
+    const holders = this.carriedHoldersByGroup.get(group) ?? new Set<string>()
+    // The leases of simple consumers have no holder, and end only by time.
+    for (const [, holder] of leases) if (holder !== "") holders.add(holder)
+    this.carriedHoldersByGroup.set(group, holders)
+    this.carriedUntilMs = uptimeMs() + reportMsMax
+  }
+
+  private releaseCarriedHolders(): void {
+    for (const [group, holders] of this.carriedHoldersByGroup) this.releaseAbsent(group, holders)
+    this.carriedHoldersByGroup.clear()
+  }
+
+  private releaseAbsent(group: string, clientIds: Iterable<string>): void {
+    const present = new Set(this.clientIdsOf(group))
+    for (const clientId of clientIds) {
+      if (!present.has(clientId)) for (const reader of this.readersByGroup.get(group)?.values() ?? []) reader.release(clientId)
+    }
   }
 
   /** Most commits get no answer, and a refused lock has no reason, so only the log can tell of the limit. */
@@ -157,11 +192,15 @@ export class Coordinator implements Calls<GroupCall> {
     if (topic === undefined) return Effect.fail(refused("elsewhere", `topic ${name} is not available`))
     // A reader goes with its cursors, so their limit is its limit too.
     if (this.cursors.findOrAdd({ group, topic: name, topicId, partition: 0 }) === undefined) return noRoom.forOffset
+    return Effect.succeed(this.readerIn(topic, group))
+  }
+
+  private readerIn(topic: Topic, group: string, life?: number): SharedReader {
     const readers = this.readersByGroup.get(group) ?? new Map<number, SharedReader>()
-    const reader = readers.get(topicId) ?? new SharedReader(topic, group, this.cursors, this.ports)
-    this.readersByGroup.set(group, readers.set(topicId, reader))
+    const reader = readers.get(topic.topicId) ?? new SharedReader(topic, group, this.cursors, this.ports, life)
+    this.readersByGroup.set(group, readers.set(topic.topicId, reader))
     reader.topic = topic
-    return Effect.succeed(reader)
+    return reader
   }
 
   private membersOf(group: string): ReadonlyArray<Member> {
@@ -179,9 +218,9 @@ export class Coordinator implements Calls<GroupCall> {
     else reports.delete(nodeId)
     if (reports.size > 0) this.reportsByGroup.set(group, reports)
     else this.reportsByGroup.delete(group)
-    const now = new Set(this.clientIdsOf(group))
-    for (const { clientId } of before) {
-      if (!now.has(clientId)) for (const reader of this.readersByGroup.get(group)?.values() ?? []) reader.release(clientId)
-    }
+    this.releaseAbsent(
+      group,
+      before.map(({ clientId }) => clientId)
+    )
   }
 }

@@ -4,15 +4,16 @@
  * Invariants
  * - Nothing is given out before the group's first offset is durable, and no record is confirmed as settled before that is.
  * - A record that is given up is settled only once its dead letter is stored.
- * - Leases end with this object: after a failover all that is not settled is given out again, with the deliveries that had failed.
+ * - Leases follow a planned move. After a failover all that is not settled is given out again, with the deliveries that had failed.
  */
 import { type DeliveredRun, Leases } from "@effectmq/queues/core/Leases"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { CallOf, ConsumerRefused, Receipt } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
 import * as Effect from "effect/Effect"
 import { noRoom } from "../internal/noRoom.js"
 import { systemTime } from "@effectmq/messaging/Time"
-import { type ConsumerPorts, endsOnly, placeOf, unavailable } from "./ConsumerPorts.js"
+import { type ConsumerPorts, endsOnly, placeOf, refused, unavailable } from "./ConsumerPorts.js"
 import { deadLetterIdOf } from "../internal/deadLetterIdOf.js"
 import { type Cursor, type Cursors, moveCursor } from "./Cursors.js"
 import { filterTurn, type LogRecord, packRecord, recordAt, visitRecords } from "@effectmq/topics/LogRecord"
@@ -40,24 +41,28 @@ const readBytesMax = 256 * 1024
 const watchMs = 10_000
 const againMs = 500
 const deadLetterMsMax = 30_000
+const moved = refused("elsewhere", "the group has moved")
 const uptimeMs = () => performance.now()
 
 export class SharedReader {
-  /** Tells its receipts from those of earlier readers. */
-  private readonly life = Math.floor(Math.random() * 2 ** 31)
   private readonly inTurn = inTurns(1)
   /** By partition, the offset at which there is nothing to read yet. */
   private readonly watched = new Map<number, number>()
   private readonly sleepers = new Set<() => void>()
   private wakeCount = 0
   private turn = 0
+  /** The records that have been leased for a `receive` that has not been answered yet. */
+  private unanswered: ReadonlyArray<Delivery> = []
+  private hasLeft = false
 
   constructor(
     /** Replaced when it changes. */
     public topic: Topic,
     private readonly group: string,
     private readonly cursors: Cursors,
-    private readonly ports: ConsumerPorts
+    private readonly ports: ConsumerPorts,
+    /** Tells its receipts from those of earlier readers, unless it continues their leases. */
+    private readonly life = Math.floor(Math.random() * 2 ** 31)
   ) {}
 
   receive(call: CallOf<"Receive">): Effect.Effect<ReadonlyArray<Delivery>, ConsumerRefused> {
@@ -67,6 +72,8 @@ export class SharedReader {
       for (;;) {
         const { wakeCount } = this
         const { deliveries, failure, hasMoved } = yield* this.inTurn(this.harvest(call, matches))
+        if (this.hasLeft) return yield* Effect.fail(moved)
+        if (this.unanswered === deliveries) this.unanswered = []
         if (deliveries.length > 0) return deliveries
         if (uptimeMs() >= untilMs) return failure === undefined ? deliveries : yield* Effect.fail(failure)
         if (hasMoved || wakeCount !== this.wakeCount)
@@ -78,6 +85,7 @@ export class SharedReader {
 
   settle({ leaseMs, outcome, receipts }: CallOf<"Settle">): Effect.Effect<ReadonlyArray<boolean>, ConsumerRefused> {
     return Effect.gen(this, function* () {
+      if (this.hasLeft) return yield* Effect.fail(moved)
       const changed = new Set<Cursor>()
       const results: Array<boolean> = []
       for (const { deliveryCount, life, offset, partition } of receipts) {
@@ -99,6 +107,30 @@ export class SharedReader {
   /** A member has left. */
   release(holder: string): void {
     for (const leases of this.allLeases()) if (leases.releaseAll(holder)) this.wake()
+  }
+
+  /** The shard group moves. Yields the leases of each partition for the next owner, and refuses calls from now on. */
+  *leave(): Generator<CarriedLeases> {
+    this.hasLeft = true
+    const { group, life, unanswered } = this
+    const { name: topic, partitions, tenant, topicId } = this.topic
+    for (let partition = 0; partition < partitions; partition++) {
+      const byOffset = this.cursors.find(this.placeOf(partition))?.leases?.leasesByOffset()
+      for (const { receipt } of unanswered) if (receipt.partition === partition) byOffset?.delete(receipt.offset)
+      if (byOffset === undefined || byOffset.size === 0) continue
+      const nowMs = uptimeMs()
+      const leases = Array.from(byOffset, ([offset, { dueMs, holder }]) => [offset, holder, Math.ceil(dueMs - nowMs)] as const)
+      yield { tenant, group, topic, topicId, partition, life, leases }
+    }
+  }
+
+  /** Continues the leases of the previous owner. The time of the move does not count, because nobody could settle a record then. */
+  continueLeases({ leases, partition }: CarriedLeases): void {
+    const cursor = this.cursors.find(this.placeOf(partition))
+    if (cursor === undefined || cursor.state.end < 0) return
+    const nowMs = uptimeMs()
+    const byOffset = new Map(leases.map(([offset, holder, leftMs]) => [offset, { holder, dueMs: nowMs + leftMs }]))
+    cursor.leases = new Leases(cursor.state, this.limits, byOffset)
   }
 
   private placeOf(partition: number) {
@@ -142,6 +174,8 @@ export class SharedReader {
     return Effect.gen(this, function* () {
       const mayFilterOn = filterTurn(call.filter)
       const harvest: Harvest = { deliveries: [], sizeBytes: 0, hasMoved: false, mayFilterOn, isOver: false, failure: undefined }
+      if (this.hasLeft) return harvest
+      this.unanswered = harvest.deliveries
       const { partitions } = this.topic
       const first = this.turn++
       for (let at = 0; at < partitions && !harvest.isOver; at++) {
@@ -179,7 +213,7 @@ export class SharedReader {
       if (from === undefined) this.ports.rules.onTooManyUnacknowledged?.(this.topic.tenant)
       if (from === undefined || this.watched.get(partition) === from || (isOrdered && leases.leasedCount > 0)) return
       const read = yield* this.ports.Read({ ...placeOf(this.topic, partition), from, bytesMax: readBytesMax, waitMs: 0 })
-      if (cursor.leases !== leases) return
+      if (cursor.leases !== leases || this.hasLeft) return
       if (from > read.endOffset) return void Object.assign(cursor, { state: leases.state(), leases: undefined })
       if (from >= read.startOffset && read.nextOffset === from) return this.watch(partition, from)
       leases.skip(0, read.startOffset)
