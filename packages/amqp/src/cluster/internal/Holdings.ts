@@ -79,7 +79,7 @@ const ask = (group: QueueLinks, nodes: NodeTransportService, node: NodeState, re
     return holding.is === "end"
   }
   const asked = askNode(group, nodes, node, { channel: holdingsChannel, request, schema: Holding, take })
-  return Effect.map(asked, (isComplete) => (isComplete ? mirrors : []))
+  return Effect.map(asked, (outcome) => (outcome === "answered" ? mirrors : []))
 }
 
 /** Returns the mirrors of the group's virtual hosts by tenant. `own` answers for this node. */

@@ -2,7 +2,7 @@
  * Sends one request from the new owner of a shard group to another node, and collects the messages of the answer.
  */
 import { canServe } from "@effectmq/metadata/core/Groups"
-import type { NodeTransportService } from "@effectmq/network/NodeTransport"
+import type { NodeTransportService, NodeUnreachable } from "@effectmq/network/NodeTransport"
 import { Wire } from "@effectmq/queues/Wire"
 import { type Feature, versionHas } from "@effectmq/schemas/Features"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
@@ -32,30 +32,33 @@ export const brokersWith = ({ metadata }: Asker, { nodeId: ownId }: NodeTranspor
   )
 }
 
-/** Succeeds with false if the answer is not complete, because the node is out of reach, is fenced, or is silent for too long. */
+/** A node is `absent` if it is fenced, is not running or does not serve the channel, and `unreachable` if it cannot be connected or is silent for too long. */
+export type Outcome = "answered" | "absent" | "unreachable"
+
 export const askNode = <Request, Answer>(
   { metadata, run, time }: Asker,
   nodes: NodeTransportService,
   { nodeId, rpcAddress: address = "" }: NodeState,
   { channel, request, schema, take }: Question<Request, Answer>
 ) =>
-  Effect.async<boolean>((resume) => {
+  Effect.async<Outcome>((resume) => {
     let wire: Wire<Request, Answer> | undefined
     let silenceMs = 0
     let isDone = false
-    const finish = (isComplete = false): void => {
-      if (!isDone) resume(Effect.succeed(isComplete))
+    const finish = (outcome: Outcome = "unreachable"): void => {
+      if (!isDone) resume(Effect.succeed(outcome))
       isDone = true
       wire?.close("the request has ended")
     }
     const check = (): void => {
       silenceMs += checkMs
-      if (silenceMs > silenceMsMax || !canServe(metadata.image(), nodeId)) finish()
+      if (!canServe(metadata.image(), nodeId)) finish("absent")
+      else if (silenceMs > silenceMsMax) finish()
       else if (!isDone) time.after(checkMs, check)
     }
     const control = (answer: Answer): void => {
       silenceMs = 0
-      if (take(answer)) finish(true)
+      if (take(answer)) finish("answered")
     }
     const accept = loggedStream(run, (stream) => {
       wire = new Wire(stream, time, { control, closed: () => finish() }, schema)
@@ -63,7 +66,9 @@ export const askNode = <Request, Answer>(
       else wire.control(request)
       return wire
     })
-    run(Effect.match(nodes.connect({ nodeId, address }, channel, accept), { onFailure: () => finish(), onSuccess: () => {} }))
+    const onFailure = ({ isRefused, lacksChannel }: NodeUnreachable) =>
+      finish(isRefused === true || lacksChannel === true ? "absent" : "unreachable")
+    run(Effect.match(nodes.connect({ nodeId, address }, channel, accept), { onFailure, onSuccess: () => {} }))
     check()
     return Effect.sync(() => finish())
   })

@@ -48,7 +48,9 @@ export const consumerNodes = (
           if (willResume) endpoints.push(endpointOfNode(node.nodeId))
           return true
         }
-        return askNode(parts, transport, node, { channel: consumersChannel, request, schema: ConsumersAnswer, take })
+        const asked = askNode(parts, transport, node, { channel: consumersChannel, request, schema: ConsumersAnswer, take })
+        // A running node that cannot be asked may have consumers, and finds the new owner by itself.
+        return Effect.map(asked, (outcome) => void (outcome === "unreachable" && endpoints.push(endpointOfNode(node.nodeId))))
       }
       const others = Effect.forEach(brokersWith(parts, transport, "lasting-consumers"), ask, { concurrency: "unbounded" })
       run(Effect.map(others, () => done(links.ownerChanged(request) ? [...endpoints, links.groupId] : endpoints)))
