@@ -3,6 +3,7 @@
  */
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { Message, type QoS } from "@effectmq/messaging/Message"
+import { StorageError } from "@effectmq/storage/StorageError"
 import type { RemoteMembers } from "../src/internal/shared/RemoteMembers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
@@ -108,4 +109,28 @@ it("a QoS 2 message that a member of a crashed node has received goes to no othe
   await cluster.start(2)
   await eventually(() => expect(dropped()).toEqual([0, 1]))
   expect(other.received).toEqual([])
+})
+
+it("a forwarded message that its node cannot log goes to a member all the same, and does not keep the subscription alive", async () => {
+  const receiver = member(2, true)
+  await cluster.routed(2)
+  const full = new StorageError({ reason: "full", message: "the disk is full" })
+  vi.spyOn(cluster.space(2).log, "append").mockImplementationOnce((_, publish) => publish.done(full))
+  // This is the transfer of a node that has not learned yet that the subscription is stored.
+  const remote = cluster.space(1).shared.remote as RemoteMembers
+  remote.transfer("g/jobs", messageOf("job"), { isStored: false, wantsRoom: false }, () => {})
+  await eventually(() => expect(receiver.received).toEqual(["job"]))
+  expect([groupOn(2)?.isDrained, dropped()]).toEqual([true, [0, 0]])
+})
+
+it("messages that are too large for a link are counted when their subscription ends", async () => {
+  vi.spyOn(cluster.space(1).shared.remote as RemoteMembers, "fits").mockImplementation(({ payload }) => payload.length < 6)
+  const first = await memberWithBacklog(["large 1", "large 2", "small"], 0)
+  const second = member(2, true)
+  await eventually(() => expect(second.received).toEqual(["small"]))
+  for (const { match, offset, source } of second.held.splice(0)) match.group?.settle(source, offset)
+  await eventually(() => expect(cluster.space(1).shared.isSettled).toBe(true))
+  leave(1, first)
+  leave(2, second)
+  await eventually(() => expect(dropped()).toEqual([2, 0]))
 })

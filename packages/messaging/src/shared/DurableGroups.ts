@@ -65,6 +65,14 @@ export class DurableGroups {
     return found === undefined ? "unknown" : "known"
   }
 
+  /** A session has come with a planned move, and has the message in flight at QoS 1. Returns false if the group will read it again. */
+  keepOutstanding(group: SharedGroup, source: number, offset: number): boolean {
+    const stored = this.space.groupStore.stored(group)
+    const isKnown = stored?.placesByKey.has(placeKey(source, offset)) === true && offset < (stored.positions[source] ?? 0)
+    if (isKnown) group.keepOutstanding(source, offset)
+    return isKnown
+  }
+
   /** All go on from before a restart. */
   restore(isBegun: (holder: Holder) => boolean): void {
     this.isRestored = true

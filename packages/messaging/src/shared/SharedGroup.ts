@@ -9,6 +9,7 @@
  * - QoS 0 messages, and all messages of a group that is not durable, are given to a connected member at once, or to the `overflow`.
  */
 import type { Message, QoS } from "../Message.js"
+import type { PendingPublish } from "../Publish.js"
 import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "../Subscriber.js"
 import type { GroupPlace, GroupSnapshot, Holder } from "../core/GroupRecords.js"
 import { OffsetLedger } from "@effectmq/queues/core/OffsetLedger"
@@ -55,11 +56,15 @@ export interface Overflow {
   readonly isShedding: boolean
   /** It is still finding out which messages it had transferred before a restart. */
   readonly isResolving: boolean
+  /** The logged messages that it cannot transfer, and that wait for a member here. */
+  readonly waitingCount: number
   /** It settles or releases the message later. */
   transfer(entry: LogEntry): void
   resolve(places: ReadonlyArray<GroupPlace>): void
   /** For a message that is in no log. Returns false if it is dropped. */
   passOn(message: Message): boolean
+  /** For a message that could not be logged. If the outcome is unknown, a restart may find it in the log. */
+  rescue(message: Message, isOutcomeUnknown: boolean): void
   /** The member was given a message beyond its capacity. */
   overfilled(member: Subscriber): void
   left(member: Subscriber): void
@@ -140,7 +145,8 @@ export class SharedGroup implements MessageGroup {
 
   /** The logged messages that wait for a member, as far as they have been counted. */
   get waitingCount(): number {
-    return this.returned.reduce((count, { length }) => count + length, this.feed?.waitingCount ?? 0)
+    const elsewhere = (this.feed?.waitingCount ?? 0) + (this.overflow?.waitingCount ?? 0)
+    return this.returned.reduce((count, { length }) => count + length, elsewhere)
   }
 
   get hasLoggedBacklog(): boolean {
@@ -204,6 +210,13 @@ export class SharedGroup implements MessageGroup {
   committed(entry: LogEntry): void {
     this.uncommittedCount--
     this.feed?.offer(entry, this)
+    this.overflow?.look()
+  }
+
+  /** A message that was counted in `uncommittedCount` is not in the log. `unrepeated` is given if nobody will send it again. */
+  notCommitted(unrepeated?: Pick<PendingPublish, "error" | "message">): void {
+    this.uncommittedCount--
+    if (unrepeated !== undefined) this.overflow?.rescue(unrepeated.message, unrepeated.error?.isOutcomeUnknown === true)
     this.overflow?.look()
   }
 
@@ -276,6 +289,11 @@ export class SharedGroup implements MessageGroup {
   claim(source: number, offset: number, holder: Holder): void {
     this.ledgers[source]?.hold(offset)
     this.begun[source]?.set(offset, holder)
+  }
+
+  /** A moved session holds the message in flight at QoS 1, so a crash would give it to another member. */
+  keepOutstanding(source: number, offset: number): void {
+    this.ledgers[source]?.hold(offset)
   }
 
   isClaimed(source: number, offset: number): boolean {

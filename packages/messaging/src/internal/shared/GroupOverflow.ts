@@ -47,6 +47,8 @@ export interface OverflowOwner {
   transferCount: number
   passOn(group: SharedGroup, message: Message): boolean
   shed(group: SharedGroup, message: Message): void
+  /** Counts a message that no member gets. */
+  drop(): void
   stallChanged(group: SharedGroup): void
   /** Removes a group that has no members, if it has nothing to pass on. */
   review(group: SharedGroup): void
@@ -83,6 +85,10 @@ export class GroupOverflow implements Overflow {
     return remote.canTransfer(this.key, this.need) ? transfersMax - this.transferCount : 0
   }
 
+  get waitingCount(): number {
+    return this.oversized.length
+  }
+
   private get need(): Need {
     return this.group.size === 0 ? needs.withoutMembers : needs.loggedBacklog
   }
@@ -91,6 +97,12 @@ export class GroupOverflow implements Overflow {
     if (!this.isShedding) return this.owner.passOn(this.group, message)
     this.owner.shed(this.group, message)
     return true
+  }
+
+  rescue(message: Message, isOutcomeUnknown: boolean): void {
+    // [MQTT-4.8.2-5]
+    if (message.qos === 2 && isOutcomeUnknown) this.owner.drop()
+    else this.owner.passOn(this.group, message)
   }
 
   transfer(entry: LogEntry): void {

@@ -245,7 +245,7 @@ export class SharedSubscriptions implements OverflowOwner {
     for (const { message, subscription } of waiting.values()) this.passOn(subscription, message)
   }
 
-  private drop(): false {
+  drop(): false {
     this.space.counters.sharedDropped++
     return false
   }
