@@ -3,7 +3,7 @@
  */
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { type Broker, isSpread, isStandIn, startBroker } from "./broker.js"
-import { RawClient, unique } from "./RawClient.js"
+import { type ConnectFields, RawClient, unique } from "./RawClient.js"
 
 const api = async (broker: Broker, method: string, path: string, body?: unknown) => {
   const response = await fetch(`http://127.0.0.1:${broker.adminPort}/api/v1${path}`, {
@@ -19,6 +19,19 @@ const connack = async (broker: Broker, version: 4 | 5, fields: { readonly userna
   const { reasonCode, returnCode } = await client.expectPacket("connack")
   client.destroy()
   return reasonCode ?? returnCode
+}
+
+/** A new user reaches the other nodes of a cluster within a second, so a login may have to be repeated there. */
+const logInAsNewUser = async (broker: Broker, fields: ConnectFields) => {
+  for (const untilMs = performance.now() + (isSpread ? 10_000 : 0); ; ) {
+    const client = await RawClient.open(broker.port, 4)
+    try {
+      return { client, connack: await client.connect(fields) }
+    } catch (error) {
+      client.destroy()
+      if (performance.now() >= untilMs) throw error
+    }
+  }
 }
 
 describe.skipIf(isStandIn)("tenants", () => {
@@ -79,7 +92,7 @@ describe.skipIf(isStandIn)("tenants", () => {
     await api(broker, "PUT", "/tenants/gone", {})
     await api(broker, "PUT", "/users/bob?tenant=gone", { password: "x" })
     const bob = { username: "gone:bob", password: "x", clientId: unique("c"), clean: false }
-    const client = await RawClient.connect(broker.port, 4, bob)
+    const { client } = await logInAsNewUser(broker, bob)
     await client.subscribe("a", 1)
     await client.publish("kept", "x", 1, { retain: true })
     await api(broker, "DELETE", "/users/bob?tenant=gone")
@@ -88,8 +101,8 @@ describe.skipIf(isStandIn)("tenants", () => {
     expect(await connack(broker, 5, bob)).toBe(0x87)
     await api(broker, "PUT", "/tenants/gone", {})
     await api(broker, "PUT", "/users/bob?tenant=gone", { password: "x" })
-    const again = await RawClient.open(broker.port, 4)
-    expect(await again.connect(bob)).toMatchObject({ sessionPresent: false })
+    const { client: again, connack: answer } = await logInAsNewUser(broker, bob)
+    expect(answer).toMatchObject({ sessionPresent: false })
     await again.subscribe("#")
     await again.expectNothing()
     again.destroy()
