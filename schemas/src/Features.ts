@@ -93,6 +93,8 @@ const versionByFeature = {
   "lasting-consumers": "0.10.0",
   /** A shard group gives a transferred message only to its shared subscription. */
   "shared-transfers": "0.10.0",
+  /** A connected MQTT session moves with its unacknowledged messages. */
+  "carried-deliveries": "0.10.0",
   /** A node answers `FinishForwarding` of `KafkaForwardRpcs`. */
   "forward-barrier": "0.10.0"
 } as const

@@ -20,7 +20,7 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
     beforeAll(async () => {
       certificates = makeCertificates()
       // Beside other suites, the busy nodes would lose their leader, and disconnect publishers for that reason. No planned move waits for these timeouts.
-      const settings = { "cluster.nodeTimeoutSeconds": 10, "cluster.electionTimeoutMs": 2000 }
+      const settings = { "cluster.nodeTimeoutSeconds": 10, "cluster.electionTimeoutMs": 2000, "mqtt.maxPacketSizeBytes": 2 ** 23 }
       cluster = await ClusterProcesses.start({ nodes: 3, settings, hasAllProtocols: true, tls: certificates })
     }, 120_000)
     afterAll(async () => {
@@ -142,7 +142,7 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       await expect.poll(queued).toEqual(queues.map(() => total))
     }, 240_000)
 
-    it("keep a partial packet, their aliases and their will, unless they do not acknowledge", async () => {
+    it("keep a partial packet, their aliases, their will and their unacknowledged messages, unless those are too large", async () => {
       const watcher = await connectAsync(urlOf(2))
       onTestFinished(() => watcher.endAsync(true))
       const seen: Array<string> = []
@@ -154,9 +154,22 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
         onTestFinished(() => client.endAsync(true))
         return client
       }
-      const [halfway, silent] = [await connect("halfway"), await connect("silent")]
+      const [halfway, silent, worker] = [await connect("halfway"), await connect("silent"), await connect("worker")]
+      let unhandledCount = 0
+      silent.on("packetreceive", ({ cmd }) => (unhandledCount += cmd === "publish" ? 1 : 0))
       silent.handleMessage = () => {}
-      await silent.subscribeAsync("a", { qos: 1 })
+      await silent.subscribeAsync("large", { qos: 1 })
+      await watcher.publishAsync("large", Buffer.alloc(5 * 2 ** 20), { qos: 1 })
+      const jobs: Array<string> = []
+      let finishJob = () => {}
+      worker.handleMessage = ({ payload }, finish) => {
+        jobs.push(String(payload))
+        finishJob = finish
+      }
+      await worker.subscribeAsync("$share/workers/jobs", { qos: 1 })
+      await watcher.publishAsync("jobs", "long", { qos: 1 })
+      await until(() => jobs.length + unhandledCount === 2, "both messages are in flight")
+      await watcher.subscribeAsync("$share/workers/jobs", { qos: 1 })
       await halfway.publishAsync("a", "first", { qos: 1, properties: { topicAlias: 1 } })
       // A PUBLISH with an empty topic and alias 1, without the last byte of its payload.
       halfway.stream.write(Buffer.from([0x30, 8, 0, 0, 3, 0x23, 0, 1, ...Buffer.from("o")]))
@@ -164,8 +177,12 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       await drain()
       await expect.poll(() => seen).toEqual(["a first", "gone silent"])
       await undrain()
+      // If the acknowledgement did not count, the job would go to the watcher when the worker leaves.
+      finishJob()
+      await worker.endAsync()
       halfway.stream.end("k")
       await expect.poll(() => seen).toEqual(["a first", "gone silent", "a ok", "gone halfway"])
+      expect(jobs).toEqual(["long"])
     }, 120_000)
   }
 )

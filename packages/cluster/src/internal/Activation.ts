@@ -164,7 +164,8 @@ export class Activation implements ActiveGroup, LinkOwner {
         clusterHas(host.metadata.image(), "handover") ? nextEpoch : undefined,
         host.isStopping(),
         until,
-        deadlineMs
+        deadlineMs,
+        (feature) => clusterHas(host.metadata.image(), feature)
       )
     })
   }

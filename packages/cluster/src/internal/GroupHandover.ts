@@ -3,6 +3,7 @@
  *
  * Invariant: records are used only if their end mark has arrived, and only after their shard is removed. So at most one activation uses them.
  */
+import type { Feature } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -78,11 +79,13 @@ export class GroupHandover implements Handover {
     nextEpoch: number | undefined,
     isNodeStopping: boolean,
     until: Departure["until"],
-    deadlineMs: number
+    deadlineMs: number,
+    nextOwnerHas: (feature: Feature) => boolean = () => false
   ): Effect.Effect<void> {
     const departure: Departure = {
       nextEpoch: this.engine === undefined ? undefined : nextEpoch,
       isNodeStopping,
+      nextOwnerHas,
       deadlineMs,
       until,
       save: (name, record) => this.save(name, record)

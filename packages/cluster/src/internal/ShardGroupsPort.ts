@@ -3,6 +3,7 @@
  */
 import type { NodeTransportService } from "@effectmq/network/NodeTransport"
 import type { ConnectionShare, GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
+import type { Feature } from "@effectmq/schemas/Features"
 import type { NodeAddress } from "@effectmq/schemas/metadata/Node"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
@@ -27,6 +28,8 @@ export interface Departure {
   /** The lowest epoch that the next activation can have. It is undefined if nothing can be handed over. */
   readonly nextEpoch: number | undefined
   readonly isNodeStopping: boolean
+  /** Whether every node that could be the next owner has the feature. */
+  nextOwnerHas?(feature: Feature): boolean
   /** No wait of a step may last beyond this value of `performance.now()`. It may be infinite. */
   readonly deadlineMs: number
   /** Waits for a condition. All waits of a departure share a few seconds, and end if the group is lost. */

@@ -138,7 +138,7 @@ export class Outbound implements SlicedWork {
     this.pumping = true
     this.pumpResends()
     this.pumpQueue()
-    this.pumpReplays()
+    if (this.replays !== undefined && this.hasRoom()) this.context.slices.run(this)
     histories?.pump()
     this.pumping = false
     if (this.feed !== undefined && this.capacity > 0) this.feed.pump()
@@ -162,11 +162,7 @@ export class Outbound implements SlicedWork {
     if (queue.size === 0) this.queue = undefined
   }
 
-  private pumpReplays(): void {
-    if (this.replays !== undefined && this.hasRoom()) this.context.slices.run(this)
-  }
-
-  /** Sends one retained message: what `pumpReplays` began, with others in turns. */
+  /** Sends one retained message. The replays of all clients take turns. */
   step(): boolean {
     const { replays } = this
     if (replays === undefined || !this.hasRoom()) return false
@@ -384,8 +380,11 @@ export class Outbound implements SlicedWork {
     this.window = window
     this.counted = 0
     for (const delivery of this.inOrder()) {
-      delivery.counted = false
-      if (delivery.state === "released") {
+      // Only a delivery that came with a planned move is still `sent`, and its connection goes on.
+      delivery.counted = delivery.state === "sent"
+      if (delivery.counted) {
+        this.counted++
+      } else if (delivery.state === "released") {
         output.pubrel(delivery.packetId)
       } else if (delivery.state === "releasing") {
         this.session.whenDurable(delivery)

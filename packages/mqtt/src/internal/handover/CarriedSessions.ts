@@ -4,8 +4,6 @@
  * A session that is not carried looks to that activation as after a crash: its will is published, and its connection is closed on arrival.
  */
 import type { Departure, Handover } from "@effectmq/cluster/ShardGroups"
-import type { Message } from "@effectmq/messaging/Message"
-import { appendMessage, readMessages } from "@effectmq/messaging/MessageRecord"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { CarriedSession } from "@effectmq/schemas/rpc/Handover"
@@ -18,13 +16,19 @@ import type { SessionContext } from "../../core/SessionPorts.js"
 import * as Records from "../../core/SessionRecords.js"
 import type { SessionRegistry } from "../../SessionRegistry.js"
 import { makeSession } from "../makeSession.js"
+import {
+  attachWithDeliveries,
+  carriedBytesOf,
+  carriedDeliveriesOf,
+  carriedMessageOf,
+  isCovered,
+  messageOf
+} from "./CarriedDeliveries.js"
 import { ParkedClient, type Parking } from "./ParkedClient.js"
 
 /** A record must fit into one batch, and all records into the engine `memory`. */
 const recordBytesMax = 12 * 1024 * 1024
 const waitingBytesMax = 64 * 1024 * 1024
-/** The size of a waiting message in its record, beyond its own. */
-const waitingOverheadBytes = 150
 
 const nameOf = (tenant: string): string => `mqtt/${tenant}`
 const textOf = (bytes: Buffer): string => bytes.toString("base64")
@@ -36,14 +40,14 @@ const cleanOf = (session: Session): CarriedSession["clean"] => ({
     text,
     textOf(Records.encodeSubscription(storedOf(text, kept)))
   ]),
-  progress: session.inboundCount === 0 ? undefined : textOf(Records.encodeProgress({ ...session.progress(), positions: [] }))
+  progress:
+    session.inboundCount === 0 && session.nextHandOut === 1
+      ? undefined
+      : textOf(Records.encodeProgress({ ...session.progress(), positions: [], inflight: [] }))
 })
 
-const encode = (
-  { receiveMaximum, session }: ParkedClient,
-  waiting: ReadonlyArray<Delivery>,
-  builder: RecordBatchBuilder
-): Buffer => {
+const encode = (parked: ParkedClient, waiting: ReadonlyArray<Delivery>, builder: RecordBatchBuilder): Buffer => {
+  const { receiveMaximum, session } = parked
   const carried: CarriedSession = {
     clientId: session.clientId,
     connection: session.connection,
@@ -51,10 +55,8 @@ const encode = (
     address: session.address,
     receiveMaximum,
     resting: [...session.subscriptions].flatMap(([text, { isResting }]) => (isResting ? [text] : [])),
-    waiting: waiting.map(({ group, message, qos, retain, subscriptionIds }) => {
-      appendMessage(builder, message as Message)
-      return { batch: textOf(builder.finish()), qos, retain, subscriptionIds, group: group && [group.name, group.filter] }
-    }),
+    waiting: waiting.map((delivery) => carriedMessageOf(delivery, builder)),
+    inflight: session.outbound.inflightCount === 0 ? undefined : carriedDeliveriesOf(parked, builder),
     clean: session.durable ? undefined : cleanOf(session)
   }
   return Buffer.from(JSON.stringify(carried))
@@ -69,14 +71,14 @@ export const saveParked = (parking: Parking, departure: Departure): Effect.Effec
     yield* visitInSteps("mqtt.carried-sessions", parking.clients, (parked) => {
       const { context, outbound } = parked.session
       const waiting = [...parked.waiting, ...outbound.takeFromQueue(({ source }) => source === notStored)]
-      const bytes = waiting.reduce((sum, { sizeBytes }) => sum + sizeBytes + waitingOverheadBytes, 0)
+      const bytes = carriedBytesOf(waiting)
       const record = bytes > Math.min(roomBytes, recordBytesMax) ? undefined : encode(parked, waiting, builder)
       if (record !== undefined && record.length <= recordBytesMax) {
         roomBytes -= bytes
         return departure.save(nameOf(context.space.tenant), record)
       }
       dropped.clients++
-      dropped.messages += waiting.length
+      dropped.messages += waiting.length + outbound.inflightCount
     })
     if (dropped.clients > 0)
       yield* Effect.annotateLogs(Effect.logWarning("disconnecting MQTT clients whose queues are too long to move"), dropped)
@@ -87,10 +89,11 @@ type DueWills = Pick<Map<string, unknown>, "delete">
 
 export type RestoreParked = (context: SessionContext<Session>, registry: SessionRegistry, wills: DueWills) => Effect.Effect<void>
 
-const sessionOf = ({ clean, clientId, connection }: CarriedSession, ...[context, registry, wills]: Parameters<RestoreParked>) => {
+const sessionOf = (carried: CarriedSession, ...[context, registry, wills]: Parameters<RestoreParked>) => {
+  const { clean, clientId, connection, inflight = [] } = carried
   const stored = registry.get(clientId)
   if (clean === undefined || stored !== undefined) {
-    const isCurrent = stored?.connection === connection && stored.disconnectedAtMs === 0 && stored.outbound.inflightCount === 0
+    const isCurrent = stored?.connection === connection && stored.disconnectedAtMs === 0 && isCovered(stored, inflight)
     return isCurrent ? stored : undefined
   }
   const header = Records.decodeHeader(bytesOf(clean.header))
@@ -118,8 +121,9 @@ export const restoreParked =
       session.address = carried.address
       registry.connect(session, parked, carried.connectedAtMs)
       for (const text of carried.resting) session.rest(text)
-      session.attach(parked, carried.receiveMaximum)
-      for (const { batch, group, qos, retain: retainAsPublished, subscriptionIds } of carried.waiting) {
+      attachWithDeliveries(parked, carried.inflight ?? [])
+      for (const waiting of carried.waiting) {
+        const { group, qos, retain: retainAsPublished, subscriptionIds } = waiting
         const match = {
           subscriber: session,
           qos,
@@ -129,6 +133,7 @@ export const restoreParked =
           since: [],
           group: group && context.space.group(group[1], group[0])
         }
-        readMessages(bytesOf(batch), undefined, (message) => session.outbound.deliver(message, match))
+        const message = messageOf(waiting)
+        if (message !== undefined) session.outbound.deliver(message, match)
       }
     })

@@ -23,6 +23,8 @@ export class ParkedClient implements SessionOutput {
   readonly accepted = true
   readonly isMoving = true
   readonly waiting: Array<Delivery> = []
+  /** The packet identifiers whose PUBREL waits for the connection. */
+  readonly releases = new Set<number>()
 
   constructor(
     readonly session: Session,
@@ -50,8 +52,8 @@ export class ParkedClient implements SessionOutput {
     return true
   }
 
-  pubrel(): void {
-    throw new Error("a parked session has a message in flight")
+  pubrel(packetId: number): void {
+    this.releases.add(packetId)
   }
 
   /** The connection reads the rates when it resumes. */

@@ -22,7 +22,7 @@ export const canMove = ({ inboundAliases, session }: ClientConnection): boolean 
   return characters <= charactersMax
 }
 
-/** The client must be connected, with nothing in flight. Returns the login with which its connection follows the session. */
+/** The client must be connected, and must have been sent all its messages in flight. Returns the login with which its connection follows the session. */
 export const park = (client: ClientConnection, parking: Parking, groupId: number, epoch: number): RelayedLogin => {
   const session = client.session as Session
   const { principal, tenant } = client.admission as Admission
@@ -101,6 +101,7 @@ export const resume = (
   Array.from(client.reviewRights())
   if (client.state !== "connected") return client
   session.outbound.output = client
+  for (const packetId of parked.releases) client.pubrel(packetId)
   for (const { message, retain, subscriptionIds } of waiting) {
     const isSent = client.publish(message as Message, 0, 0, false, retain, subscriptionIds)
     if (!isSent) drop(session.context, session, message, 0, "frame_too_large")

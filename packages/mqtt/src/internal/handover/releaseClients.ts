@@ -10,10 +10,14 @@ import { ClientConnection } from "../../core/ClientConnection.js"
 import type { ConnectionContext } from "../../core/ConnectionContext.js"
 import type { Delivery } from "../../core/Delivery.js"
 import type { TenantTable } from "../../TenantTable.js"
+import { canCarry, carriedBytesOf } from "./CarriedDeliveries.js"
 import { canMove, park } from "./moveConnection.js"
 import type { Parking } from "./ParkedClient.js"
 
-/** All clients of a group wait for those with messages in flight: until these have made no progress for the gap, or for the longer limit. */
+/**
+ * All clients of a group wait for those with messages in flight: until these have made no progress for the gap, or for the longer limit.
+ * The messages that are still in flight then move with their sessions.
+ */
 const acknowledgeGapMsMax = 750
 const acknowledgeMsMax = 4000
 /** How long another node may take to stop the input of the clients that it relays. */
@@ -22,6 +26,8 @@ const recallMsMax = 2000
 const msPerClient = 0.05
 /** How long a new client may wait for the write or the will that precedes its CONNACK. */
 const arrivalMsMax = 2000
+/** The messages in flight that move with one session, and with all sessions of a group. */
+const carriedBytesMax = { client: 4 * 1024 * 1024, group: 32 * 1024 * 1024 }
 const lookMs = 4
 
 export interface DepartingGroup {
@@ -46,8 +52,11 @@ export const lookUntil = (context: Pick<ConnectionContext, "after">, msMax: numb
     while (!(yield* look) && performance.now() < untilMs)
   })
 
-const isIdle = ({ exchange, isAnswered, session }: ClientConnection): boolean =>
-  isAnswered && exchange === undefined && session?.outbound.inflightCount === 0 && !session.outbound.replaying
+/** Whether the next step of every exchange with the client is the client's. */
+const canPark = ({ exchange, isAnswered, session }: ClientConnection): boolean =>
+  isAnswered && exchange === undefined && session?.outbound.replaying === false && session.outbound.inOrder().every(canCarry)
+
+const isIdle = (client: ClientConnection): boolean => client.session?.outbound.inflightCount === 0 && canPark(client)
 
 /** The next step of such a delivery is the broker's, so its client is not to blame for the time. */
 const waitsForStorage = ({ state }: Delivery): boolean => state === "gated" || state === "releasing"
@@ -94,7 +103,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
       const { connection } = client
       const wayBack = relay?.wayBack?.(connection)
       const separate = () => {
-        if (!isIdle(client) || client.admission?.tenant.isClosed?.() === true) return disconnect(client)
+        if (!canPark(client) || client.admission?.tenant.isClosed?.() === true) return disconnect(client)
         const login = park(client, parking, group.groupId, nextEpoch)
         client.handTo((unread) => {
           if (wayBack !== undefined) {
@@ -134,6 +143,13 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     // Each of the two waits leaves half of the remaining time to the steps after it.
     const limited = (msMax: number) => Math.min(msMax + extraMs, (departure.deadlineMs - performance.now()) / 2)
     yield* lookUntil(context, limited(acknowledgeMsMax), releaseIdle)
+    let roomBytes = departure.nextOwnerHas?.("carried-deliveries") === true ? carriedBytesMax.group : -1
+    yield* visitInSteps("mqtt.release-clients", busy, (client) => {
+      const bytes = carriedBytesOf(client.session?.outbound.inOrder() ?? [])
+      if (bytes > Math.min(roomBytes, carriedBytesMax.client) || !client.isMoving || !mayStay(client) || !canPark(client)) return
+      roomBytes -= bytes
+      release(client)
+    })
     const areBack = Effect.sync(() => {
       while (recalled.at(-1)?.state === "closing") recalled.pop()
       return recalled.length === 0

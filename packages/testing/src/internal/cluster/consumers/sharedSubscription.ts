@@ -26,6 +26,7 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
   const { random, world } = run
   const topic = `jobs-${qos}`
   const jobs = new Map<string, Job>()
+  const acknowledged: Array<string> = []
   const steadyMembers = new Set<string>()
 
   const take = (stay: Stay, label: string): Job => {
@@ -34,8 +35,8 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     const waitMs = Math.round(world.nowMs - message.sentMs)
     if (holder === undefined && waitMs > delayMsMax && run.scenario.operations === undefined)
       run.violation(`${label} of ${topic} waited ${waitMs} ms, although members were idle`)
-    // A node that stops may not have read the acknowledgement, and a move disconnects a member that has stalled.
-    const isKept = isDone ? holder?.isNodeUp() : holder?.isPresent() && run.scenario.operations === undefined
+    // A node that stops may not have read the acknowledgement.
+    const isKept = isDone ? holder?.isNodeUp() : holder?.isPresent()
     if (holder !== undefined && (qos === 2 || isKept))
       run.violation(`${label} of ${topic} went to ${holder.name}, and then to ${stay.name}`)
     if (holder !== undefined) run.count("shared messages that a member left to another")
@@ -44,56 +45,84 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     return job
   }
 
-  const join = async (stay: Stay, expirySeconds: number) => {
+  const join = async (stay: Stay, expirySeconds: number, filter = `$share/workers/${topic}`) => {
     const connection = await MqttConnection.open(stay.client, stay.name, {
       isClean: true,
       isKept: false,
       expirySeconds,
       receiveMaximum
     })
-    connection.subscribe([`$share/workers/${topic}`], qos)
+    connection.subscribe([filter], qos)
     return connection
   }
 
-  /** Handles at most one packet. Returns true if it was a message. */
-  const work = async (stay: Stay, connection: MqttConnection, isStalled: boolean): Promise<boolean> => {
+  /** Handles at most one packet. A stalled member puts the acknowledgement of a message into `held`, instead of sending it. */
+  const work = async (stay: Stay, connection: MqttConnection, held?: Array<() => void>): Promise<void> => {
     const packet = await connection.poll(250)
-    if (packet === undefined) return false
+    if (packet === undefined) return
     if (packet.code >= 0x80) throw new Disconnected(`packet ${packet.type} has the reason code ${packet.code}`)
     if (packet.type === packetTypes.suback) {
       if (stay.name.includes("steady")) steadyMembers.add(stay.client.name)
       stay.client.succeeded("joins of shared subscriptions")
     }
     if (packet.type === packetTypes.pubrel) connection.acknowledge(packetTypes.pubcomp, packet.id)
-    if (packet.type !== packetTypes.publish) return false
+    if (packet.type !== packetTypes.publish) return
     const job = take(stay, packet.payload)
-    if (isStalled) return true
-    connection.acknowledge(qos === 1 ? packetTypes.puback : packetTypes.pubrec, packet.id)
-    job.isDone = true
-    stay.client.succeeded("shared messages")
-    return true
+    const finish = () => {
+      connection.acknowledge(qos === 1 ? packetTypes.puback : packetTypes.pubrec, packet.id)
+      job.isDone = true
+      stay.client.succeeded("shared messages")
+    }
+    if (held === undefined) finish()
+    else held.push(finish)
   }
 
   for (const index of [0, 1]) {
     pinTo(run, `${topic}-steady${index}`, world.seed + index, async (stay) => {
       const connection = await join(stay, 0)
-      for (;;) await work(stay, connection, false)
+      for (;;) await work(stay, connection)
     })
     visit(run, `${topic}-visitor${index}`, async (stay) => {
       const connection = await join(stay, random.pick([0, 2, 300]))
-      for (const untilMs = world.nowMs + random.pick([100, 1500]); world.nowMs < untilMs; ) await work(stay, connection, false)
-      // It waits for a full window, because a message of QoS 2 that is on its way to it would be lost.
-      for (let held = 0; held < receiveMaximum; ) {
-        // A move disconnects a client that does not acknowledge its messages in flight.
-        const isGiven = await work(stay, connection, run.isWriting).catch((error) =>
-          held > 0 ? undefined : Promise.reject(error)
-        )
-        if (isGiven === undefined || (held > 0 && qos === 1 && !run.isWriting)) return
-        if (isGiven && run.isWriting) held++
+      for (const untilMs = world.nowMs + random.pick([100, 1500]); world.nowMs < untilMs; ) await work(stay, connection)
+      // It leaves only with a full window, because a message of QoS 2 that is on its way to it would be lost.
+      for (const held: Array<() => void> = []; ; ) {
+        while (held.length < receiveMaximum) {
+          await work(stay, connection, run.isWriting ? held : undefined)
+          if (held.length > 0 && qos === 1 && !run.isWriting) return
+        }
+        for (const untilMs = world.nowMs + random.pick([0, 400, stallMs]); world.nowMs < untilMs; )
+          await work(stay, connection, held)
+        if (held.length > receiveMaximum) run.violation(`${stay.name} holds ${held.length} messages`)
+        if (random.chance(0.6)) return
+        // Its session may have moved while it worked on these jobs.
+        for (const finish of held.splice(0)) finish()
+        run.count("long jobs of shared subscriptions")
       }
-      await world.sleep(random.pick([0, 400, stallMs]))
     })
   }
+
+  // A subscriber of its own acknowledges slowly. It gets each message once and in order, although its session moves.
+  visit(run, `${topic}-reader`, async (stay) => {
+    const connection = await join(stay, random.pick([0, 2]), topic)
+    const received = new Set<string>()
+    let last: number | undefined
+    for (const untilMs = world.nowMs + 20_000; world.nowMs < untilMs; ) {
+      const packet = await connection.poll(1000)
+      if (packet?.type === packetTypes.disconnect) throw new Disconnected(`DISCONNECT has the reason code ${packet.code}`)
+      if (packet?.type === packetTypes.pubrel) connection.acknowledge(packetTypes.pubcomp, packet.id)
+      if (packet?.type !== packetTypes.publish) continue
+      if (received.has(packet.payload)) run.violation(`${stay.name} got ${packet.payload} twice`)
+      received.add(packet.payload)
+      const index = acknowledged.indexOf(packet.payload)
+      if (index >= 0 && last !== undefined && !acknowledged.slice(last, index).every((label) => received.has(label)))
+        run.violation(`${stay.name} missed a message before ${packet.payload}`)
+      if (index >= 0) last = index
+      if (random.chance(0.1)) await world.sleep(2000)
+      connection.acknowledge(qos === 1 ? packetTypes.puback : packetTypes.pubrec, packet.id)
+      stay.client.succeeded("messages for slow subscribers")
+    }
+  })
 
   visit(run, `${topic}-publisher`, async ({ client, name }) => {
     const connection = await MqttConnection.open(client, name, { isClean: true, isKept: false })
@@ -103,6 +132,7 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
       jobs.set(message.label, { message, holder: undefined, isDone: false })
       await connection.publishAndWait(++id, topic, message.label, { qos })
       message.isAcknowledged = true
+      acknowledged.push(message.label)
       client.succeeded("publishes to shared subscriptions")
     }
   })
