@@ -4,11 +4,11 @@
 import { expect, it } from "vitest"
 import { operationCosts } from "./OperationCosts.js"
 
-it("six nodes write at most 1.6 times the bytes of three for a connect, a session's message and a retained publish", async () => {
+it("six nodes write at most 1.5 times the bytes of three for a connect, a session's message and a retained publish", async () => {
   const three = await operationCosts(3, 360)
   const six = await operationCosts(6, 360)
   for (const name of ["connect", "persistentConnect", "sessionMessage", "retainedPublish"] as const) {
     expect(three[name].bytes, name).toBeGreaterThan(20)
-    expect(six[name].bytes, name).toBeLessThanOrEqual(1.6 * three[name].bytes)
+    expect(six[name].bytes, name).toBeLessThanOrEqual(1.5 * three[name].bytes)
   }
 })

@@ -21,7 +21,7 @@ export type OperationCosts = Readonly<
 >
 
 /** Operations are so far apart that few of them share a frame or a write, which would hide their cost in a small cluster. */
-const gapMs = 3
+const gapMs = 6.5
 /** Replicas apply an entry, and take their checkpoint, within this time. */
 const settleMs = 2_500
 /** Every count takes this long. The periodic traffic of an idle cluster repeats after it. */
