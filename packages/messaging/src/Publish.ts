@@ -44,8 +44,8 @@ export interface Acknowledger {
   refused?(token: number, reason: string, isOverLimit?: boolean): void
   /** Told before the failure of a QoS 2 publish that some places have stored. A retry with the same origin skips those places. */
   storedInPart?(token: number): void
-  /** The message came from another shard group that keeps no copy, so nobody sends it again if it cannot be stored. */
-  readonly hasNoRetry?: boolean
+  /** The message came from another shard group, which may not send it again if it cannot be stored. */
+  readonly mayLackRetry?: boolean
   /** Asked for a message that was held back: whether another message of its publisher has failed meanwhile, and will be sent again. */
   wouldOvertake?(token: number): boolean
 }
@@ -113,7 +113,8 @@ export class PendingPublish implements LogEntry {
     // The entry may be kept for long, its publisher need not.
     this.acknowledger = undefined
     if (this.fed !== undefined && this.offset < 0)
-      for (const group of this.fed) group.notCommitted(acknowledger?.hasNoRetry === true ? this : undefined)
+      for (const group of this.fed)
+        group.notCommitted(acknowledger?.mayLackRetry === true && this.error !== undefined ? this : undefined)
     if (this.error !== undefined && this.onFailed?.() === true) acknowledger?.storedInPart?.(this.token)
     this.onFailed = undefined
     acknowledger?.acknowledged(this.token, this.error, this.matched, this.source, this.offset)

@@ -213,7 +213,7 @@ export class SharedGroup implements MessageGroup {
     this.overflow?.look()
   }
 
-  /** A message that was counted in `uncommittedCount` is not in the log. `unrepeated` is given if nobody will send it again. */
+  /** A message that was counted in `uncommittedCount` is not in the log. `unrepeated` is given if it may not be sent again. */
   notCommitted(unrepeated?: Pick<PendingPublish, "error" | "message">): void {
     this.uncommittedCount--
     if (unrepeated !== undefined) this.overflow?.rescue(unrepeated.message, unrepeated.error?.isOutcomeUnknown === true)

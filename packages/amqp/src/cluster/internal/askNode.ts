@@ -12,6 +12,7 @@ import { loggedStream } from "./loggedStream.js"
 import type { QueueLinksParts } from "./QueueLinks.js"
 
 const silenceMsMax = 5000
+const patienceMs = 10_000
 const checkMs = 100
 
 type Asker = Pick<QueueLinksParts, "metadata" | "run" | "time">
@@ -32,7 +33,10 @@ export const brokersWith = ({ metadata }: Asker, { nodeId: ownId }: NodeTranspor
   )
 }
 
-/** A node is `absent` if it is fenced, is not running or does not serve the channel, and `unreachable` if it cannot be connected or is silent for too long. */
+/**
+ * A node is `absent` if it is fenced, is not running or does not serve the channel. It is `unreachable` if it cannot be connected for
+ * another reason, or is silent for too long.
+ */
 export type Outcome = "answered" | "absent" | "unreachable"
 
 export const askNode = <Request, Answer>(
@@ -71,4 +75,12 @@ export const askNode = <Request, Answer>(
     run(Effect.match(nodes.connect({ nodeId, address }, channel, accept), { onFailure, onSuccess: () => {} }))
     check()
     return Effect.sync(() => finish())
+  })
+
+/** Repeats the question to a running node that is unreachable, for as long as a queue waits for its consumers. */
+export const askPatiently = <Request, Answer>(...[asker, ...rest]: Parameters<typeof askNode<Request, Answer>>) =>
+  Effect.gen(function* () {
+    const untilMs = performance.now() + patienceMs
+    while ((yield* askNode(asker, ...rest)) === "unreachable" && performance.now() < untilMs)
+      yield* Effect.async<void>((resume) => Effect.sync(asker.time.after(checkMs, () => resume(Effect.void))))
   })

@@ -9,7 +9,7 @@ import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import { endpointOfNode, nodeOfEndpoint } from "@effectmq/schemas/rpc/GroupLink"
 import { ConsumersAnswer, ConsumersRequest, consumersChannel } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"
-import { askNode, brokersWith } from "./askNode.js"
+import { askPatiently, brokersWith } from "./askNode.js"
 import type { QueueLinks, QueueLinksParts } from "./QueueLinks.js"
 
 /** The links of this node's clients, and its transport to other nodes. */
@@ -48,9 +48,7 @@ export const consumerNodes = (
           if (willResume) endpoints.push(endpointOfNode(node.nodeId))
           return true
         }
-        const asked = askNode(parts, transport, node, { channel: consumersChannel, request, schema: ConsumersAnswer, take })
-        // A running node that cannot be asked may have consumers, and finds the new owner by itself.
-        return Effect.map(asked, (outcome) => void (outcome === "unreachable" && endpoints.push(endpointOfNode(node.nodeId))))
+        return askPatiently(parts, transport, node, { channel: consumersChannel, request, schema: ConsumersAnswer, take })
       }
       const others = Effect.forEach(brokersWith(parts, transport, "lasting-consumers"), ask, { concurrency: "unbounded" })
       run(Effect.map(others, () => done(links.ownerChanged(request) ? [...endpoints, links.groupId] : endpoints)))

@@ -58,8 +58,8 @@ class Numbers extends Watermark implements Acknowledger {
  * later ones. The other group learns of the failure first, and sends the message again from its log.
  */
 class LiveNumbers extends Numbers {
-  /** The other group sends again only the messages for subscriptions that it knew to be stored. */
-  readonly hasNoRetry = true
+  /** The other group sends again only QoS 1 messages for subscriptions that it knew to be stored. A member can get those twice. */
+  readonly mayLackRetry = true
   lastFailed = 0
 
   override acknowledged(number: number, error: StorageError | undefined): void {

@@ -120,6 +120,17 @@ export class SharedSubscriptions implements OverflowOwner {
     this.durable.restore(isBegun)
   }
 
+  /**
+   * The group of a message that a moved session has in flight, although the session may have unsubscribed. A message that is in no log
+   * needs only a group that passes it on.
+   */
+  groupOfCarried(subscription: SubscriptionName, isLogged: boolean): SharedGroup {
+    const known = this.space.routes.group(subscription.filter, subscription.name)
+    if (known !== undefined) return known
+    const unlisted = this.make(subscription)
+    return isLogged && this.space.groupStore.stored(unlisted) !== undefined ? this.createWithoutMembers(subscription) : unlisted
+  }
+
   /** The members of the subscription in other shard groups have changed. */
   changed(key: string): void {
     const { filter, name } = nameOfKey(key)
@@ -255,12 +266,17 @@ export class SharedSubscriptions implements OverflowOwner {
     return this.durable.isRestored && remote?.canStore === true && remote.isStored(groupKey(subscription))
   }
 
-  private create({ filter, name }: SubscriptionName): SharedGroup {
-    const { groupStore, log, routes, sharedStrategy } = this.space
+  private make({ filter, name }: SubscriptionName): SharedGroup {
+    const { groupStore, log, sharedStrategy } = this.space
     const group = new SharedGroup(name, filter, sharedStrategy, this.random, log, groupStore)
     group.overflow = new GroupOverflow(group, this)
+    return group
+  }
+
+  private create(subscription: SubscriptionName): SharedGroup {
+    const group = this.make(subscription)
     this.durable.add(group)
-    routes.addGroup(group)
+    this.space.routes.addGroup(group)
     return group
   }
 

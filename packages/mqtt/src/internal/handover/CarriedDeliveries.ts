@@ -16,6 +16,10 @@ const overheadBytes = 150
 export const carriedBytesOf = (deliveries: ReadonlyArray<Delivery>): number =>
   deliveries.reduce((sum, { sizeBytes }) => sum + sizeBytes + overheadBytes, 0)
 
+/** The size of a session's messages in flight and in its queue. */
+export const heldBytesOf = ({ outbound }: Session): number =>
+  carriedBytesOf(outbound.inOrder()) + (outbound.queue?.sizeBytes ?? 0) + overheadBytes * (outbound.queue?.size ?? 0)
+
 /** Whether the PUBLISH was sent on the present connection, or is no longer needed. */
 export const canCarry = ({ state }: Delivery): boolean => state === "sent" || state === "releasing" || state === "released"
 
@@ -48,8 +52,9 @@ export const isCovered = ({ outbound }: Session, carried: ReadonlyArray<CarriedD
 const deliveryOf = (session: Session, carried: CarriedDelivery): Delivery => {
   const { clientId, context, incarnation } = session
   const { handOut, offset, packetId, qos, retain, source, state, subscriptionIds } = carried
-  const { durable } = context.space.shared
-  const group = carried.group && context.space.group(carried.group[1], carried.group[0])
+  const { shared } = context.space
+  const { durable } = shared
+  const group = carried.group && shared.groupOfCarried({ name: carried.group[0], filter: carried.group[1] }, source >= 0)
   const isWithGroup =
     group === undefined ||
     source < 0 ||

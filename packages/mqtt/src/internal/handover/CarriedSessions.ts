@@ -78,7 +78,10 @@ export const saveParked = (parking: Parking, departure: Departure): Effect.Effec
         return departure.save(nameOf(context.space.tenant), record)
       }
       dropped.clients++
-      dropped.messages += waiting.length + outbound.inflightCount
+      for (const { group, source } of [...waiting, ...outbound.inOrder()]) {
+        dropped.messages++
+        if (group !== undefined && source === notStored) context.space.counters.sharedDropped++
+      }
     })
     if (dropped.clients > 0)
       yield* Effect.annotateLogs(Effect.logWarning("disconnecting MQTT clients whose queues are too long to move"), dropped)

@@ -10,7 +10,7 @@ import { ClientConnection } from "../../core/ClientConnection.js"
 import type { ConnectionContext } from "../../core/ConnectionContext.js"
 import type { Delivery } from "../../core/Delivery.js"
 import type { TenantTable } from "../../TenantTable.js"
-import { canCarry, carriedBytesOf } from "./CarriedDeliveries.js"
+import { canCarry, heldBytesOf } from "./CarriedDeliveries.js"
 import { canMove, park } from "./moveConnection.js"
 import type { Parking } from "./ParkedClient.js"
 
@@ -26,7 +26,7 @@ const recallMsMax = 2000
 const msPerClient = 0.05
 /** How long a new client may wait for the write or the will that precedes its CONNACK. */
 const arrivalMsMax = 2000
-/** The messages in flight that move with one session, and with all sessions of a group. */
+/** The messages that move with one such session, and with all of a group. A client that holds more gives them back as it is disconnected. */
 const carriedBytesMax = { client: 4 * 1024 * 1024, group: 32 * 1024 * 1024 }
 const lookMs = 4
 
@@ -145,7 +145,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     yield* lookUntil(context, limited(acknowledgeMsMax), releaseIdle)
     let roomBytes = departure.nextOwnerHas?.("carried-deliveries") === true ? carriedBytesMax.group : -1
     yield* visitInSteps("mqtt.release-clients", busy, (client) => {
-      const bytes = carriedBytesOf(client.session?.outbound.inOrder() ?? [])
+      const bytes = client.session === undefined ? 0 : heldBytesOf(client.session)
       if (bytes > Math.min(roomBytes, carriedBytesMax.client) || !client.isMoving || !mayStay(client) || !canPark(client)) return
       roomBytes -= bytes
       release(client)

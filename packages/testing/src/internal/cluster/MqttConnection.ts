@@ -109,6 +109,10 @@ export class MqttConnection {
     )
   }
 
+  unsubscribe(filter: string): void {
+    this.send(0xa2, int16(1), noProperties, text16(filter))
+  }
+
   publish(id: number, topic: string, payload: string, { qos = 1, isRetained = false, isAgain = false }): void {
     this.send(
       0x30 | (isAgain ? 8 : 0) | (qos << 1) | Number(isRetained),

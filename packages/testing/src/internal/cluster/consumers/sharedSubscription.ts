@@ -25,6 +25,7 @@ interface Job {
 export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
   const { random, world } = run
   const topic = `jobs-${qos}`
+  const sharedFilter = `$share/workers/${topic}`
   const jobs = new Map<string, Job>()
   const acknowledged: Array<string> = []
   const steadyMembers = new Set<string>()
@@ -45,7 +46,7 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     return job
   }
 
-  const join = async (stay: Stay, expirySeconds: number, filter = `$share/workers/${topic}`) => {
+  const join = async (stay: Stay, expirySeconds: number, filter = sharedFilter) => {
     const connection = await MqttConnection.open(stay.client, stay.name, {
       isClean: true,
       isKept: false,
@@ -91,13 +92,16 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
           await work(stay, connection, run.isWriting ? held : undefined)
           if (held.length > 0 && qos === 1 && !run.isWriting) return
         }
+        const isLeaving = random.chance(0.3)
+        if (isLeaving) connection.unsubscribe(sharedFilter)
         for (const untilMs = world.nowMs + random.pick([0, 400, stallMs]); world.nowMs < untilMs; )
           await work(stay, connection, held)
         if (held.length > receiveMaximum) run.violation(`${stay.name} holds ${held.length} messages`)
-        if (random.chance(0.6)) return
+        if (random.chance(0.5)) return
         // Its session may have moved while it worked on these jobs.
         for (const finish of held.splice(0)) finish()
         run.count("long jobs of shared subscriptions")
+        if (isLeaving) return
       }
     })
   }
@@ -109,7 +113,6 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     let last: number | undefined
     for (const untilMs = world.nowMs + 20_000; world.nowMs < untilMs; ) {
       const packet = await connection.poll(1000)
-      if (packet?.type === packetTypes.disconnect) throw new Disconnected(`DISCONNECT has the reason code ${packet.code}`)
       if (packet?.type === packetTypes.pubrel) connection.acknowledge(packetTypes.pubcomp, packet.id)
       if (packet?.type !== packetTypes.publish) continue
       if (received.has(packet.payload)) run.violation(`${stay.name} got ${packet.payload} twice`)
