@@ -6,11 +6,12 @@
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
 import { createRequire } from "node:module"
-import { dirname, join, posix, relative, sep } from "node:path"
+import { dirname, join, relative, sep } from "node:path"
 import { commonOptions, importedOnDemandOnlyModules } from "./bundle.mjs"
 import { root } from "./dependencies.mjs"
 import { checkedEntries, checkOf, entryPointOf } from "./effectCheck.mjs"
 import { libraries } from "./manifests.mjs"
+import { fileOf, movedPaths } from "./releasedPaths.mjs"
 
 const require = createRequire(import.meta.url)
 
@@ -31,28 +32,6 @@ const pathFrom = (file, target) => withSlashes(relative(dirname(file), target)).
 const foldersByName = () =>
   new Map(libraries().map((folder) => [require(join(root, folder, "package.json")).name.slice("@effectmq/".length), folder]))
 
-/** The old paths of modules that have moved: each is an entry in the exports map of its package, and `target` is the module that it names. */
-const movedModules = () =>
-  [...foldersByName()].flatMap(([name, folder]) =>
-    Object.entries(require(join(root, folder, "package.json")).exports)
-      .filter(([path, entry]) => entry !== null && !path.includes("*"))
-      .map(([path, entry]) => {
-        const file = (entry.default ?? entry).replace(/\.js$/, "")
-        return {
-          name: posix.join(name, path),
-          target: posix.join(name, file.replace("./dist/", "")),
-          compiled: join(root, folder, file)
-        }
-      })
-  )
-
-/** Writes a file at each old path that re-exports the module. */
-const forwardMovedModules = (folder, ending) => {
-  for (const { name, target } of movedModules()) {
-    write(join(folder, name + ending), `export * from "${pathFrom(name, target)}.js"\n`)
-  }
-}
-
 /** Names such as `server/Presets`, with the compiled file without its ending. It reads `src`, because `dist` keeps deleted files. */
 const sourceModules = () =>
   [...foldersByName()].flatMap(([name, folder]) =>
@@ -63,10 +42,22 @@ const sourceModules = () =>
       .map((module) => ({ name: `${name}/${module}`, compiled: join(root, folder, "dist", module) }))
   )
 
-/** Those, and the files in `moved/` that stand for modules which are now in another package. */
+/**
+ * The modules that the package has. An old path that leads to the whole of one public module is an alias, which needs only a file of one line.
+ * All other paths are entries of the bundle, which list the chunks that they need.
+ */
 const publicModules = () => {
-  const targets = movedModules().map(({ compiled, target }) => ({ name: target, compiled }))
-  return [...new Map([...sourceModules(), ...targets].map((module) => [module.name, module])).values()]
+  const [entries, aliases] = [sourceModules(), []]
+  const sourceNames = new Set(entries.map(({ name }) => name))
+  for (const [name, [{ names, target }, ...more]] of movedPaths()) {
+    if (sourceNames.has(target) && names === undefined && more.length === 0) aliases.push({ name, target })
+    else entries.push({ name, compiled: join(root, fileOf(name, "dist", "")) })
+  }
+  return { entries, aliases }
+}
+
+const writeAliases = (folder, aliases, ending) => {
+  for (const { name, target } of aliases) write(join(folder, name + ending), `export * from "${pathFrom(name, target)}.js"\n`)
 }
 
 const wasmSqlite = "@effect/wa-sqlite/dist/wa-sqlite"
@@ -103,7 +94,7 @@ const preambleOf = (file, dist) =>
 /** Writes `dist/lib`, and returns the files that it bundled or copied. */
 export const bundleLibraries = async (dist) => {
   const common = commonOptions()
-  const modules = publicModules()
+  const { aliases, entries: modules } = publicModules()
   const { metafile, outputFiles } = await require("esbuild").build({
     ...common,
     entryPoints: [...modules.map(entryPointOf), checkWorker],
@@ -122,7 +113,7 @@ export const bundleLibraries = async (dist) => {
     const preamble = /\b(bundleUrl|bundleFolder|require)\b/.test(text) ? preambleOf(path, dist) : ""
     write(path, check + preamble + text)
   }
-  forwardMovedModules(join(dist, "lib"), ".js")
+  writeAliases(join(dist, "lib"), aliases, ".js")
   const loader = require.resolve(`${wasmSqlite}.mjs`)
   for (const name of ["wa-sqlite.mjs", "wa-sqlite.wasm"]) cpSync(join(dirname(loader), name), join(dist, "bundle", name))
   return [...Object.keys(metafile.inputs), loader]
@@ -138,14 +129,12 @@ const copiedTypes = /^(@effect\/(?:rpc|sql|experimental))\/(.+)$/
 export const copyDeclarations = (dist) => {
   const folders = foldersByName()
   const targetOf = (name) => join(dist, "types", `${name}.d.ts`)
-  const sourcesByTarget = new Map(publicModules().map(({ compiled, name }) => [targetOf(name), `${compiled}.d.ts`]))
-  const movedByName = new Map(movedModules().map((module) => [module.name, module]))
+  const { aliases, entries } = publicModules()
+  const sourcesByTarget = new Map(entries.map(({ compiled, name }) => [targetOf(name), `${compiled}.d.ts`]))
   const locate = (specifier, source, target) => {
     const beside = (file) => join(dirname(file), specifier.replace(/\.js$/, ".d.ts"))
     if (specifier.startsWith(".")) return [beside(source), beside(target)]
     const [, library, module] = /^@effectmq\/([^/]+)\/(.+)$/.exec(specifier) ?? []
-    const moved = movedByName.get(`${library}/${module}`)
-    if (moved !== undefined) return [`${moved.compiled}.d.ts`, targetOf(moved.target)]
     if (folders.has(library))
       return [join(root, folders.get(library), "dist", `${module}.d.ts`), targetOf(`${library}/${module}`)]
     if (specifier === "jose") return [join(root, "node_modules", "jose", "dist", "types", "index.d.ts"), targetOf("jose/index")]
@@ -165,6 +154,6 @@ export const copyDeclarations = (dist) => {
     )
     write(target, text.replace(/^\/\/# sourceMappingURL=.*$/m, ""))
   }
-  forwardMovedModules(join(dist, "types"), ".d.ts")
+  writeAliases(join(dist, "types"), aliases, ".d.ts")
   return [...sourcesByTarget.values()]
 }

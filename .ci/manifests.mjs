@@ -1,9 +1,12 @@
 /**
- * Writes into the package.json of every library what it needs to be installed from outside: its built files, and `effect` as a peer, so that
- * a project has one copy of it. `npm run tidy` says when one lacks it; `node .ci/manifests.mjs` mends that, then run npm install.
+ * Writes into the package.json of every library what it needs to be installed from outside: its exports map, its built files, and `effect` as
+ * a peer, so that a project has one copy of it. `npm run tidy` reports a manifest that differs, and `node .ci/manifests.mjs` corrects it.
+ *
+ * The exports map shuts every folder named `internal`, except for the modules in it that another of our packages imports. The package
+ * `effectmq` has no path with `internal` in it, so such a module is shared without being published.
  */
-import { existsSync, readFileSync, writeFileSync } from "node:fs"
-import { dirname, join } from "node:path"
+import { readdirSync, readFileSync, writeFileSync } from "node:fs"
+import { dirname, join, posix, sep } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { shippedWorkspaces } from "./machineCode.mjs"
@@ -18,18 +21,54 @@ export const libraries = () =>
     return name.startsWith("@effectmq/") && exports !== undefined
   })
 
+const sourcesIn = (folder) =>
+  readdirSync(join(root, folder), { recursive: true })
+    .map((file) => file.replaceAll(sep, "/"))
+    .filter((file) => /\.tsx?$/.test(file))
+
+let sharedInternals
+
+/** The specifiers by which the shipped code of one package imports internal modules of another. */
+const findSharedInternals = () => {
+  const files = shippedWorkspaces()
+    .map((folder) => `${folder}/${folder === "services/dashboard" ? "page" : "src"}`)
+    .flatMap((folder) => sourcesIn(folder).map((file) => join(root, folder, file)))
+  const pattern = /(?<=from "|import\(")@effectmq\/[\w/]*\binternal\/[\w/]+(?=")/g
+  return [...new Set(files.flatMap((file) => readFileSync(file, "utf8").match(pattern) ?? []))].sort()
+}
+
+const entryOf = (module) => [
+  `./${module}`,
+  { source: `./src/${module}.ts`, types: `./dist/${module}.d.ts`, default: `./dist/${module}.js` }
+]
+
+const exportsOf = (folder, name) => {
+  sharedInternals ??= findSharedInternals()
+  const internalFolders = sourcesIn(`${folder}/src`).flatMap((file) => /^(?:.*?\/)??internal\//.exec(file) ?? [])
+  return Object.fromEntries([
+    ...["internal/", ...internalFolders.sort()].map((internal) => [`./${internal}*`, null]),
+    ...sharedInternals.filter((path) => path.startsWith(`${name}/`)).map((path) => entryOf(path.slice(name.length + 1))),
+    entryOf("*")
+  ])
+}
+
+const prepackOf = (folder) => {
+  const scripts = ["releasedPaths.mjs", ...(folder === "packages/admin" ? ["dashboard.mjs"] : [])]
+  return ["tsc -b", ...scripts.map((script) => `node ${posix.relative(folder, ".ci")}/${script}`)].join(" && ")
+}
+
 /** What stands in a library's package.json, and what should. */
 export const manifestOf = (folder) => {
   const found = read(folder)
   const { private: _private, files: _files, scripts: _scripts, dependencies = {}, peerDependencies = {}, ...rest } = found
-  const { exports, devDependencies, ...head } = rest
+  const { exports: _exports, devDependencies, ...head } = rest
   const { effect, ...others } = dependencies
   const peers = { ...peerDependencies, ...(effect === undefined ? {} : { effect: `^${effect}` }) }
   const wanted = {
     ...head,
-    exports,
-    files: ["dist", "src", "!dist/.tsbuildinfo", ...(existsSync(join(root, folder, "moved")) ? ["moved"] : [])],
-    scripts: { prepack: folder === "packages/admin" ? "tsc -b && node ../../.ci/dashboard.mjs" : "tsc -b" },
+    exports: exportsOf(folder, found.name),
+    files: ["dist", "src", "!dist/.tsbuildinfo"],
+    scripts: { prepack: prepackOf(folder) },
     ...(Object.keys(others).length > 0 ? { dependencies: others } : {}),
     ...(Object.keys(peers).length > 0 ? { peerDependencies: peers } : {}),
     ...(devDependencies === undefined ? {} : { devDependencies })
@@ -39,6 +78,9 @@ export const manifestOf = (folder) => {
 
 if (process.argv[1] === fileURLToPath(import.meta.url)) {
   for (const folder of libraries()) {
-    writeFileSync(join(root, folder, "package.json"), `${JSON.stringify(manifestOf(folder).wanted, null, 2)}\n`)
+    const { wanted } = manifestOf(folder)
+    // The formatter keeps a short list on one line.
+    const text = JSON.stringify(wanted, null, 2).replace(/\[[^\]]*\]/g, (list) => `["${JSON.parse(list).join('", "')}"]`)
+    writeFileSync(join(root, folder, "package.json"), `${text}\n`)
   }
 }

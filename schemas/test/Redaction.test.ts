@@ -3,7 +3,7 @@ import { inspect } from "node:util"
 import * as Either from "effect/Either"
 import { expect, it } from "vitest"
 import { resolve, type SettingsInput } from "../src/config/Settings.js"
-import { redactText } from "../src/Redaction.js"
+import { redactText } from "../src/internal/Redaction.js"
 
 const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" })
 const pem = String(privateKey.export({ type: "pkcs8", format: "pem" }))

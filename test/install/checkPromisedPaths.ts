@@ -7,6 +7,7 @@ import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { execPath } from "node:process"
 import { expect } from "vitest"
+import { movedPaths } from "../../.ci/releasedPaths.mjs"
 import { Tool } from "../support/Tool.js"
 import { compiler, type Project, root } from "./Project.js"
 
@@ -16,14 +17,6 @@ type Released = Readonly<Record<"values" | "types", Readonly<Record<string, stri
 type ExportsByPath = Map<string, { readonly values: Set<string>; readonly types: Set<string> }>
 
 const read = (...path: ReadonlyArray<string>) => readFileSync(join(root, ...path), "utf8")
-
-/** The old paths of modules that have moved are entries of their packages' exports maps. */
-const movedPaths = (): ReadonlyArray<string> =>
-  ["schemas", "services/server", ...readdirSync(join(root, "packages")).map((name) => `packages/${name}`)].flatMap((folder) => {
-    const { exports, name } = JSON.parse(read(folder, "package.json"))
-    const moved = Object.keys(exports).filter((path) => exports[path] !== null && !path.includes("*"))
-    return moved.map((path) => join(name.slice("@effectmq/".length), path))
-  })
 
 const promised = (): ExportsByPath => {
   const byPath: ExportsByPath = new Map()
@@ -44,7 +37,7 @@ const promised = (): ExportsByPath => {
       add(path, keyword === "type" || keyword === "interface" ? "types" : "values", [name])
     }
   }
-  for (const path of movedPaths()) add(path, "values", [])
+  for (const path of movedPaths().keys()) add(path, "values", [])
   return byPath
 }
 

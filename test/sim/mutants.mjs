@@ -423,7 +423,7 @@ export const mutants = {
   },
   "a Fetch names aborted ranges whose marker was compacted": {
     suite: "kafka",
-    path: "packages/kafka/src/internal/abortedInFetch.ts",
+    path: "packages/kafka/src/fetch/internal/abortedInFetch.ts",
     find: "lastOffset >= nextOffset || markerOffsets.has(lastOffset)",
     replace: "true",
     seed: 6

@@ -146,7 +146,7 @@ describe("calls", () => {
       "packages/amqp/src/cluster/internal/NodeHosts.ts": "Metadata Controller",
       "packages/amqp/src/cluster/internal/GroupHosts.ts": "Controller",
       "packages/kafka/src/Login.ts": "Messaging",
-      "packages/kafka/src/internal/DelayedRecords.ts": "Messaging",
+      "packages/kafka/src/produce/internal/DelayedRecords.ts": "Messaging",
       "services/server/src/admin/AdminApi.ts": "ConsumerGroups AmqpServer",
       // Released types that cannot gain a need. Without `Bans` no user is banned, and without the others a binding diverts nothing for a user.
       "packages/admin/src/watches/EventsResource.ts": "AdminServer",
@@ -167,7 +167,7 @@ describe("calls", () => {
       "packages/amqp/src/admin/internal/transientNames.ts": "ClusterLook",
       "packages/cluster/src/FixedPlacement.ts": "Metadata Controller ShardEngines",
       "packages/cluster/src/ShardGroups.ts": "Metadata",
-      "packages/kafka/src/internal/ConsumerTraces.ts": "Metadata",
+      "packages/kafka/src/fetch/internal/ConsumerTraces.ts": "Metadata",
       "packages/messaging/src/BrokerNodes.ts": "Metadata",
       "packages/metadata/src/MetadataMember.ts": "NodeTransport",
       "packages/network/src/Relay.ts": "ConnectionLimits",

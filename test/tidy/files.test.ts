@@ -3,6 +3,7 @@
  */
 import { existsSync } from "node:fs"
 import { describe, expect, it } from "vitest"
+import { fileOf, movedPaths } from "../../.ci/releasedPaths.mjs"
 import { isProduct, links, packageOf, paths, read, root, type Source, sources, workspaceOf, workspaces } from "./Tree.js"
 
 const linesMax = 500
@@ -72,8 +73,9 @@ describe("files", () => {
     expect(mute).toEqual([])
   })
 
-  it("are used: imported by what ships, an entry point, or named as public in the README of the package", () => {
+  it("are used: imported by what ships, an entry point, the target of an old path, or named as public in the README of the package", () => {
     const live = importedFrom(sources.filter((source) => isProduct(source.path)))
+    for (const { target } of [...movedPaths().values()].flat()) live.add(fileOf(target, "src", ".ts"))
     const liveInTests = importedFrom(sources)
     const dead = sources
       .map((source) => source.path)

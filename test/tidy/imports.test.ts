@@ -4,6 +4,7 @@
  * The compiler proves none of this, because all workspaces are hoisted into one node_modules.
  */
 import { describe, expect, it } from "vitest"
+import { movedPaths } from "../../.ci/releasedPaths.mjs"
 import { isProduct, packageOf, read, rootDevDependencies, sources, workspaceOf, workspaces } from "./Tree.js"
 
 const waist = ["cluster", "bytes", "schemas", "eventsource", "topics", "messaging", "storage", "network", "security", "metrics"]
@@ -52,11 +53,10 @@ const imported = product.flatMap((source) =>
   })
 )
 
-/** Files in `moved/` keep the import paths of a release for modules that are now in another package. Nothing of ours imports them. */
-const forwardsTo = (folder: string, name: string): boolean =>
-  sources.some(
-    ({ imports, path }) => path.startsWith(`${folder}/moved/`) && imports.some((one) => packageOf(one.specifier) === name)
-  )
+/** The build writes a file at the old path of a moved module, and that file imports the module's present package. */
+const forwards = [...movedPaths()].flatMap(([path, targets]) =>
+  targets.map(({ target }) => ({ from: path.split("/")[0], to: `@effectmq/${target.split("/")[0]}` }))
+)
 
 /** The shortest way from each back to itself, where there is one. */
 const circlesOf = (targets: ReadonlyMap<string, ReadonlySet<string>>): ReadonlyArray<string> => {
@@ -116,6 +116,11 @@ describe("imports", () => {
       })
     })
     expect(wrong).toEqual([])
+    const undeclared = forwards.filter(({ from, to }) => {
+      const workspace = workspaces.find(({ name }) => name === from)
+      return workspace?.packageName !== to && workspace?.dependencies.has(to) !== true
+    })
+    expect(undeclared, "an old path leads into a package that is not declared").toEqual([])
   })
 
   it("use every workspace that a package.json declares", () => {
@@ -125,7 +130,7 @@ describe("imports", () => {
         [...workspace.dependencies]
           .filter((name) => workspaceByPackage.has(name))
           .filter((name) => !imported.some(({ from, to }) => from === workspace && to.packageName === name))
-          .filter((name) => !forwardsTo(workspace.folder, name))
+          .filter((name) => !forwards.some(({ from, to }) => from === workspace.name && to === name))
           .map((name) => `${workspace.folder}/package.json declares ${name}, and nothing imports it`)
       )
     expect(wrong).toEqual([])

@@ -7,7 +7,7 @@
  */
 import { clusterHas } from "@effectmq/schemas/Features"
 import { acceptOwner } from "@effectmq/journal/acceptOwner"
-import { DiskPace } from "@effectmq/journal/DiskPace"
+import { DiskPace } from "@effectmq/journal/internal/DiskPace"
 import { acceptRepair } from "@effectmq/journal/acceptRepair"
 import { Replica } from "@effectmq/journal/Replica"
 import { probe } from "@effectmq/journal/ShardServer"

@@ -31,7 +31,7 @@ import {
 import { type GenerationReport, generationsChannel } from "@effectmq/schemas/rpc/Generations"
 import { Ticker } from "@effectmq/schemas/Ticks"
 import { Disk, type DiskCall } from "@effectmq/storage/disk/Disk"
-import { DiskWatchdog, watchdogTickMs } from "@effectmq/storage/disk/DiskWatchdog"
+import { DiskWatchdog, watchdogTickMs } from "@effectmq/storage/disk/internal/DiskWatchdog"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"

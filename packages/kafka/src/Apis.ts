@@ -25,7 +25,7 @@ import { describeClientQuotas } from "./apis/DescribeClientQuotas.js"
 import { describeCluster } from "./apis/DescribeCluster.js"
 import { describeConfigs } from "./apis/DescribeConfigs.js"
 import { describeGroups } from "./apis/DescribeGroups.js"
-import { alterReplicaLogDirs } from "./internal/alterReplicaLogDirs.js"
+import { alterReplicaLogDirs } from "./apis/internal/alterReplicaLogDirs.js"
 import { describeLogDirs } from "./apis/DescribeLogDirs.js"
 import { describeProducers } from "./apis/DescribeProducers.js"
 import { describeQuorum } from "./apis/DescribeQuorum.js"
@@ -70,7 +70,7 @@ import {
   atTransactionCoordinator,
   type DeclaredApi,
   withoutGroupState
-} from "./internal/consistency.js"
+} from "./requests/internal/consistency.js"
 
 const all = [
   atTransactionCoordinator(addOffsetsToTxn),

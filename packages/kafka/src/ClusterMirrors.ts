@@ -25,10 +25,10 @@ import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import type { Scope } from "effect/Scope"
-import { mirrorResources } from "./internal/mirror/admin/MirrorsResource.js"
-import type { MirrorEngine } from "./internal/mirror/MirrorEngine.js"
-import type { CopySchemas, JobReports } from "./internal/mirror/MirrorHost.js"
-import { siteByNode } from "./internal/mirror/site/siteQuestions.js"
+import { mirrorResources } from "./mirror/internal/admin/MirrorsResource.js"
+import type { MirrorEngine } from "./mirror/internal/MirrorEngine.js"
+import type { CopySchemas, JobReports } from "./mirror/internal/MirrorHost.js"
+import { siteByNode } from "./mirror/internal/site/siteQuestions.js"
 import { KafkaServer } from "./KafkaServer.js"
 
 export interface ClusterMirrorsOptions {
@@ -85,7 +85,7 @@ const make = ({ copySchemas, dial, jobReports = () => Effect.succeed([]), load }
     const site = { metadata, rights, jobReports, settings: live }
     siteByNode.set(metadata, (question) =>
       Effect.flatMap(
-        Effect.promise(() => load(() => import("./internal/mirror/site/answerSite.js"))),
+        Effect.promise(() => load(() => import("./mirror/internal/site/answerSite.js"))),
         ({ answerSite }) => answerSite(site, question)
       )
     )
@@ -95,7 +95,7 @@ const make = ({ copySchemas, dial, jobReports = () => Effect.succeed([]), load }
     const copiedBytes = meters.counter("effectmq_mirror_bytes_total", "Bytes of records that mirrors have fetched")
     let loaded: MirrorEngine | undefined
     addGauges(meters, () => loaded?.views() ?? [])
-    const engine = yield* Effect.promise(() => load(() => import("./internal/mirror/MirrorEngine.js"))).pipe(
+    const engine = yield* Effect.promise(() => load(() => import("./mirror/internal/MirrorEngine.js"))).pipe(
       Effect.flatMap(({ start }) => start({ ...kafka, ...site, dial, copySchemas, copiedBytes, nodeSettings: atStart.settings })),
       Effect.tap((started) => (loaded = started)),
       Effect.provide(context),

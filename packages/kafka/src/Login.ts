@@ -24,11 +24,11 @@ import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
 import { Broker } from "./Broker.js"
 import { Groups } from "./groups/Groups.js"
-import { ByteRates } from "./internal/admin/ByteRates.js"
+import { ByteRates } from "./requests/internal/ByteRates.js"
 import type { Client, Session } from "./Session.js"
 import { Topics } from "./topics/Topics.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
-import { makeConsumerTraces } from "./internal/ConsumerTraces.js"
+import { makeConsumerTraces } from "./fetch/internal/ConsumerTraces.js"
 
 export interface LoginService {
   /** Without SASL: by certificate, or anonymously. */

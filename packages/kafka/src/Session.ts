@@ -1,7 +1,7 @@
 /**
  * What a connection is to its requests: where it comes from and, once it has shown that, whose it is.
  */
-import type { Coordinators } from "./internal/Coordinators.js"
+import type { Coordinators } from "./groups/internal/Coordinators.js"
 import type { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { systemTime } from "@effectmq/messaging/Time"
 import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
@@ -13,11 +13,11 @@ import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBud
 import type { FetchSet } from "./fetch/FetchSet.js"
 import type { TenantTopics } from "./topics/TenantTopics.js"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
-import type { ConsumerTraces } from "./internal/ConsumerTraces.js"
+import type { ConsumerTraces } from "./fetch/internal/ConsumerTraces.js"
 import { limits } from "./internal/limits.js"
-import type { ProducerWindow } from "./internal/ProducerWindow.js"
-import type { RefusedBatches } from "./internal/RefusedBatches.js"
-import type { TakeBytes } from "./internal/admin/ByteRates.js"
+import type { ProducerWindow } from "./produce/internal/ProducerWindow.js"
+import type { RefusedBatches } from "./produce/internal/RefusedBatches.js"
+import type { TakeBytes } from "./requests/internal/ByteRates.js"
 
 /** Whose connection it is, and what may be done there. */
 export interface Client {

@@ -7,8 +7,8 @@ import type { AclAction, AclOperation } from "@effectmq/schemas/metadata/AclRule
 import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { Administration, layer } from "../src/internal/admin/Administration.js"
-import { bindingOf } from "../src/internal/admin/aclBindings.js"
+import { Administration, layer } from "../src/admin/internal/Administration.js"
+import { bindingOf } from "../src/admin/internal/aclBindings.js"
 import type { Client } from "../src/Session.js"
 
 it("a superuser without a name administers its tenant only; the client of an open broker all", async () => {

@@ -3,8 +3,8 @@
  */
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { expect, it } from "vitest"
-import { type Assignee, range, simple, uniform } from "../src/internal/groups/core/assignors.js"
-import { type GroupTopic, indexOfKey, partitionKey, sortedKeys, topicIdOfKey } from "../src/internal/groups/core/PartitionKey.js"
+import { type Assignee, range, simple, uniform } from "../src/groups/internal/core/assignors.js"
+import { type GroupTopic, indexOfKey, partitionKey, sortedKeys, topicIdOfKey } from "../src/groups/internal/core/PartitionKey.js"
 import { below } from "./support/randomMessage.js"
 
 const topicsOf = (...counts: ReadonlyArray<number>): Array<GroupTopic> =>

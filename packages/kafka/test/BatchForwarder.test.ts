@@ -7,7 +7,7 @@ import { RemoteShard } from "@effectmq/topics/RemoteShard"
 import { allLocal, TopicPartitions } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/TestClock"
-import { BatchForwarder, makeBatchForwarder } from "../src/internal/BatchForwarder.js"
+import { BatchForwarder, makeBatchForwarder } from "../src/produce/internal/BatchForwarder.js"
 
 it.scopedLive("a batch with acks=0 gets the longer wait for its leader until the shard group goes offline", () =>
   Effect.gen(function* () {

@@ -12,8 +12,8 @@ import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import { expect, it } from "vitest"
 import { defaultGroupLimits, type Group, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
-import { Coordinators } from "../src/internal/Coordinators.js"
-import { activatePartitions } from "../src/internal/PartitionGroup.js"
+import { Coordinators } from "../src/groups/internal/Coordinators.js"
+import { activatePartitions } from "../src/topics/internal/PartitionGroup.js"
 import { defaultProducerLimits } from "../src/producers/ProducerSequences.js"
 
 const nobody = { memberId: "", instanceId: undefined, generation: -1 }

@@ -10,9 +10,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it, onTestFinished, vi } from "vitest"
 import type { Call } from "../src/Api.js"
-import { FollowedGroup } from "../src/internal/replicas/FollowedGroup.js"
-import { readFollowed } from "../src/internal/replicas/readFollowed.js"
-import { Redirects } from "../src/internal/replicas/Redirects.js"
+import { FollowedGroup } from "../src/fetch/internal/replicas/FollowedGroup.js"
+import { readFollowed } from "../src/fetch/internal/replicas/readFollowed.js"
+import { Redirects } from "../src/fetch/internal/replicas/Redirects.js"
 
 const topic = { tenant: "default", name: "orders", topicId: 7, engine: "file" } as Topic
 const call = { session: { borrowedReads: [] } } as unknown as Call

@@ -1,7 +1,7 @@
 /** Memory of requests that is used again: never while somebody looks at it. */
 import { giveBack, keep } from "@effectmq/storage/batches/LentBatch"
 import { expect, it } from "vitest"
-import { asLent, leaveFrame, lendRecords, takeFrame, trimFrames } from "../src/codec/FrameMemory.js"
+import { asLent, leaveFrame, lendRecords, takeFrame, trimFrames } from "@effectmq/storage/batches/FrameMemory"
 
 const length = 150_000
 

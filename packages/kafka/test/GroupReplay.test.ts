@@ -6,9 +6,9 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { CoordinatorLog } from "../src/internal/CoordinatorLog.js"
-import { encodeEvent } from "../src/internal/groups/core/eventRecords.js"
-import { unassigned } from "../src/internal/groups/core/GroupState.js"
-import { replayGroups } from "../src/internal/groups/GroupReplay.js"
+import { encodeEvent } from "../src/groups/internal/core/eventRecords.js"
+import { unassigned } from "../src/groups/internal/core/GroupState.js"
+import { replayGroups } from "../src/groups/internal/GroupReplay.js"
 
 const [small, large] = [3, 40_000]
 

@@ -2,9 +2,9 @@
  * The configs that a mirror takes from its source, and the pace at which it reads a registry.
  */
 import { expect, it, onTestFinished, vi } from "vitest"
-import { copiedConfigs } from "../src/internal/mirror/core/copiedConfigs.js"
-import { requestJson } from "../src/internal/client/http.js"
-import { PacedReads } from "../src/internal/mirror/source/PacedReads.js"
+import { copiedConfigs } from "../src/mirror/internal/core/copiedConfigs.js"
+import { requestJson } from "../src/client/internal/http.js"
+import { PacedReads } from "../src/mirror/internal/source/PacedReads.js"
 import { defaultKafkaOptions } from "../src/KafkaOptions.js"
 import { source } from "../src/topics/describeConfigs.js"
 

@@ -8,7 +8,7 @@ import { type MirroredTopic, mirroredTopics, mirrorMarkSetting } from "@effectmq
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Either from "effect/Either"
 import { describe, expect, it } from "vitest"
-import { reservedLengthOf, StateBudget } from "../src/internal/mirror/StateBudget.js"
+import { reservedLengthOf, StateBudget } from "../src/mirror/internal/StateBudget.js"
 
 const partitionsMax = limits.partitionsPerMirroredTopicMax
 const id = "0".repeat(36)

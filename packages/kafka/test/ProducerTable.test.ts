@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"
 import { describe, expect, it, vi } from "vitest"
-import { takeSnapshot } from "../src/internal/producerSnapshots.js"
+import { takeSnapshot } from "../src/producers/internal/producerSnapshots.js"
 import { defaultProducerLimits, ProducerSequences } from "../src/producers/ProducerSequences.js"
 import {
   decodeProducerSnapshot,

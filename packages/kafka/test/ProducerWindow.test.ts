@@ -5,7 +5,7 @@ import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/me
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import type { Call } from "../src/Api.js"
-import { ProducerWindow } from "../src/internal/ProducerWindow.js"
+import { ProducerWindow } from "../src/produce/internal/ProducerWindow.js"
 import type { Partition } from "../src/topics/Partition.js"
 import { TenantTopics } from "../src/topics/TenantTopics.js"
 

@@ -6,7 +6,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchHeaderSizeBytes } from "@effectmq/schemas/record/RecordBatch"
 import fc from "fast-check"
 import { expect, it } from "vitest"
-import { RecordCheck } from "../src/internal/RecordCheck.js"
+import { RecordCheck } from "../src/produce/internal/RecordCheck.js"
 import type { Client } from "../src/Session.js"
 import { buildBatch } from "./support/batches.js"
 

@@ -3,8 +3,8 @@
  */
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { table as saslHandshake } from "../src/apis/SaslHandshake.js"
-import type { BrokerConnection } from "../src/internal/client/BrokerConnection.js"
-import { Login } from "../src/internal/client/Login.js"
+import type { BrokerConnection } from "../src/client/internal/BrokerConnection.js"
+import { Login } from "../src/client/internal/Login.js"
 
 let nowMs: number
 let secret: string

@@ -5,7 +5,7 @@ import { liveOf } from "@effectmq/schemas/config/Live"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/TestClock"
-import { activatePartitions } from "../src/internal/PartitionGroup.js"
+import { activatePartitions } from "../src/topics/internal/PartitionGroup.js"
 import { defaultProducerLimits } from "../src/producers/ProducerSequences.js"
 
 const image = { nodesById: new Map(), tenantsById: new Map([["default", {}]]) } as unknown as Image

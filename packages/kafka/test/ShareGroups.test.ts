@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
-import { decodeShare, encodeShare } from "../src/internal/shares/core/shareText.js"
+import { decodeShare, encodeShare } from "../src/groups/internal/core/shareText.js"
 import { KafkaServer } from "../src/KafkaServer.js"
 import { type Fields, KafkaWorld, type TestClient, type WorldOptions } from "./support/KafkaWorld.js"
 import { ShareMember } from "./support/ShareMember.js"

@@ -7,9 +7,9 @@ import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { CoordinatorLog } from "../src/internal/CoordinatorLog.js"
-import type { Command } from "../src/internal/transactions/core/decide.js"
-import { TransactionFence } from "../src/internal/transactions/core/TransactionFence.js"
-import { type Reply, TransactionCoordinator } from "../src/internal/transactions/TransactionCoordinator.js"
+import type { Command } from "../src/transactions/internal/core/decide.js"
+import { TransactionFence } from "../src/transactions/internal/core/TransactionFence.js"
+import { type Reply, TransactionCoordinator } from "../src/transactions/internal/TransactionCoordinator.js"
 import { defaultTransactionOptions } from "../src/TransactionOptions.js"
 
 it("the fence stops a write after its marker, and a marker after the next transaction's write", () => {

@@ -3,9 +3,9 @@
  */
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { expect, it } from "vitest"
-import { type Command, decide } from "../src/internal/transactions/core/decide.js"
-import { isPrepared, type Producer, type Transaction } from "../src/internal/transactions/core/Transaction.js"
-import { decodeTransaction, encodeTransaction } from "../src/internal/transactions/core/TransactionRecords.js"
+import { type Command, decide } from "../src/transactions/internal/core/decide.js"
+import { isPrepared, type Producer, type Transaction } from "../src/transactions/internal/core/Transaction.js"
+import { decodeTransaction, encodeTransaction } from "../src/transactions/internal/core/TransactionRecords.js"
 
 /** A transaction as its client sees it. */
 interface Intent {

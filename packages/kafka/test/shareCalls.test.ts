@@ -5,10 +5,10 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { shareSettings } from "../src/internal/groups/groupConfigs.js"
+import { shareSettings } from "../src/groups/internal/groupConfigs.js"
 import { limits } from "../src/internal/limits.js"
-import { ShareCallQueue } from "../src/internal/shares/ShareCallQueue.js"
-import { SharePartition } from "../src/internal/shares/SharePartition.js"
+import { ShareCallQueue } from "../src/shares/internal/ShareCallQueue.js"
+import { SharePartition } from "../src/shares/internal/SharePartition.js"
 import type { Partition } from "../src/topics/Partition.js"
 
 const settings = shareSettings(new Map())

@@ -3,7 +3,7 @@ import type { NodeLink } from "@effectmq/network/NodeTransport"
 import type { DirectoryRequest } from "@effectmq/schemas/rpc/ClientDirectory"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { expect, it, vi } from "vitest"
-import type { Granted } from "../src/cluster/ClaimWords.js"
+import type { Granted } from "@effectmq/schemas/rpc/ClientClaims"
 import { ClientDirectory } from "../src/internal/ClientDirectory.js"
 import { DirectoryCaller } from "../src/internal/DirectoryCaller.js"
 

@@ -1,7 +1,7 @@
 /** Who gets a client id when several want it, and other nodes answer or do not. */
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { expect, it } from "vitest"
-import type { Claim, ClaimWord, Granted } from "../src/cluster/ClaimWords.js"
+import type { Claim, ClaimWord, Granted } from "@effectmq/schemas/rpc/ClientClaims"
 import { ClientIdKeeper, silentMsMax } from "../src/cluster/ClientIdKeeper.js"
 
 const claim: Claim = { is: "claim", tenant: "default", clientId: "c", isClean: false }

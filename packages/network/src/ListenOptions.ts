@@ -3,7 +3,7 @@
  */
 import type { RefusalReason } from "./ConnectionLimits.js"
 import type { ConnectionOptions } from "./ConnectionOptions.js"
-import type { Inlet } from "./Inlet.js"
+import type { Inlet } from "./internal/Inlet.js"
 import type { ProxyProtocolOptions } from "./ProxyProtocolOptions.js"
 import type { TlsOptions } from "./TlsOptions.js"
 import type { WebSocketOptions } from "./WebSocketOptions.js"

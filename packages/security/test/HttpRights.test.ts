@@ -2,9 +2,9 @@
  * The requests to an HTTP service, and the cache of its answers.
  */
 import { expect, it } from "vitest"
-import type { Verdict } from "../src/core/LoginRules.js"
-import { requestOf } from "../src/core/RequestTemplate.js"
-import { make } from "../src/HttpProvider.js"
+import type { Verdict } from "../src/core/internal/LoginRules.js"
+import { requestOf } from "../src/core/internal/RequestTemplate.js"
+import { make } from "../src/internal/HttpProvider.js"
 import { AskedRights } from "../src/internal/http/AskedRights.js"
 import { ClientQuestions } from "../src/internal/http/ClientQuestions.js"
 import { ServiceDown } from "../src/internal/http/HttpService.js"

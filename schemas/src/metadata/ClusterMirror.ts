@@ -5,7 +5,7 @@
 import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
-import { KafkaLogin } from "./KafkaLogin.js"
+import { KafkaLogin } from "./internal/KafkaLogin.js"
 
 const text = (lengthMax: number) => Schema.String.pipe(Schema.minLength(1), Schema.maxLength(lengthMax))
 
@@ -14,7 +14,7 @@ const Patterns = Schema.Array(text(255)).pipe(Schema.maxItems(1000))
 
 const secret = text(16_384)
 
-export { saslMechanisms } from "./KafkaLogin.js"
+export { saslMechanisms } from "./internal/KafkaLogin.js"
 
 export const MirrorOptions = Schema.Struct({
   /** Bootstrap brokers of the source, as `host:port`. */

@@ -2,7 +2,7 @@
  * Entry of the command line: runs the command and turns its failure into a line on standard error and an exit code.
  */
 import process from "node:process"
-import { version } from "@effectmq/server/Version"
+import { version } from "@effectmq/schemas/Version"
 import * as Command from "@effect/cli/Command"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as NodePath from "@effect/platform-node/NodePath"

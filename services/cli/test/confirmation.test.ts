@@ -6,7 +6,7 @@ import { Readable } from "node:stream"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import { confirmLoss, confirmSideEffect } from "../src/internal/confirmation.js"
-import { lossByChange } from "@effectmq/schemas/admin/topicLoss"
+import { lossByChange } from "@effectmq/schemas/admin/internal/topicLoss"
 
 afterEach(() => void vi.restoreAllMocks())
 

@@ -9,7 +9,7 @@ import { configuredAuthenticators } from "@effectmq/schemas/config/AuthContradic
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import { Authorizer } from "@effectmq/security/Authorizer"
-import type { HttpProviderOptions } from "@effectmq/security/HttpProvider"
+import type { HttpProviderOptions } from "@effectmq/security/internal/HttpProvider"
 import type { IdentityProvider } from "@effectmq/security/IdentityProvider"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as FileSystem from "@effect/platform/FileSystem"
@@ -107,7 +107,7 @@ const httpOptions = (settings: Settings, userUrl: string): HttpProviderOptions =
   }
 }
 
-const loadHttp = Effect.promise(() => import("@effectmq/security/HttpProvider"))
+const loadHttp = Effect.promise(() => import("@effectmq/security/internal/HttpProvider"))
 
 /** Around the `Authorizer` beneath it. */
 export const layerRights = (settings: Settings): Layer.Layer<Authorizer, never, Audit | Authorizer> => {

@@ -27,8 +27,10 @@ const azureStore = (settings: Settings, folder: string): Layer.Layer<ObjectStore
   const unusable = (reason: "io" | "unsupported", problem: string, cause?: unknown) =>
     definiteError({ reason, message: `the Azure container cannot be used: ${problem}`, cause })
   return Effect.gen(function* () {
-    const { nodeAzureCredentials } = yield* Effect.promise(() => import("@effectmq/storage/objectStores/AzureCredentials"))
-    const adapter = yield* Effect.promise(() => import("@effectmq/storage/objectStores/AzureObjectStore"))
+    const { nodeAzureCredentials } = yield* Effect.promise(
+      () => import("@effectmq/storage/objectStores/internal/AzureCredentials")
+    )
+    const adapter = yield* Effect.promise(() => import("@effectmq/storage/objectStores/internal/AzureObjectStore"))
     const credentials = yield* Effect.mapError(nodeAzureCredentials(settings), (problem) => unusable("unsupported", problem))
     const options = { endpoint, container, prefix, credentials, certificateAuthorityPath: settings["storage.s3.caFile"] }
     return Layer.mapError(adapter.layer(options), (error) => unusable("io", error.message, error))

@@ -5,7 +5,7 @@
 import * as AmqpServer from "@effectmq/amqp/AmqpServer"
 import { Definitions, DefinitionsError } from "@effectmq/amqp/Definitions"
 import * as MetadataDefinitions from "@effectmq/amqp/MetadataDefinitions"
-import type { Queue } from "@effectmq/amqp/legacy/Queue"
+import type { Queue } from "@effectmq/queues/Queue"
 import * as Queues from "@effectmq/amqp/Queues"
 import { Message } from "@effectmq/messaging/Message"
 import * as Messaging from "@effectmq/messaging/Messaging"

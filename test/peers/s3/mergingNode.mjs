@@ -4,7 +4,7 @@
  */
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
-import * as AzureObjectStore from "@effectmq/storage/objectStores/AzureObjectStore"
+import * as AzureObjectStore from "@effectmq/storage/objectStores/internal/AzureObjectStore"
 import * as S3ObjectStore from "@effectmq/storage/objectStores/S3ObjectStore"
 import { append, idOf, run, start } from "@effectmq/testing/EngineHarness"
 import * as Context from "effect/Context"

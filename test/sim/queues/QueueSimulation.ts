@@ -7,8 +7,8 @@
  */
 import { type AmqpMessage, framedMessage } from "@effectmq/amqp/messages/AmqpMessage"
 import { NodeQueues } from "@effectmq/amqp/queue/NodeQueues"
-import type { Consumer, Delivery, Publisher, Queue, QueueDeclaration, QueueHost, Subscription } from "@effectmq/amqp/legacy/Queue"
-import { plainSettings } from "@effectmq/amqp/legacy/QueueSettings"
+import type { Consumer, Delivery, Publisher, Queue, QueueDeclaration, QueueHost, Subscription } from "@effectmq/queues/Queue"
+import { plainSettings } from "@effectmq/queues/QueueSettings"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"

@@ -2,7 +2,7 @@
  * What a `Replica` needs from its node, and from the owner that writes to it.
  */
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import type { DiskPace } from "../DiskPace.js"
+import type { DiskPace } from "./DiskPace.js"
 import type { Run } from "./calls.js"
 
 export interface ReplicaOptions {

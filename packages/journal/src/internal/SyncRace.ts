@@ -1,7 +1,7 @@
 /**
  * Times one entry in each of an owner's ticks: until the owner has synced it, and until a majority of the replicas has synced it without the owner.
  */
-import type { DiskPace } from "../DiskPace.js"
+import type { DiskPace } from "./DiskPace.js"
 
 export class SyncRace {
   private isDue = true

@@ -7,8 +7,8 @@ import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { int16, int32, int64, optional, string } from "../codec/Field.js"
 import { mayUseGroup } from "../groups/groupRights.js"
-import { coordinate, errorCodeOf, mayUseTransactionalId } from "../internal/transactions/transactionCalls.js"
-import { Transactions } from "../internal/transactions/Transactions.js"
+import { coordinate, errorCodeOf, mayUseTransactionalId } from "../transactions/internal/transactionCalls.js"
+import { Transactions } from "../transactions/internal/Transactions.js"
 
 const table = new ApiTable({
   key: 25,

@@ -7,8 +7,8 @@ import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, bool, int16, int32, int64, optional, since, string } from "../codec/Field.js"
-import { coordinate, errorCodeOf, mayUseTransactionalId } from "../internal/transactions/transactionCalls.js"
-import { Transactions } from "../internal/transactions/Transactions.js"
+import { coordinate, errorCodeOf, mayUseTransactionalId } from "../transactions/internal/transactionCalls.js"
+import { Transactions } from "../transactions/internal/Transactions.js"
 import { isRefusedByName, mayWrite } from "../topics/rights.js"
 
 const topics = array({ name: string, partitions: array(int32) })

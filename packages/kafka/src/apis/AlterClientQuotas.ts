@@ -7,9 +7,9 @@ import { apiWith } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, float64, int16, int32, nullable, optional, string } from "../codec/Field.js"
-import { Administration, failed, notAdministrator, type Outcome, succeeded } from "../internal/admin/Administration.js"
-import { quotaKeys } from "../internal/admin/ByteRates.js"
-import { answerList } from "../internal/answerList.js"
+import { Administration, failed, notAdministrator, type Outcome, succeeded } from "../admin/internal/Administration.js"
+import { quotaKeys } from "../requests/internal/ByteRates.js"
+import { answerList } from "../requests/internal/answerList.js"
 import { repeatsIn } from "../internal/repeats.js"
 
 const entity = array({ entityType: string, entityName: nullable(string) })

@@ -6,11 +6,11 @@ import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { answerList } from "../internal/answerList.js"
+import { answerList } from "../requests/internal/answerList.js"
 import { alterTopic } from "../topics/alterTopic.js"
 import { isForeign, withConfigs } from "../topics/topicConfigs.js"
 import { afterCatchUp, TopicMaker } from "../topics/TopicMaker.js"
-import { resourceConfigs } from "../internal/admin/resourceConfigs.js"
+import { resourceConfigs } from "../admin/internal/resourceConfigs.js"
 import { resource } from "../topics/describeConfigs.js"
 
 const table = new ApiTable({

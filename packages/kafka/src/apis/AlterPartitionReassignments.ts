@@ -10,7 +10,7 @@ import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
-import { reassign } from "../internal/reassignments.js"
+import { reassign } from "../admin/internal/reassignments.js"
 import { mayOnCluster } from "../topics/rights.js"
 
 const table = new ApiTable({

@@ -15,9 +15,9 @@ import { api, type Call, type Handler } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bytes, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { Administration, type Change, failed, notAdministrator, type Outcome } from "../internal/admin/Administration.js"
-import { scramMechanisms } from "../internal/admin/scramMechanisms.js"
-import { answerList } from "../internal/answerList.js"
+import { Administration, type Change, failed, notAdministrator, type Outcome } from "../admin/internal/Administration.js"
+import { scramMechanisms } from "../admin/internal/scramMechanisms.js"
+import { answerList } from "../requests/internal/answerList.js"
 import { distinct, repeatsIn } from "../internal/repeats.js"
 
 const table = new ApiTable({

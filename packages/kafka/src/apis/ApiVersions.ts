@@ -8,7 +8,7 @@ import { Broker } from "../Broker.js"
 import { ApiTable, apiVersionsKey, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, optional, since, string, tagged } from "../codec/Field.js"
-import { featuresOf } from "../internal/features.js"
+import { featuresOf } from "./internal/features.js"
 
 export const table = new ApiTable({
   key: apiVersionsKey,

@@ -4,8 +4,8 @@
 import { plainApi } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { answerList } from "../internal/answerList.js"
-import { describedAssignment, describeModern } from "../internal/groups/describeModern.js"
+import { answerList } from "../requests/internal/answerList.js"
+import { describedAssignment, describeModern } from "../groups/internal/describeModern.js"
 
 const table = new ApiTable({
   key: 69,

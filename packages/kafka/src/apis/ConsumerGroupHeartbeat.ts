@@ -9,9 +9,9 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int32, nullable, optional, since, string } from "../codec/Field.js"
-import { memberEpochs } from "../internal/groups/core/Heartbeat.js"
-import { isPartitionIndex, type PartitionKey, partitionKey } from "../internal/groups/core/PartitionKey.js"
-import { groupTexts, memberTimes } from "../internal/groups/groupConfigs.js"
+import { memberEpochs } from "../groups/internal/core/Heartbeat.js"
+import { isPartitionIndex, type PartitionKey, partitionKey } from "../groups/internal/core/PartitionKey.js"
+import { groupTexts, memberTimes } from "../groups/internal/groupConfigs.js"
 import {
   answerHeartbeat,
   heartbeatResponse,
@@ -19,9 +19,9 @@ import {
   refuseHeartbeat,
   topicPartitions,
   withAccess
-} from "../internal/groups/heartbeats.js"
-import { matchTopics } from "../internal/groups/TopicPatterns.js"
-import { runInTurns, visitInTurns } from "../internal/turns.js"
+} from "../groups/internal/heartbeats.js"
+import { matchTopics } from "../groups/internal/TopicPatterns.js"
+import { runInTurns, visitInTurns } from "../requests/internal/turns.js"
 import { mayRead, quietly } from "../topics/rights.js"
 
 const table = new ApiTable({

@@ -9,9 +9,9 @@ import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { Administration, failed, notAdministrator, succeeded } from "../internal/admin/Administration.js"
-import { ruleOf } from "../internal/admin/aclBindings.js"
-import { answerList } from "../internal/answerList.js"
+import { Administration, failed, notAdministrator, succeeded } from "../admin/internal/Administration.js"
+import { ruleOf } from "../admin/internal/aclBindings.js"
+import { answerList } from "../requests/internal/answerList.js"
 
 const table = new ApiTable({
   key: 30,

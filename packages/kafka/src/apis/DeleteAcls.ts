@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { Administration, notAdministrator, type Outcome, succeeded } from "../internal/admin/Administration.js"
+import { Administration, notAdministrator, type Outcome, succeeded } from "../admin/internal/Administration.js"
 import {
   type Binding,
   type BindingFilter,
@@ -19,10 +19,10 @@ import {
   matchesBinding,
   unknownFilter,
   visitBoundRules
-} from "../internal/admin/aclBindings.js"
-import { answerList, innerList } from "../internal/answerList.js"
-import { logged } from "../internal/logged.js"
-import { charge, forEachInTurns } from "../internal/turns.js"
+} from "../admin/internal/aclBindings.js"
+import { answerList, innerList } from "../requests/internal/answerList.js"
+import { logged } from "../requests/internal/logged.js"
+import { charge, forEachInTurns } from "../requests/internal/turns.js"
 
 const matchingAcls = array({
   errorCode: int16,

@@ -6,12 +6,12 @@ import { apiWith, type Call } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, string } from "../codec/Field.js"
-import { type AuditChange, auditChanges } from "../internal/admin/auditChanges.js"
+import { type AuditChange, auditChanges } from "../admin/internal/auditChanges.js"
 import { groupProblem } from "../groups/groupRights.js"
-import { removeGroup } from "../internal/removeGroup.js"
-import { pendingOf } from "../internal/transactions/pendingOf.js"
-import { Transactions, type TransactionsService } from "../internal/transactions/Transactions.js"
-import { forEachInTurns } from "../internal/turns.js"
+import { removeGroup } from "../groups/internal/removeGroup.js"
+import { pendingOf } from "../transactions/internal/pendingOf.js"
+import { Transactions, type TransactionsService } from "../transactions/internal/Transactions.js"
+import { forEachInTurns } from "../requests/internal/turns.js"
 
 const table = new ApiTable({
   key: 42,

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { Administration, notAdministrator, succeeded } from "../internal/admin/Administration.js"
+import { Administration, notAdministrator, succeeded } from "../admin/internal/Administration.js"
 import {
   type Binding,
   filterFields,
@@ -14,9 +14,9 @@ import {
   matchesBinding,
   unknownFilter,
   visitBoundRules
-} from "../internal/admin/aclBindings.js"
-import { answerList, innerList } from "../internal/answerList.js"
-import { logged } from "../internal/logged.js"
+} from "../admin/internal/aclBindings.js"
+import { answerList, innerList } from "../requests/internal/answerList.js"
+import { logged } from "../requests/internal/logged.js"
 
 const acls = array({ principal: string, host: string, operation: int8, permissionType: int8 })
 

@@ -7,9 +7,9 @@ import { apiWith } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, float64, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { Administration, failed, notAdministrator, succeeded } from "../internal/admin/Administration.js"
-import { answerList } from "../internal/answerList.js"
-import { logged } from "../internal/logged.js"
+import { Administration, failed, notAdministrator, succeeded } from "../admin/internal/Administration.js"
+import { answerList } from "../requests/internal/answerList.js"
+import { logged } from "../requests/internal/logged.js"
 import { repeatsIn } from "../internal/repeats.js"
 
 export const table = new ApiTable({

@@ -9,7 +9,7 @@ import { metadataOf } from "../groups/core/GroupMembers.js"
 import { noBytes } from "../groups/core/GroupMessages.js"
 import { groupOperationsOf, groupProblem } from "../groups/groupRights.js"
 import { groupStateName } from "../groups/groupStateName.js"
-import { answerList } from "../internal/answerList.js"
+import { answerList } from "../requests/internal/answerList.js"
 import { notAsked } from "../topics/authorizedOperations.js"
 
 const table = new ApiTable({

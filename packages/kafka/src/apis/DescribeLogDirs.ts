@@ -7,7 +7,7 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
-import { charge } from "../internal/turns.js"
+import { charge } from "../requests/internal/turns.js"
 import { mayAskCluster, mayOnCluster, maySee, quietly } from "../topics/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 

@@ -10,8 +10,8 @@ import { api, type Handler } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, since, string, uint16, uuid } from "../codec/Field.js"
-import { Administration, failed, type Outcome, succeeded } from "../internal/admin/Administration.js"
-import { logged } from "../internal/logged.js"
+import { Administration, failed, type Outcome, succeeded } from "../admin/internal/Administration.js"
+import { logged } from "../requests/internal/logged.js"
 
 const replicas = array({
   replicaId: int32,

@@ -6,7 +6,7 @@ import { Broker, type PartitionLeader } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { answerList } from "../internal/answerList.js"
+import { answerList } from "../requests/internal/answerList.js"
 import { mayOnCluster } from "../topics/rights.js"
 
 const table = new ApiTable({

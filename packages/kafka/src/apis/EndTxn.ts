@@ -6,8 +6,8 @@ import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bool, int16, int32, int64, optional, since, string } from "../codec/Field.js"
-import { coordinate } from "../internal/transactions/transactionCalls.js"
-import { Transactions } from "../internal/transactions/Transactions.js"
+import { coordinate } from "../transactions/internal/transactionCalls.js"
+import { Transactions } from "../transactions/internal/Transactions.js"
 
 const table = new ApiTable({
   key: 26,

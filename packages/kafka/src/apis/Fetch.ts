@@ -33,12 +33,12 @@ import {
 } from "../codec/Field.js"
 import { type FetchEntry, FetchSet } from "../fetch/FetchSet.js"
 import type { EntryRead, readEntry } from "../fetch/readEntry.js"
-import { type Collected, collectReads } from "../internal/collectReads.js"
-import { elementsAtOnceMax, encodeInSteps } from "../internal/encodeInSteps.js"
-import { traceFetch } from "../internal/observeConsumer.js"
-import { RackReads } from "../internal/replicas/RackReads.js"
-import { isOverQuota, throttleReading, withinQuota } from "../internal/throttleReading.js"
-import { charge, nextTurn } from "../internal/turns.js"
+import { type Collected, collectReads } from "../fetch/internal/collectReads.js"
+import { elementsAtOnceMax, encodeInSteps } from "../requests/internal/encodeInSteps.js"
+import { traceFetch } from "../fetch/internal/observeConsumer.js"
+import { RackReads } from "../fetch/internal/replicas/RackReads.js"
+import { isOverQuota, throttleReading, withinQuota } from "../fetch/internal/throttleReading.js"
+import { charge, nextTurn } from "../requests/internal/turns.js"
 
 export const table = new ApiTable({
   key: 1,

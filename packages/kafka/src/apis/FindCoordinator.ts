@@ -10,9 +10,9 @@ import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
 import { mayDoWithGroup } from "../groups/groupRights.js"
-import { answerList } from "../internal/answerList.js"
-import { maySeeTransactionalId } from "../internal/transactions/transactionCalls.js"
-import { hasTransactions } from "../internal/transactions/Transactions.js"
+import { answerList } from "../requests/internal/answerList.js"
+import { maySeeTransactionalId } from "../transactions/internal/transactionCalls.js"
+import { hasTransactions } from "../transactions/internal/Transactions.js"
 
 export const table = new ApiTable({
   key: 10,

@@ -7,8 +7,8 @@ import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bool, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
-import { coordinate, mayUseTransactionalId } from "../internal/transactions/transactionCalls.js"
-import { Transactions } from "../internal/transactions/Transactions.js"
+import { coordinate, mayUseTransactionalId } from "../transactions/internal/transactionCalls.js"
+import { Transactions } from "../transactions/internal/Transactions.js"
 import { mayProduceIdempotently } from "../topics/rights.js"
 
 const table = new ApiTable({

@@ -9,7 +9,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, bytes, int16, int32, nullable, nullableSince, optional, since, string } from "../codec/Field.js"
 import type { JoinResult } from "../groups/core/GroupMessages.js"
 import { groupProblem } from "../groups/groupRights.js"
-import { limitNames } from "../internal/groups/core/limitNames.js"
+import { limitNames } from "../groups/internal/core/limitNames.js"
 import { limits } from "../internal/limits.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 

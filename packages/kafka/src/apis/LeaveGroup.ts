@@ -8,7 +8,7 @@ import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { groupProblem } from "../groups/groupRights.js"
-import { auditChanges } from "../internal/admin/auditChanges.js"
+import { auditChanges } from "../admin/internal/auditChanges.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 
 const table = new ApiTable({

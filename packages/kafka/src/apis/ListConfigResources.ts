@@ -9,7 +9,7 @@ import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, optional, since, string } from "../codec/Field.js"
 import { mayDoWithGroup } from "../groups/groupRights.js"
-import { answerList } from "../internal/answerList.js"
+import { answerList } from "../requests/internal/answerList.js"
 import { resource } from "../topics/describeConfigs.js"
 import { mayAskCluster, mayOnCluster, maySee, quietly } from "../topics/rights.js"
 

@@ -6,10 +6,10 @@ import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, since, string } from "../codec/Field.js"
 import { mayDoWithGroup } from "../groups/groupRights.js"
-import { answerList } from "../internal/answerList.js"
+import { answerList } from "../requests/internal/answerList.js"
 import { mayOnCluster, quietly } from "../topics/rights.js"
 import { groupStateName } from "../groups/groupStateName.js"
-import { modernStateName } from "../internal/groups/describeModern.js"
+import { modernStateName } from "../groups/internal/describeModern.js"
 
 export const table = new ApiTable({
   key: 16,

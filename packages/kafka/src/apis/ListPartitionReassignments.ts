@@ -7,7 +7,7 @@ import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, nullable, optional, string } from "../codec/Field.js"
-import { isReassigned, reassignmentOf } from "../internal/reassignments.js"
+import { isReassigned, reassignmentOf } from "../admin/internal/reassignments.js"
 import { mayOnCluster } from "../topics/rights.js"
 
 const table = new ApiTable({

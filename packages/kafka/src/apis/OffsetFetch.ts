@@ -24,10 +24,10 @@ import {
 import type { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import type { CommittedOffset } from "../groups/core/GroupRecords.js"
 import { groupProblem } from "../groups/groupRights.js"
-import { answerList } from "../internal/answerList.js"
-import { nextTurn, runInTurns, visitInTurns } from "../internal/turns.js"
-import { elementsAtOnceMax, encodeInSteps } from "../internal/encodeInSteps.js"
-import { Transactions, type TransactionsService } from "../internal/transactions/Transactions.js"
+import { answerList } from "../requests/internal/answerList.js"
+import { nextTurn, runInTurns, visitInTurns } from "../requests/internal/turns.js"
+import { elementsAtOnceMax, encodeInSteps } from "../requests/internal/encodeInSteps.js"
+import { Transactions, type TransactionsService } from "../transactions/internal/Transactions.js"
 import { isRefusedByName, maySeeOffsets, quietly } from "../topics/rights.js"
 
 export const table = new ApiTable({

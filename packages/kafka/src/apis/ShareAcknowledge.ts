@@ -6,12 +6,12 @@ import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, since, string, uuid } from "../codec/Field.js"
-import { failed, type Outcome, succeeded } from "../internal/admin/Administration.js"
-import { logged } from "../internal/logged.js"
-import { acknowledgedTopics } from "../internal/shares/core/settlements.js"
-import { ShareSession, sessionEpochs, sessionOf } from "../internal/shares/ShareSession.js"
-import { Shares } from "../internal/shares/Shares.js"
-import { acknowledgeAll, currentLeader, nodeEndpoints, responsesOf, sessionTooLarge } from "../internal/shares/shareAnswers.js"
+import { failed, type Outcome, succeeded } from "../admin/internal/Administration.js"
+import { logged } from "../requests/internal/logged.js"
+import { acknowledgedTopics } from "../shares/internal/core/settlements.js"
+import { ShareSession, sessionEpochs, sessionOf } from "../shares/internal/ShareSession.js"
+import { Shares } from "../shares/internal/Shares.js"
+import { acknowledgeAll, currentLeader, nodeEndpoints, responsesOf, sessionTooLarge } from "../shares/internal/shareAnswers.js"
 
 const table = new ApiTable({
   key: 79,

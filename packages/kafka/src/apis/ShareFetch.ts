@@ -8,13 +8,13 @@ import { Broker } from "../Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, int8, nullable, optional, records, since, string, uuid } from "../codec/Field.js"
-import { failed, type Outcome, succeeded } from "../internal/admin/Administration.js"
-import { logged } from "../internal/logged.js"
-import { acknowledgedTopics } from "../internal/shares/core/settlements.js"
-import { type Polled, pollShares } from "../internal/shares/pollShares.js"
-import { Acquired } from "../internal/shares/SharePartition.js"
-import { placeKey, type SharePlace, ShareSession, sessionEpochs, sessionOf } from "../internal/shares/ShareSession.js"
-import { Shares } from "../internal/shares/Shares.js"
+import { failed, type Outcome, succeeded } from "../admin/internal/Administration.js"
+import { logged } from "../requests/internal/logged.js"
+import { acknowledgedTopics } from "../shares/internal/core/settlements.js"
+import { type Polled, pollShares } from "../shares/internal/pollShares.js"
+import { Acquired } from "../shares/internal/SharePartition.js"
+import { placeKey, type SharePlace, ShareSession, sessionEpochs, sessionOf } from "../shares/internal/ShareSession.js"
+import { Shares } from "../shares/internal/Shares.js"
 import {
   acknowledgeAll,
   currentLeader,
@@ -22,9 +22,9 @@ import {
   nodeEndpoints,
   responsesOf,
   sessionTooLarge
-} from "../internal/shares/shareAnswers.js"
-import { isOverQuota, throttleReading, withinQuota } from "../internal/throttleReading.js"
-import { runInTurns, visitInTurns } from "../internal/turns.js"
+} from "../shares/internal/shareAnswers.js"
+import { isOverQuota, throttleReading, withinQuota } from "../fetch/internal/throttleReading.js"
+import { runInTurns, visitInTurns } from "../requests/internal/turns.js"
 
 const table = new ApiTable({
   key: 78,

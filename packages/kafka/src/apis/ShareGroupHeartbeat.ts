@@ -7,8 +7,8 @@ import { apiWith } from "../Api.js"
 import { Broker } from "../Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int32, nullable, optional, string } from "../codec/Field.js"
-import { groupTexts, memberTimes } from "../internal/groups/groupConfigs.js"
-import { answerHeartbeat, heartbeatResponse, withAccess } from "../internal/groups/heartbeats.js"
+import { groupTexts, memberTimes } from "../groups/internal/groupConfigs.js"
+import { answerHeartbeat, heartbeatResponse, withAccess } from "../groups/internal/heartbeats.js"
 
 const table = new ApiTable({
   key: 76,

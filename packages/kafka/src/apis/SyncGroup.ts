@@ -8,7 +8,7 @@ import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bytes, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { noBytes } from "../groups/core/GroupMessages.js"
 import { groupProblem } from "../groups/groupRights.js"
-import { limitNames } from "../internal/groups/core/limitNames.js"
+import { limitNames } from "../groups/internal/core/limitNames.js"
 import { PendingAnswer } from "../PendingAnswer.js"
 
 const table = new ApiTable({

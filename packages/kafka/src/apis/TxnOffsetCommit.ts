@@ -7,12 +7,12 @@ import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
 import { groupProblem } from "../groups/groupRights.js"
-import { checkOffsets } from "../internal/checkOffsets.js"
-import { limitNames } from "../internal/groups/core/limitNames.js"
+import { checkOffsets } from "../groups/internal/checkOffsets.js"
+import { limitNames } from "../groups/internal/core/limitNames.js"
 import { limits } from "../internal/limits.js"
-import type { PendingOffset } from "../internal/transactions/core/TransactionRecords.js"
-import { mayUseTransactionalId } from "../internal/transactions/transactionCalls.js"
-import { Transactions, type TransactionsService } from "../internal/transactions/Transactions.js"
+import type { PendingOffset } from "../transactions/internal/core/TransactionRecords.js"
+import { mayUseTransactionalId } from "../transactions/internal/transactionCalls.js"
+import { Transactions, type TransactionsService } from "../transactions/internal/Transactions.js"
 
 const table = new ApiTable({
   key: 28,

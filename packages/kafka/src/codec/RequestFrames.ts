@@ -6,7 +6,7 @@
  * what has arrived: an announced length takes no memory.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { leaveFrame, takeFrame } from "./FrameMemory.js"
+import { leaveFrame, takeFrame } from "@effectmq/storage/batches/FrameMemory"
 
 const lengthBytes = 4
 /** A buffer is at most so many times what has arrived. One full chunk is enough for the usual request of 1 MiB, which is copied once. */

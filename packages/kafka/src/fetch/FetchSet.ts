@@ -8,7 +8,7 @@ import type { MemoryAccount } from "@effectmq/network/MemoryBudget"
 import { runInSteps } from "@effectmq/schemas/Ticks"
 import type { Shard } from "@effectmq/storage/Shard"
 import { elementBytes, limits } from "../internal/limits.js"
-import type { FollowedPartition } from "../internal/replicas/FollowedPartition.js"
+import type { FollowedPartition } from "./internal/replicas/FollowedPartition.js"
 import type { Partition, PartitionWatcher } from "../topics/Partition.js"
 
 /** No topic has a name of more than 249 characters, and a longer one must not be copied for each partition. */

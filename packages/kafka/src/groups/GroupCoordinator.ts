@@ -14,25 +14,25 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { CoordinatorLog, type KeyedRecord, type Records } from "../internal/CoordinatorLog.js"
-import { GroupMemory } from "../internal/GroupMemory.js"
-import { heartbeatClassic, leaveClassic } from "../internal/groups/core/classicMembers.js"
+import { GroupMemory } from "./internal/GroupMemory.js"
+import { heartbeatClassic, leaveClassic } from "./internal/core/classicMembers.js"
 import {
   type HeartbeatRequest,
   type HeartbeatResult,
   heartbeatProblem,
   type Refusal,
   refusal
-} from "../internal/groups/core/Heartbeat.js"
-import { ModernGroup } from "../internal/groups/core/ModernGroup.js"
-import { type GroupTopics, noTopics, partitionKey } from "../internal/groups/core/PartitionKey.js"
-import { CommitApplier } from "../internal/groups/CommitApplier.js"
-import { DeletedTopicOffsets } from "../internal/groups/DeletedTopicOffsets.js"
-import { expiredOffsets, isDeserted } from "../internal/groups/expiry.js"
-import { defaultGroupLimits, type GroupCoordinatorLimits } from "../internal/groups/GroupCoordinatorLimits.js"
-import { type ReplayedGroup, replayGroups } from "../internal/groups/GroupReplay.js"
-import { limitNames } from "../internal/groups/core/limitNames.js"
-import { type ConvertibleGroup, ModernGroups } from "../internal/groups/ModernGroups.js"
-import { OffsetRemoval } from "../internal/groups/OffsetRemoval.js"
+} from "./internal/core/Heartbeat.js"
+import { ModernGroup } from "./internal/core/ModernGroup.js"
+import { type GroupTopics, noTopics, partitionKey } from "./internal/core/PartitionKey.js"
+import { CommitApplier } from "./internal/CommitApplier.js"
+import { DeletedTopicOffsets } from "./internal/DeletedTopicOffsets.js"
+import { expiredOffsets, isDeserted } from "./internal/expiry.js"
+import { defaultGroupLimits, type GroupCoordinatorLimits } from "./internal/GroupCoordinatorLimits.js"
+import { type ReplayedGroup, replayGroups } from "./internal/GroupReplay.js"
+import { limitNames } from "./internal/core/limitNames.js"
+import { type ConvertibleGroup, ModernGroups } from "./internal/ModernGroups.js"
+import { OffsetRemoval } from "./internal/OffsetRemoval.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
   type Answer,

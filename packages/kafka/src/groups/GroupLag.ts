@@ -5,8 +5,8 @@
 import type { Meters } from "@effectmq/metrics/Meters"
 import { inSteps } from "@effectmq/schemas/Ticks"
 import * as Effect from "effect/Effect"
-import type { GroupLags } from "../internal/groups/LagReader.js"
-import { lagSlices } from "../internal/groups/lagSlices.js"
+import type { GroupLags } from "./internal/LagReader.js"
+import { lagSlices } from "./internal/lagSlices.js"
 import type { Group } from "./GroupCoordinator.js"
 import type { GroupOperations } from "./GroupOperations.js"
 

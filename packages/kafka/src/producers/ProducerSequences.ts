@@ -11,8 +11,8 @@
  */
 import { type BatchHeader, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { postponedMs } from "@effectmq/schemas/time/NodeClock"
-import { ProducerMap } from "../internal/ProducerMap.js"
-import { findCopy, type ProducerState, type SequencedBatch } from "../internal/ProducerState.js"
+import { ProducerMap } from "./internal/ProducerMap.js"
+import { findCopy, type ProducerState, type SequencedBatch } from "./internal/ProducerState.js"
 
 export type { ProducerState, SequencedBatch }
 

@@ -22,7 +22,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { OpeningTurns } from "../internal/OpeningTurns.js"
-import { ProducerIds, unreadableMark } from "../internal/ProducerIds.js"
+import { ProducerIds, unreadableMark } from "./internal/ProducerIds.js"
 import {
   abridge,
   isSnapshotDue,
@@ -31,7 +31,7 @@ import {
   snapshotBytesMax,
   storedBytesMaxOf,
   takeSnapshot
-} from "../internal/producerSnapshots.js"
+} from "./internal/producerSnapshots.js"
 import {
   firstUnrecovered,
   needsTier,
@@ -41,8 +41,8 @@ import {
   recoverWithoutTier,
   tailOffset,
   withoutHistory
-} from "../internal/recoverProducers.js"
-import { UrgentSnapshots } from "../internal/UrgentSnapshots.js"
+} from "./internal/recoverProducers.js"
+import { UrgentSnapshots } from "./internal/UrgentSnapshots.js"
 import { encodeProducerSnapshot, producerIdsKey, readProducerSnapshotInSteps, topicIdOfSnapshot } from "./ProducerRecords.js"
 import { defaultProducerLimits, type ProducerLimits, ProducerSequences } from "./ProducerSequences.js"
 import { ProducerTable, type ProducerTableHost } from "./ProducerTable.js"

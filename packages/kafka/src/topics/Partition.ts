@@ -9,7 +9,7 @@ import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { LazySet } from "../internal/LazyCollections.js"
-import type { PartitionGroup } from "../internal/PartitionGroup.js"
+import type { PartitionGroup } from "./internal/PartitionGroup.js"
 import type { ProducerTable } from "../producers/ProducerTable.js"
 
 /** Told when there is more to read, or nothing any more. */

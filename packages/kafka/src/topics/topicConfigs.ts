@@ -20,7 +20,7 @@ import {
   settingOf
 } from "./ConfigDefinition.js"
 import { compressionOf, type TopicCompression } from "@effectmq/storage/topics/TopicCompression"
-import { compressionConfigs } from "../internal/compressionConfigs.js"
+import { compressionConfigs } from "./internal/compressionConfigs.js"
 import { durabilityFor, flushMessagesName, flushMsName } from "./flushConfigs.js"
 import { passiveConfigs } from "./passiveConfigs.js"
 

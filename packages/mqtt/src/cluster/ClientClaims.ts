@@ -19,7 +19,7 @@ import { DirectoryCaller } from "../internal/DirectoryCaller.js"
 import { type ClaimHandler, claimCalls } from "../internal/claimCalls.js"
 import { ParkedClient } from "../internal/handover/ParkedClient.js"
 import { seenAtMs as seenAtMsOf } from "../internal/sessionTimes.js"
-import type { Claim, Compared, Found, Granted } from "./ClaimWords.js"
+import type { Claim, Compared, Found, Granted } from "@effectmq/schemas/rpc/ClientClaims"
 import { ClientIdKeeper, claimMsMax, silentMsMax } from "./ClientIdKeeper.js"
 import { OpenQuestions } from "./OpenQuestions.js"
 

@@ -12,7 +12,7 @@
  */
 import { groupIdOf } from "@effectmq/messaging/BrokerNodes"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
-import type { Claim, ClaimWord, Find, Found, Granted, Look } from "./ClaimWords.js"
+import type { Claim, ClaimWord, Find, Found, Granted, Look } from "@effectmq/schemas/rpc/ClientClaims"
 
 export interface KeeperParts {
   alive(): ReadonlyArray<NodeTarget>

@@ -14,7 +14,7 @@ import { ReasonCode } from "../codec/ReasonCode.js"
 import { fillInFilter } from "@effectmq/messaging/core/TopicRewrite"
 import type { Admission } from "./ConnectionContext.js"
 import type { ConnectionMachine } from "./ConnectionMachine.js"
-import { atQos } from "./learnRights.js"
+import { atQos } from "./internal/learnRights.js"
 import type { Session } from "./Session.js"
 
 /** Subscriptions that are judged at once: some tens of microseconds. */

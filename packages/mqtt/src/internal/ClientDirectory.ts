@@ -10,7 +10,7 @@ import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { type DirectoryGrant, type DirectoryRequest, DirectoryRequests } from "@effectmq/schemas/rpc/ClientDirectory"
 import { runInSteps } from "@effectmq/schemas/Ticks"
-import type { Claim, Granted } from "../cluster/ClaimWords.js"
+import type { Claim, Granted } from "@effectmq/schemas/rpc/ClientClaims"
 
 export interface DirectoryParts {
   /** Names the groups that share the client ids now. */

@@ -9,7 +9,7 @@ import type { Time } from "@effectmq/messaging/Time"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { DirectoryGrants, type DirectoryRequest } from "@effectmq/schemas/rpc/ClientDirectory"
-import type { Granted } from "../cluster/ClaimWords.js"
+import type { Granted } from "@effectmq/schemas/rpc/ClientClaims"
 
 export interface CallerParts {
   readonly time: Time

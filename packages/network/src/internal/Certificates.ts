@@ -4,7 +4,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto"
 import { readFile, stat } from "node:fs/promises"
 import { createSecureContext, type SecureContextOptions } from "node:tls"
-import { containsSecret } from "@effectmq/schemas/Redaction"
+import { containsSecret } from "@effectmq/schemas/internal/Redaction"
 import type { PemSource, TlsOptions } from "../TlsOptions.js"
 
 const pemText = async (source: PemSource): Promise<string> => {

@@ -3,7 +3,7 @@
  */
 import type * as Command from "@effect/cli/Command"
 import { FileSystem } from "@effect/platform/FileSystem"
-import { saslMechanisms } from "@effectmq/schemas/metadata/KafkaLogin"
+import { saslMechanisms } from "@effectmq/schemas/metadata/internal/KafkaLogin"
 import * as Effect from "effect/Effect"
 import { usage } from "../CliFailure.js"
 import { choice, text, texts } from "../commands/Jobs.js"

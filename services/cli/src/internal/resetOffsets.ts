@@ -2,7 +2,7 @@
  * The options, the preview and the question of `group reset`, for Kafka's and RocketMQ's consumer groups.
  */
 import type { OffsetChange, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { resetSummary, skippedBy } from "@effectmq/schemas/admin/offsetReset"
+import { resetSummary, skippedBy } from "@effectmq/schemas/admin/internal/offsetReset"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { type CliFailure, usage } from "../CliFailure.js"

@@ -4,7 +4,7 @@
 import { constants } from "node:os"
 import process from "node:process"
 import * as ValidationError from "@effect/cli/ValidationError"
-import { redactText } from "@effectmq/schemas/Redaction"
+import { redactText } from "@effectmq/schemas/internal/Redaction"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -5,7 +5,7 @@ import { NodeState } from "@effectmq/admin/NodeState"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { Ticker } from "@effectmq/schemas/Ticks"
 import { Disk } from "@effectmq/storage/disk/Disk"
-import { DiskWatchdog, watchdogTickMs } from "@effectmq/storage/disk/DiskWatchdog"
+import { DiskWatchdog, watchdogTickMs } from "@effectmq/storage/disk/internal/DiskWatchdog"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 

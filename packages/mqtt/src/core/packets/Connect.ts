@@ -2,7 +2,7 @@
  * CONNECT and CONNACK [MQTT5 3.1, 3.2]: judges the packet, has the client authenticated, opens its session, answers.
  */
 import { anyTransportKindOf } from "@effectmq/network/Connection"
-import { requestsByConnection } from "@effectmq/network/Inlet"
+import { requestsByConnection } from "@effectmq/network/internal/Inlet"
 import type { Authenticated } from "../ConnectionContext.js"
 import { encodeAuth } from "../../codec/Auth.js"
 import { encodeConnack } from "../../codec/Connack.js"
@@ -12,7 +12,7 @@ import type { Credentials } from "@effectmq/security/Authenticator"
 import type { Admission, LoginAnswer, Refusal, RelayedLogin } from "../ConnectionContext.js"
 import { type ConnectionMachine, pauseFor } from "../ConnectionMachine.js"
 import { judgeReturning } from "../ClientRights.js"
-import { atQos, learnToConnect } from "../learnRights.js"
+import { atQos, learnToConnect } from "../internal/learnRights.js"
 import type { MqttOptions } from "../MqttOptions.js"
 import { passOn } from "../../internal/handover/passOn.js"
 import { pacedAnswer } from "../../internal/pacedAnswer.js"

@@ -21,7 +21,7 @@ import type { ConnectionMachine } from "../ConnectionMachine.js"
 import type { Session } from "../Session.js"
 import { originOf } from "../SessionRecords.js"
 import { reportCheck } from "../accessEvents.js"
-import { atQos } from "../learnRights.js"
+import { atQos } from "../internal/learnRights.js"
 
 /** The work that remains after a wait. It may have to wait again. */
 export type RemainingWork = () => Promise<RemainingWork> | undefined

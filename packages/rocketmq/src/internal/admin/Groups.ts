@@ -4,7 +4,7 @@
 import { namesOf, type PageWanted } from "@effectmq/admin/http/NamePages"
 import { endsOnly, placeOf } from "../../consumers/ConsumerPorts.js"
 import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { offsetAfterReset } from "@effectmq/schemas/admin/offsetReset"
+import { offsetAfterReset } from "@effectmq/schemas/admin/internal/offsetReset"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"

@@ -10,7 +10,7 @@ import { type Commit, type CopyPosition, commitOf, positionsToTry, type RemoteRe
 import { Outage } from "../Connector.js"
 import type { CopyTarget } from "../CopyTarget.js"
 import type { Job } from "../Job.js"
-import { errorNameOf } from "@effectmq/kafka/RemoteTopic"
+import { errorNameOf } from "@effectmq/kafka/client/internal/RemoteTopic"
 import { batchesOf, cursorOf } from "./kafkaBatches.js"
 import { type Connection, leaderOf } from "./kafkaLink.js"
 

@@ -3,7 +3,7 @@ import * as RecordBatch from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
 import { Outage } from "../Connector.js"
-import type { Fetched } from "@effectmq/kafka/RemoteTopic"
+import type { Fetched } from "@effectmq/kafka/client/internal/RemoteTopic"
 
 const abortMarker = 0
 

@@ -1,10 +1,10 @@
 /** The connection of a Kafka bridge to its remote topic, in either direction. */
-import { type Leader, Login, RemoteTopic } from "@effectmq/kafka/RemoteTopic"
+import { type Leader, Login, RemoteTopic } from "@effectmq/kafka/client/internal/RemoteTopic"
 import { dialSocket } from "@effectmq/network/Dial"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { keyPartition } from "@effectmq/topics/keyPartition"
 import * as Effect from "effect/Effect"
-import { bootstrapBrokersOf, loginOf } from "../../core/kafkaAccess.js"
+import { bootstrapBrokersOf, loginOf } from "../../core/internal/kafkaAccess.js"
 import { Outage } from "../Connector.js"
 import type { Job } from "../Job.js"
 import { Link } from "./Link.js"

@@ -14,7 +14,7 @@ import {
   Refusal
 } from "../Connector.js"
 import type { Job } from "../Job.js"
-import { errorNameOf } from "@effectmq/kafka/RemoteTopic"
+import { errorNameOf } from "@effectmq/kafka/client/internal/RemoteTopic"
 import { type Connection, kafkaLink, leaderOf, partitionFor, refreshed } from "./kafkaLink.js"
 
 /** The cluster objects to one of the records. */

@@ -3,7 +3,11 @@
  */
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
-import { type AzureCredentials, nodeAzureCredentials, ownAzureCredentials } from "@effectmq/storage/objectStores/AzureCredentials"
+import {
+  type AzureCredentials,
+  nodeAzureCredentials,
+  ownAzureCredentials
+} from "@effectmq/storage/objectStores/internal/AzureCredentials"
 import { nodeCredentials } from "@effectmq/storage/objectStores/NodeIdentity"
 import { ObjectStore, type ObjectStoreError } from "@effectmq/storage/ObjectStore"
 import type { S3Credentials } from "@effectmq/storage/objectStores/S3Credentials"
@@ -59,6 +63,6 @@ export const azureCredentialsFor = (settings: Settings, azure: AzureTarget): Eff
 
 export const openContainer = (settings: Settings, azure: AzureTarget) =>
   Effect.gen(function* () {
-    const { layer } = yield* attempt(() => import("@effectmq/storage/objectStores/AzureObjectStore"))
+    const { layer } = yield* attempt(() => import("@effectmq/storage/objectStores/internal/AzureObjectStore"))
     return yield* open(layer({ ...azure, credentials: yield* azureCredentialsFor(settings, azure), attemptsMax: 2 }))
   })

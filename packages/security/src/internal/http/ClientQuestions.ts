@@ -4,8 +4,8 @@
  */
 import type { Requester } from "@effectmq/schemas/limits/FairQueue"
 import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
-import type { Verdict } from "../../core/LoginRules.js"
-import type { HttpRequest } from "../../core/RequestTemplate.js"
+import type { Verdict } from "../../core/internal/LoginRules.js"
+import type { HttpRequest } from "../../core/internal/RequestTemplate.js"
 import { type AskedRights, failurePauseMs, type Question } from "./AskedRights.js"
 import type { Use } from "./ServiceFormat.js"
 

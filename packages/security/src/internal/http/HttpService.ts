@@ -2,7 +2,7 @@
  * Sends requests to a team's own service for logins and rights. Redirects are not followed, because the requests carry passwords.
  */
 import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
-import type { HttpRequest } from "../../core/RequestTemplate.js"
+import type { HttpRequest } from "../../core/internal/RequestTemplate.js"
 import { CircuitBreaker } from "../CircuitBreaker.js"
 
 export interface HttpAnswer {

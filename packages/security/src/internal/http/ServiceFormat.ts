@@ -3,8 +3,8 @@
  */
 import type { Credentials } from "../../Authenticator.js"
 import type { Subject } from "../../Authorizer.js"
-import type { LoginRule, TopicUse, Verdict } from "../../core/LoginRules.js"
-import type { HttpRequest } from "../../core/RequestTemplate.js"
+import type { LoginRule, TopicUse, Verdict } from "../../core/internal/LoginRules.js"
+import type { HttpRequest } from "../../core/internal/RequestTemplate.js"
 import type { RemoteOptions } from "../RemoteLogins.js"
 import type { HttpAnswer, Send } from "./HttpService.js"
 

@@ -11,7 +11,7 @@
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 import { type Denial, deniesName, deniesTopic, mayUseName, type NameKind, type Permissions } from "../../Authorizer.js"
 import { deliveredFilter, publishedTopic } from "../../core/AclRules.js"
-import type { LoginRules, Verdict } from "../../core/LoginRules.js"
+import type { LoginRules, Verdict } from "../../core/internal/LoginRules.js"
 import type { ClientQuestions } from "./ClientQuestions.js"
 import type { Use } from "./ServiceFormat.js"
 

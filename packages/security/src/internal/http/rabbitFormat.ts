@@ -6,7 +6,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { keyOfTopic, patternOfFilter, sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import { AuthenticationFailed, badCredentials } from "../../Authenticator.js"
-import { formRequest, type HttpRequest, isEncodable } from "../../core/RequestTemplate.js"
+import { formRequest, type HttpRequest, isEncodable } from "../../core/internal/RequestTemplate.js"
 import { type HttpAnswer, unexpectedStatus } from "./HttpService.js"
 import type { HttpProviderOptions, ServiceFormat } from "./ServiceFormat.js"
 

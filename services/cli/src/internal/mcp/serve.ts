@@ -4,7 +4,7 @@
 import process from "node:process"
 import { PassThrough } from "node:stream"
 import { nextTurnOf } from "@effectmq/schemas/Ticks"
-import { version } from "@effectmq/server/Version"
+import { version } from "@effectmq/schemas/Version"
 import { type CallToolResult, ProtocolError, ProtocolErrorCode, Server } from "@modelcontextprotocol/server"
 import { StdioServerTransport, serveStdio } from "@modelcontextprotocol/server/stdio"
 import * as Effect from "effect/Effect"

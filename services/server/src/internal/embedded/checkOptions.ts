@@ -3,7 +3,7 @@
  */
 import { types } from "node:util"
 import * as Log from "@effectmq/metrics/Log"
-import { containsSecret } from "@effectmq/schemas/Redaction"
+import { containsSecret } from "@effectmq/schemas/internal/Redaction"
 import type { BrokerOptions, BrokerTls } from "../../BrokerTypes.js"
 import { isSingleTenantKey } from "../protocolKeys.js"
 import { askedListeners, askedProtocols, listenerNames, needsCertificate, protocolOf } from "./listeners.js"

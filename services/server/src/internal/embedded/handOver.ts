@@ -4,7 +4,7 @@
 import { Socket } from "node:net"
 import type { Duplex } from "node:stream"
 import { clientAddress } from "@effectmq/network/core/ClientAddress"
-import type { Inlet } from "@effectmq/network/Inlet"
+import type { Inlet } from "@effectmq/network/internal/Inlet"
 import { isLoopback } from "@effectmq/network/Loopback"
 import type { BrokerOptions, EmbeddedBroker } from "../../BrokerTypes.js"
 import type { Reporter } from "./Reporter.js"

@@ -1,7 +1,7 @@
 /**
  * Turns the options `listen`, `protocols` and `tls` of `startBroker` into settings and protocols. Only the chosen protocols are loaded.
  */
-import type { Inlet } from "@effectmq/network/Inlet"
+import type { Inlet } from "@effectmq/network/internal/Inlet"
 import type { AnyFurtherListenOptions } from "@effectmq/network/ListenWhereFree"
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import * as Mqtt from "@effectmq/mqtt/MqttProtocol"

@@ -5,7 +5,7 @@ import { totalmem } from "node:os"
 import process from "node:process"
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
-import { anonymousResidentBytes } from "@effectmq/storage/disk/ResidentMemory"
+import { anonymousResidentBytes } from "@effectmq/storage/disk/internal/ResidentMemory"
 import type { MemoryProbe } from "./MemoryWatch.js"
 
 /** The memory of Node that is neither heap nor buffers: stacks, compiled code and the young generation. */

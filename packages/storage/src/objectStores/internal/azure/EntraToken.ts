@@ -2,7 +2,7 @@
  * The access token of a workload identity. It is renewed in the background before it expires, and stays in use while a renewal fails.
  */
 import { type DiskService, readWhole } from "../../../disk/Disk.js"
-import type { WorkloadIdentity } from "../../AzureCredentials.js"
+import type { WorkloadIdentity } from "../AzureCredentials.js"
 import type { PlainFetch } from "../../S3Credentials.js"
 
 export interface TokenPorts {

@@ -1,0 +1,1 @@
+export const pages: ReadonlyArray<{ readonly modules: ReadonlyArray<readonly [path: string, purpose: string, exports?: RegExp]> }>

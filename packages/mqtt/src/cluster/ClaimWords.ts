@@ -1,4 +1,0 @@
-/**
- * Moved to `@effectmq/schemas/rpc/ClientClaims`.
- */
-export * from "@effectmq/schemas/rpc/ClientClaims"

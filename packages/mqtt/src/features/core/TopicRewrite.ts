@@ -1,2 +1,0 @@
-/** Common to all protocols now; kept here for those who import it from here. */
-export * from "@effectmq/messaging/core/TopicRewrite"
