@@ -63,6 +63,10 @@ it.runIf(isFull)("a node that stops beside a drained one hands its sessions over
   await expectSeedsToPass("consumers", 1, 3026)
 })
 
+it.runIf(isFull)("a batch with acks=0 does not overtake one that a stopping node forwards", { timeout: 900_000 }, async () => {
+  await expectSeedsToPass("consumers", 1, 20007)
+})
+
 it.runIf(isFull)("a group that moves on at once still receives the messages for its queues", { timeout: 900_000 }, async () => {
   for (const seed of [1068, 1140]) await expectSeedsToPass("planned", 1, seed)
 })

@@ -35,9 +35,9 @@ import {
 import { asLent, leaveFrame } from "@effectmq/storage/batches/FrameMemory"
 import { BatchAdmission, type Verdict } from "../produce/internal/BatchAdmission.js"
 import { beginAfter } from "../requests/internal/beginAfter.js"
-import { type BatchForwarder, makeBatchForwarder } from "../produce/internal/BatchForwarder.js"
+import type { BatchForwarder } from "../produce/internal/BatchForwarder.js"
 import { makeHoldDelayed } from "../produce/internal/DelayedRecords.js"
-import { makeForwardBarrier } from "../produce/internal/ForwardBarrier.js"
+import { makeForwarding } from "../produce/internal/ForwardBarrier.js"
 import { limits } from "../internal/limits.js"
 import { noteDropped } from "../produce/internal/noteDropped.js"
 import { batchesSince, isMessageSet, oldErrorCodeOf } from "../codec/internal/MessageSet.js"
@@ -454,14 +454,10 @@ const partitionsOf = (request: Request, call: Call, which: "all" | "closed"): Re
 
 const delaying = Effect.flatMap(Broker, ({ nodeId, options }) => makeHoldDelayed(options, nodeId))
 
-const forwarding = Effect.flatMap(makeBatchForwarder, (forwarder) =>
-  Effect.map(makeForwardBarrier(forwarder), (barrier) => ({ barrier, forwarder }))
-)
-
 export const produce = api(
   table,
   Effect.map(
-    Effect.all([Broker, Meters, Transactions, delaying, forwarding, Effect.runtime<never>()]),
+    Effect.all([Broker, Meters, Transactions, delaying, makeForwarding, Effect.runtime<never>()]),
     ([{ options }, meters, transactions, holdDelayed, { barrier, forwarder }, runtime]): Handler<typeof table> => {
       const received = meters.counter("effectmq_kafka_records_in_total", "Records produced by Kafka clients")
       const dropped = meters.counter(

@@ -14,9 +14,11 @@ import { timeoutOption } from "@effectmq/schemas/limits/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { KafkaForwardRpcs, kafkaForwardChannel } from "@effectmq/schemas/rpc/internal/KafkaForwardRpcs"
 import * as Effect from "effect/Effect"
+import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Layer from "effect/Layer"
+import * as Scope from "effect/Scope"
 import type { Session } from "../../Session.js"
-import type { BatchForwarder } from "./BatchForwarder.js"
+import { type BatchForwarder, makeBatchForwarder } from "./BatchForwarder.js"
 
 /** A node that does not answer within this time is not waited for. */
 const waitMsMax = 10_000
@@ -82,4 +84,11 @@ export const makeForwardBarrier = Effect.fnUntraced(function* (forwarder: BatchF
     )
   }
   return barrier
+})
+
+/** The barrier closes after the forwarder, because the new leader must be able to ask a stopping node until that has forwarded everything. */
+export const makeForwarding = Effect.gen(function* () {
+  const barrierScope = yield* Scope.fork(yield* Effect.scope, ExecutionStrategy.sequential)
+  const forwarder = yield* makeBatchForwarder
+  return { barrier: yield* Scope.extend(makeForwardBarrier(forwarder), barrierScope), forwarder }
 })
