@@ -24,8 +24,8 @@ const acknowledgeMsMax = 4000
 const recallMsMax = 2000
 /** Each client adds this much to the last two limits. */
 const msPerClient = 0.05
-/** How long a new client may wait for the write or the will that precedes its CONNACK. */
-const arrivalMsMax = 2000
+/** How long a departure waits for the write or the will that precedes a CONNACK, and for the write that precedes a PUBLISH. */
+const readyMsMax = 2000
 /** The messages that move with one such session, and with all of a group. A client that holds more gives them back as it is disconnected. */
 const carriedBytesMax = { client: 4 * 1024 * 1024, group: 32 * 1024 * 1024 }
 const lookMs = 4
@@ -61,6 +61,9 @@ const isIdle = (client: ClientConnection): boolean => client.session?.outbound.i
 /** The next step of such a delivery is the broker's, so its client is not to blame for the time. */
 const waitsForStorage = ({ state }: Delivery): boolean => state === "gated" || state === "releasing"
 
+const awaitsSharedMessage = ({ session }: ClientConnection): boolean =>
+  session?.outbound.inflight?.values().some(({ group, state }) => group !== undefined && state === "gated") === true
+
 const disconnect = (client: ClientConnection): void => {
   client.connection.handleWaitingInput?.()
   client.onShutdown()
@@ -86,15 +89,19 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
       else disconnect(client)
       if (!hasAnswers(client)) unanswered.push(client)
     }
-    // A client that has its session and waits for CONNACK can move once it is connected.
-    const arriving: Array<ClientConnection> = []
-    const isArriving = ({ state }: ClientConnection) => state === "authenticating" && nextEpoch !== undefined
-    yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) =>
-      isArriving(client) ? void arriving.push(client) : hold(client)
-    )
-    const haveArrived = Effect.sync(() => !arriving.some(isArriving))
-    yield* lookUntil(context, Math.min(arrivalMsMax, (departure.deadlineMs - performance.now()) / 4), haveArrived)
-    yield* visitInSteps("mqtt.release-clients", arriving, hold)
+    // A client that has its session and waits for CONNACK can move once it is connected. A member that is about to be disconnected first
+    // gets the QoS 2 messages that were begun for it, because no other member may have them.
+    const isUnready = (client: ClientConnection) =>
+      client.state === "authenticating" ? nextEpoch !== undefined : awaitsSharedMessage(client) && !mayStay(client)
+    const unready: Array<ClientConnection> = []
+    yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) => {
+      if (!isUnready(client)) return hold(client)
+      client.isMoving = client.state === "connected"
+      unready.push(client)
+    })
+    const areReady = Effect.sync(() => !unready.some(isUnready))
+    yield* lookUntil(context, Math.min(readyMsMax, (departure.deadlineMs - performance.now()) / 4), areReady)
+    yield* visitInSteps("mqtt.release-clients", unready, hold)
     yield* settle
     if (nextEpoch === undefined || follow === undefined) return
 
