@@ -69,8 +69,8 @@ const offset = Schema.Int.pipe(Schema.nonNegative())
 export const ResetGroupBody = Schema.Struct({
   /** Only this topic, even if the group has not read it yet. Absent: all topics that the group has offsets in. */
   topic: Schema.optional(Schema.String),
-  /** Only these partitions of `topic`. */
-  partitions: Schema.optional(Schema.Array(offset).pipe(Schema.minItems(1))),
+  /** Limits the reset to a part of `topic`. */
+  only: Schema.optional(Schema.Struct({ partitions: Schema.Array(offset).pipe(Schema.minItems(1)) })),
   /** An offset, or the first or next record. */
   to: Schema.optional(Schema.Union(Schema.Literal("earliest", "latest"), offset)),
   /** The first record that is not older than this time, in milliseconds since 1970. */

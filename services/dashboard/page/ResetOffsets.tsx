@@ -59,7 +59,11 @@ export const ResetOffsets = ({ done, group, hasMembers, topics }: ResetProps) =>
   if (!useMayChange()) return null
   const send = async (field: (name: string) => string) => {
     const partitions = field("partitions").match(/\d+/g)?.map(Number)
-    const body = { topic: field("topic").trim() || undefined, partitions, ...targetOf(field("to").trim()) }
+    const body = {
+      topic: field("topic").trim() || undefined,
+      only: partitions && { partitions },
+      ...targetOf(field("to").trim())
+    }
     const changes = await call<ReadonlyArray<OffsetChange>>([...group, "reset", "preview"], { method: "POST", body })
     return ask({
       label: "Reset offsets",

@@ -141,10 +141,11 @@ describe("Kafka clients", () => {
     const { ask, call } = adminOf(broker)
     const offsets = async () => (await call("GET", "groups/ledger")).partitions.map(({ offset }: { offset: number }) => offset)
     const post = (body: object) => ask("POST", "groups/ledger/reset", { topic: "invoices", ...body })
+    const only = (...partitions: ReadonlyArray<number>) => ({ only: { partitions } })
 
-    await post({ partitions: [0, 0], to: "earliest" })
+    await post({ ...only(0, 0), to: "earliest" })
     expect(await offsets()).toEqual([0])
-    expect((await post({ partitions: [1], shift: 1 })).text).toContain("no offset to shift")
+    expect((await post({ ...only(1), shift: 1 })).text).toContain("no offset to shift")
     expect((await reset("--to latest --dry-run")).stdout).toMatch(
       /invoices +0 +0 +3 +3 +3 +0.*skips 5 unread records in 1 topic/s
     )
@@ -157,9 +158,9 @@ describe("Kafka clients", () => {
     await post({ shift: Number.MAX_SAFE_INTEGER })
     expect(await offsets()).toEqual([3, 2])
 
-    const invalid = [{}, { to: 0, shift: 1 }, { to: 0, partitions: [] }, { to: 0, partitions: [0], topic: undefined }]
+    const invalid = [{}, { to: 0, shift: 1 }, { to: 0, ...only() }, { to: 0, ...only(0), topic: undefined }]
     for (const body of invalid) expect((await post(body)).status).toBe(400)
-    expect((await post({ to: 0, partitions: [0, 2] })).text).toContain("no partition 2")
+    expect((await post({ to: 0, ...only(0, 2) })).text).toContain("no partition 2")
     expect(await offsets()).toEqual([3, 2])
     expect(await call("GET", "groups?topic=invoices")).toMatchObject([{ group: "ledger" }])
     expect(await call("GET", "groups?topic=other")).toEqual([])

@@ -96,7 +96,7 @@ describe("Kafka in a cluster", () => {
       const [topic] = await admin.fetchOffsets({ groupId: "moved", topics: ["spread"] })
       expect(topic?.partitions[0]?.offset).toBe(String(at % 2))
     }
-    const back = { topic: "spread", partitions: [0], shift: -1 }
+    const back = { topic: "spread", only: { partitions: [0] }, shift: -1 }
     for (const nodeId of cluster.nodeIds) {
       await cluster.call(nodeId, "POST", "groups/moved/reset", { topic: "spread", to: 1 })
       const preview = await cluster.call(nodeId, "POST", "groups/moved/reset/preview", back)

@@ -112,7 +112,7 @@ const targetOf = (wished: ResetGroupBody): Effect.Effect<ResetTarget, AdminError
 }
 
 const changesOf = Effect.fnUntraced(function* (operations: GroupOperations, groupId: string, wished: ResetGroupBody) {
-  const preview = operations.previewReset(groupId, wished.topic, yield* targetOf(wished), wished.partitions)
+  const preview = operations.previewReset(groupId, wished.topic, yield* targetOf(wished), wished.only?.partitions)
   const changes = yield* Effect.mapError(preview, refused)
   if (wished.shift !== undefined && changes.length === 0)
     return yield* badRequest(`the group ${groupId} has no offset to shift there`)
@@ -126,7 +126,7 @@ const resetGroup = handle(kafkaRoutes, "POST /groups/:group/reset", function* (r
   const target = yield* targetOf(wished)
   const operations = yield* groupsOf(tenantId)
   if (wished.shift !== undefined) yield* changesOf(operations, groupId, wished)
-  yield* Effect.mapError(operations.reset(groupId, wished.topic, target, wished.partitions), refused)
+  yield* Effect.mapError(operations.reset(groupId, wished.topic, target, wished.only?.partitions), refused)
   yield* audited(tenantId, "group-reset", groupId)
   return yield* view(tenantId, operations, groupId)
 })

@@ -6,9 +6,9 @@ import type { OffsetChange, ResetGroupBody } from "../Groups.js"
 type Position = Pick<OffsetChange, "offset" | "startOffset" | "endOffset">
 
 /** Why the request is invalid, if it is. */
-export const resetProblem = ({ partitions, shift, timeMs, to, topic }: ResetGroupBody): string | undefined => {
+export const resetProblem = ({ only, shift, timeMs, to, topic }: ResetGroupBody): string | undefined => {
   if ([to, timeMs, shift].filter((target) => target !== undefined).length !== 1) return "expected one of to, timeMs and shift"
-  return partitions !== undefined && topic === undefined ? "partitions need a topic" : undefined
+  return only !== undefined && topic === undefined ? "partitions need a topic" : undefined
 }
 
 /** The next record that the group would get. Retention may have deleted the one at its committed offset. */

@@ -48,7 +48,7 @@ const bodyOf = ({ partitions, shift, to, topic }: ResetOptions): Effect.Effect<R
     if (invalid !== undefined) return yield* Effect.fail(usage(`--partition ${invalid}: expected the number of a partition`))
     return {
       topic: Option.getOrUndefined(topic),
-      partitions: partitions.length === 0 ? undefined : partitions.map(Number),
+      only: partitions.length === 0 ? undefined : { partitions: partitions.map(Number) },
       ...(Option.isSome(to) ? yield* targetOf(to.value) : { shift: Option.getOrUndefined(shift) })
     }
   })

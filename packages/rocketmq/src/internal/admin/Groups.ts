@@ -73,7 +73,7 @@ export const planReset = (
     const { cursors } = yield* consumers.Describe({ tenant, group })
     const offsetsByQueue = new Map(cursors.map(({ offset, partition, topicId }) => [`${partition} ${topicId}`, offset]))
     const queues = topics.flatMap((topic) =>
-      Array.from(new Set(wish.partitions ?? Array(topic.partitions).keys()), (partition) => {
+      Array.from(new Set(wish.only?.partitions ?? Array(topic.partitions).keys()), (partition) => {
         const place = placeOf(topic, partition)
         return { place, offset: offsetsByQueue.get(`${partition} ${place.topicId}`) ?? null }
       })

@@ -79,7 +79,7 @@ export const groupsResource = (broker: Broker) => {
     const image = (yield* Metadata).image()
     const topics = [...new Set(names)].flatMap((name) => topicOf(image, tenantId, name) ?? [])
     if (wished.topic !== undefined && topics.length === 0) return yield* notFound(`topic ${wished.topic} not found`)
-    const missing = wished.partitions?.find((partition) => partition >= topics[0].partitions)
+    const missing = wished.only?.partitions.find((partition) => partition >= topics[0].partitions)
     if (missing !== undefined) return yield* badRequest(`the topic ${wished.topic} has no queue ${missing}`)
     const plan = yield* Effect.mapError(planReset(broker, tenantId, group, topics, wished), ofConsumers)
     if (wished.shift !== undefined && plan.changes.length === 0)
