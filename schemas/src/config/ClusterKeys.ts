@@ -127,7 +127,7 @@ export const clusterKeys = {
     min: 10,
     max: 3600,
     unit: "seconds",
-    doc: "Maximum time that a node waits for its shard groups to write their state when it stops, and for a broker that leaves a shard group that this node stores. The wait ends earlier if the writes stall. MQTT sessions that are unwritten by then are recovered as after a crash. Keep it 15 s below the time after which your service manager kills the process."
+    doc: "Maximum time for a shard group to write its state when its node stops, or when a broker leaves it. The wait ends earlier if the writes stall. Unwritten MQTT sessions are recovered as after a crash. Keep it 15 s below the time after which your service manager kills the process."
   }),
   "cluster.commandTimeoutSeconds": integer({
     fallback: 10,

@@ -35,13 +35,21 @@ const olderDefaults = (name: string): ReadonlyArray<string> =>
     )
     .reverse()
 
+/** The error messages spell the expected values out. In a table, that would repeat the same words on every row. */
+const valuesOf = (expected: string, unit: string): string =>
+  `${expected} ${unit}`
+    .replace(/^a whole number from |^one of /, "")
+    .replace(` to ${Number.MAX_SAFE_INTEGER}`, " or more")
+    .replace("a non-empty string", "text")
+    .replace("a list of strings, or a comma-separated string", "list")
+    .trim()
+
 const row = (name: string): string => {
   const key = keyNamed(name)
   if (key === undefined) throw new Error(`no key ${name}`)
   const fallback = key.fallback === undefined ? "unset" : `\`${JSON.stringify(key.fallback)}\``
-  const unit = key.unit === "" ? "" : `, ${key.unit}`
   const when = atStartReason(name) === undefined ? "dynamic" : "at start"
-  return `| \`${name}\` | ${cell([fallback, ...olderDefaults(name)].join("; "))} | ${cell(key.expected)}${unit} | ${when} | ${cell(key.doc)} |`
+  return `| \`${name}\` | ${cell([fallback, ...olderDefaults(name)].join("; "))} | ${cell(valuesOf(key.expected, key.unit))} | ${when} | ${cell(key.doc)} |`
 }
 
 export const documentation = (): string => {
@@ -77,7 +85,7 @@ export const documentation = (): string => {
     "- `effectmq config show` prints every key with its value and the source of that value. It assumes the newest compatibility level, unless you add `--running`.",
     "- `effectmq config validate` checks the configuration without starting the broker. It also finds unreadable files, unusable certificates, addresses that do not belong to this machine, and two listeners on one port.",
     "",
-    "In the tables, a name in square brackets is the equivalent setting of Apache Kafka, RabbitMQ or RocketMQ.",
+    "In the tables, a range means whole numbers, a text must not be empty, and a list of strings can also be one string with commas. A name in square brackets is the equivalent setting of Apache Kafka, RabbitMQ or RocketMQ.",
     "",
     "## Changing a running cluster",
     "",

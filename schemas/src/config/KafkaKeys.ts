@@ -70,7 +70,7 @@ export const kafkaKeys = {
     fallback: 100_000,
     min: 100,
     max: 1_000_000,
-    doc: "Maximum number of topics, partitions, groups and other elements in a request, and of partitions in a fetch session or share session. A consumer's requests may have a fifth more. A value above the default also raises, in proportion, the 16 MiB of a request other than Produce and the 100 MiB of a response other than Fetch. Each element counts as 256 bytes towards `limits.memoryBytesMax`."
+    doc: "Maximum number of topics, partitions, groups and other elements in a request, and of partitions in a fetch session or share session. A value above the default also raises other limits on requests and responses in proportion. Each element counts as 256 bytes towards `limits.memoryBytesMax`."
   }),
   "kafka.unfinishedRequests.bytesMax": integer({
     fallback: 256 * 1024 * 1024,
