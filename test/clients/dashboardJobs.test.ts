@@ -173,6 +173,28 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 120_000 }, (
     expect((await admin.ask("GET", "topics/prices")).status).toBe(404)
   })
 
+  it("produces to a chosen partition, and empties a topic of the records that it has counted", async () => {
+    await admin.put("topics/drafts", { partitions: 3 })
+    await admin.call("POST", "records/drafts", { partition: 0, payload: "first" })
+    await open("topics/drafts")
+    await page.getByText("Produce a record").click()
+    await field("To partition").fill("2")
+    await click("Produce")
+    await cells("Record list", 2).toEqual(["2", "0"])
+    await page
+      .locator(".figures")
+      .filter({ hasText: /^Records\s*2/ })
+      .waitFor()
+    await click("Empty")
+    await answer("deletes 2 records in 2 partitions", "Cancel")
+    await click("Empty")
+    await question("deletes 2 records").waitFor()
+    await look("empty")
+    await admin.call("POST", "records/drafts", { partition: 2, payload: "late" })
+    await answer("deletes 2 records", "Empty")
+    await cells("Record list", 5).toEqual(["late"])
+  })
+
   it("downloads a queue's large message, binds by headers, and asks before a policy deletes messages", async () => {
     const connection = await amqp.connect(`amqp://127.0.0.1:${broker.amqpPort}`)
     const channel = await connection.createConfirmChannel()
@@ -239,6 +261,39 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 120_000 }, (
     await click("Disconnect", page.getByRole("row", { name: /mailer/ }))
     await answer("mailer", "Disconnect")
     await closed
+  })
+
+  it("exports definitions, and imports them after a question", async () => {
+    const binding = { source: "billing", destination: "invoices", routingKey: "due" }
+    await admin.put("amqp/exchanges/billing", { type: "topic" })
+    await admin.put("amqp/queues/invoices", { arguments: { "x-queue-type": "quorum", "x-max-length": 7 } })
+    await admin.call("POST", "amqp/bindings", binding)
+    for (const kind of ["policies", "operator-policies"])
+      await admin.put(`amqp/${kind}/short`, { pattern: "^invoices$", appliesTo: "queues", definition: { "message-ttl": 5 } })
+    const paths = ["queues/invoices", "exchanges/billing", "policies/short", "operator-policies/short"]
+    const lists = ["queues/invoices", "exchanges", "bindings?source=billing", "policies", "operator-policies"]
+    const definitions = () => Promise.all(lists.map((list) => admin.call("GET", `amqp/${list}`)))
+    const before = await definitions()
+    await open("queues")
+    await page.getByText("Export or import definitions").click()
+    const exported = await download("Export")
+    for (const path of paths) await admin.call("DELETE", `amqp/${path}`)
+
+    const upload = (buffer: Buffer) =>
+      field("Import a file").setInputFiles({ name: "saved.json", mimeType: "application/json", buffer })
+    await upload(Buffer.from("{"))
+    await page.getByRole("alert").getByText("saved.json is not a JSON file with definitions").waitFor()
+    await upload(exported)
+    await answer(/queues: \d+, exchanges: \d+/, "Cancel")
+    expect((await admin.ask("GET", "amqp/queues/invoices")).status).toBe(404)
+    await upload(exported)
+    await question("can delete messages").waitFor()
+    await look("import")
+    await answer("Import saved.json?", "Import")
+    await page.getByRole("status").getByText("Imported").waitFor()
+    await look("imported")
+    expect(await page.getByRole("alert").allInnerTexts()).toEqual([])
+    await expect.poll(definitions).toEqual(before)
   })
 
   it("reads and deletes a retained message", async () => {
@@ -311,5 +366,18 @@ describe.runIf(canRun)("everyday jobs in the dashboard", { timeout: 120_000 }, (
     await answer("queued messages are deleted", "Cancel")
     expect(await admin.call("GET", "bans")).toEqual([])
     await client.endAsync(true)
+  })
+
+  it("adds a user, and asks before it deletes the last one", async () => {
+    await open("access")
+    await page.getByText("Add a user").click()
+    await field("Name").first().fill("sensor")
+    await field("Password").fill("sesame")
+    await click("Add user")
+    await cells("Users", 1).toEqual(["sensor"])
+    await look("users")
+    await click("Delete", rows("Users").first())
+    await answer("It is the last user", "Delete")
+    await page.getByText("No users found.").waitFor()
   })
 })

@@ -48,7 +48,8 @@ export const registration = define({
       const judgeSetting = judgeOf(yield* ServerSettings)
       const context = yield* Layer.build(KafkaServer.layerStrict({ kafka: live.map(kafkaOptions), listeners, judgeSetting }))
       const server = Context.get(context, KafkaServer.KafkaServer)
-      return { context: Context.add(context, ConsumerGroups, server), listeners: server.listeners, admin: kafkaAdmin(server) }
+      const admin = kafkaAdmin({ ...server, ...(server.parts && { topics: server.parts.topics.of }) })
+      return { context: Context.add(context, ConsumerGroups, server), listeners: server.listeners, admin }
     })
 })
 

@@ -66,10 +66,15 @@ export const contentFields = {
   headers: Schema.optional(Schema.Record({ key: Schema.String, value: Schema.String }))
 }
 
-/** Without a payload it is a tombstone. The key chooses the partition. */
+/** Without a payload it is a tombstone. */
 export const ProduceBody = Schema.Struct({
   key: Schema.optional(Schema.String),
+  /** Absent: the key chooses the partition. */
+  partition: Schema.optional(Schema.NonNegativeInt),
   ...contentFields,
   /** The payload is JSON, and is encoded by the latest schema of this subject. */
   subject: Schema.optional(Schema.String)
 })
+
+/** Deletes the records of a partition whose offsets are below `beforeOffset`. */
+export const TrimBody = Schema.Struct({ partition: Schema.NonNegativeInt, beforeOffset: Schema.NonNegativeInt })

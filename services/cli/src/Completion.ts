@@ -48,6 +48,7 @@ const listedAt: Readonly<Record<string, ListRoute>> = {
   "topic show": "GET /topics",
   "topic read": "GET /topics",
   "topic alter": "GET /topics",
+  "topic empty": "GET /topics",
   "topic delete": "GET /topics",
   "group show": "GET /groups",
   "group reset": "GET /groups",

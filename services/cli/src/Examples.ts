@@ -19,6 +19,7 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "topic read": ["orders --partition 0 --from 100 --count 10", "sensors --key 'sensors/+/temperature'"],
   "topic export": ["orders orders.parquet", "orders recent.jsonl --since 2h"],
   "topic alter": ["orders --partitions 12 --retention-ms 30d", "orders --retention-bytes none"],
+  "topic empty": ["orders"],
   "topic delete": ["orders"],
 
   "schema register": ["orders-value order.avsc"],

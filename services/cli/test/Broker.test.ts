@@ -317,6 +317,11 @@ describe("user and acl", { timeout }, () => {
       /^This rule would affect no connected client/
     )
     expect((await own.run(["acl", "try", "deny", "#"])).code).toBe(2)
+    const [denial] = JSON.parse((await own.run(["acl", "list", "--json"])).stdout).rules
+    await own.run(["acl", "add", "allow", "publish", "secret/open", "--id", "exception"])
+    expect((await own.run(["acl", "move", "exception"])).code).not.toBe(0)
+    expect((await own.run(["acl", "move", "exception", "--before", denial.id])).stdout).toMatch(/^Moved rule exception/)
+    expect((await own.run(["acl", "try", "publish", "secret/open", "--user", "alice"])).stdout).toMatch(/^Yes: /)
     await own.run(["acl", "add", "deny", "publish", "#", "--names", "^events$", "--keys", "^a"])
     expect((await own.run(["acl", "try", "publish", "events", "--key", "a.b"])).stdout).toContain(
       "denies publish names ^events$ keys ^a"

@@ -71,6 +71,7 @@ export const messageRoutes = expand(`
   GET|DELETE /retained/:topic /delayed/:id
   GET|POST /records/:name
   PUT|PATCH|DELETE /topics/:name
+  POST /partitions/:name/trim
   PUT|DELETE /amqp/queues/:name /amqp/exchanges/:name /schema-bindings/:target/:name
   POST /amqp/bindings /amqp/bindings/delete /amqp/publish /amqp/queues/:name/get /amqp/queues/:name/purge /amqp/queues/:name/send-back`)
 

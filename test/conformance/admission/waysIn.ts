@@ -84,6 +84,7 @@ const adminRows: ReadonlyArray<Row> = [
   ["PUT /topics/:name", [noTopic], () => ({ mqttFilter: "open" })],
   ["PATCH /topics/:name", [noTopic, topic], () => ({ mqttFilter: "open" })],
   ["DELETE /topics/:name", [topic]],
+  ["POST /partitions/:name/trim", [topic], () => ({ partition: 0, beforeOffset: 0 })],
   ["GET /retained/:topic", [retained]],
   ["DELETE /retained/:topic", [retained]],
   ["GET /delayed/:id", [delayed]],

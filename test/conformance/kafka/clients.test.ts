@@ -166,6 +166,20 @@ describe("Kafka clients", () => {
     expect(await call("GET", "groups?topic=other")).toEqual([])
   })
 
+  it("effectmq topic empty deletes the records and keeps the offsets, unless the topic is only compacted", async () => {
+    const { ask, call, put } = adminOf(broker)
+    await put("topics/drafts", { partitions: 2 })
+    await put("topics/latest", { cleanup: "compact" })
+    await call("POST", "records/latest", { key: "a", payload: "x" })
+    for (const payload of "ab") await call("POST", "records/drafts", { partition: 1, payload })
+    expect((await ask("POST", "records/drafts", { partition: 2, payload: "x" })).status).toBe(400)
+    expect((await ask("POST", "partitions/drafts/trim", { partition: 2, beforeOffset: 0 })).status).toBe(400)
+    expect((await ask("POST", "partitions/__consumer_offsets/trim", { partition: 0, beforeOffset: 0 })).status).toBe(404)
+    expect((await broker.command("topic", "empty", "drafts")).stdout).toContain("Deleted 2 records")
+    expect(await call("GET", "topics/drafts/partitions")).toMatchObject([{ endOffset: 0 }, { startOffset: 2, endOffset: 2 }])
+    expect((await broker.command("topic", "empty", "latest")).stderr).toContain("compact-only")
+  })
+
   describe.each(clients.map((client) => [client.name, client] as const))("%s", (name, client) => {
     const id = name.replace(/\W/g, "")
 

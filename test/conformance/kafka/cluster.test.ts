@@ -88,6 +88,19 @@ describe("Kafka in a cluster", () => {
     }
   })
 
+  it("deletes records at their leader, whichever node is asked", async () => {
+    await cluster.call(1, "PUT", "topics/trimmed", { partitions })
+    await until(async () => !(await leaders(1, "trimmed")).includes(-1), "all partitions have a leader")
+    const trim = async (partition: number, beforeOffset: number) =>
+      (await cluster.call(1, "POST", "partitions/trimmed/trim", { partition, beforeOffset })).status
+    for (let partition = 0; partition < partitions; partition++) {
+      for (const payload of "ab") await cluster.call(1, "POST", "records/trimmed", { partition, payload })
+      expect([await trim(partition, 3), await trim(partition, 1)]).toEqual([409, 204])
+    }
+    const { body } = await cluster.call(1, "GET", "topics/trimmed/partitions")
+    expect(body).toMatchObject(Array(partitions).fill({ startOffset: 1, endOffset: 2 }))
+  })
+
   it("resets a group at its coordinator, whichever node is asked", async () => {
     const admin = client(1).admin()
     await admin.connect()

@@ -4,6 +4,7 @@
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { BrokerPublisher, type PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { AdminCaller } from "../callers/AdminCaller.js"
@@ -18,13 +19,14 @@ import { show } from "./TopicsResource.js"
 
 const codecs = Effect.map(ServedProtocols, (served) => [...served.values()].find((one) => one.codecs !== undefined)?.codecs)
 
+const checkPartition = ({ name, partitions }: Topic, partition = 0) =>
+  partition < partitions ? Effect.void : badRequest(`topic ${name} has partitions 0 to ${partitions - 1}, not ${partition}`)
+
 const browse = handle(coreRoutes, "GET /records/:name", function* (request) {
   const wanted = yield* request.query()
   const topic = yield* show(wanted.tenant, request.params.name)
   yield* checkMayReadTopic(topic)
-  if ((wanted.partition ?? 0) >= topic.partitions) {
-    return yield* badRequest(`topic ${topic.name} has partitions 0 to ${topic.partitions - 1}, not ${wanted.partition}`)
-  }
+  yield* checkPartition(topic, wanted.partition)
   return ok(yield* browseTopic(topic, wanted, yield* codecs))
 })
 
@@ -39,9 +41,10 @@ const errorByCode = {
 const outcomeUnknown = { status: 504, error: "OutcomeUnknown" } as const
 
 const produce = handle(coreRoutes, "POST /records/:name", function* (request) {
-  const { key, subject, ...typed } = yield* request.body()
+  const { key, partition, subject, ...typed } = yield* request.body()
   const topic = yield* show(yield* tenant, request.params.name)
   const permissions = yield* callerPermissions(topic.tenant)
+  yield* checkPartition(topic, partition)
   const publisher = yield* Effect.mapError(
     Effect.serviceOptional(BrokerPublisher),
     () =>
@@ -55,7 +58,9 @@ const produce = handle(coreRoutes, "POST /records/:name", function* (request) {
   }
   const sender = { tenant: topic.tenant, clientId: callerClientId, user: (yield* AdminCaller).user, permissions }
   const failure = yield* Effect.async<PublishFailure | undefined>((resume) =>
-    publisher.publish(sender, { to: "topic", topic: topic.name, key }, content, (result) => resume(Effect.succeed(result)))
+    publisher.publish(sender, { to: "topic", topic: topic.name, key, partition }, content, (result) =>
+      resume(Effect.succeed(result))
+    )
   )
   if (failure !== undefined) {
     const kind = failure.isOutcomeUnknown === true ? outcomeUnknown : errorByCode[failure.code]

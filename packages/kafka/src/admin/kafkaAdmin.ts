@@ -8,14 +8,18 @@ import type * as Groups from "@effectmq/schemas/admin/Groups"
 import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
 import * as Effect from "effect/Effect"
 import { ConsumerGroups, type ConsumerGroupsService } from "./ConsumerGroups.js"
-import { router } from "./GroupsResource.js"
+import * as GroupsResource from "./GroupsResource.js"
+import * as PartitionsResource from "./internal/PartitionsResource.js"
+
+const router = HttpRouter.concat(GroupsResource.router, PartitionsResource.router)
 
 export const kafkaAdmin = (server: ConsumerGroupsService): ProtocolAdmin => ({
   resources: {
     routes: kafkaRoutes,
     router: HttpRouter.provideService(router, ConsumerGroups, server),
     lists: {
-      groups: { order: () => by<Groups.GroupSummary>(({ group }) => group), limit: Number.POSITIVE_INFINITY, isOfGroups: true }
+      groups: { order: () => by<Groups.GroupSummary>(({ group }) => group), limit: Number.POSITIVE_INFINITY, isOfGroups: true },
+      partitions: { isOfGroups: true }
     }
   },
   clients: (tenant) => server.clients?.(tenant) ?? [],

@@ -1,7 +1,6 @@
 /**
  * DeleteRecords: lets go of the records before an offset.
  */
-import { compacts, retains } from "@effectmq/storage/Shard"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
@@ -65,11 +64,8 @@ const trim = (
     return refuse(ErrorCode.unknownTopicOrPartition)
   }
   if (!client.topics.leads(topic, partitionIndex)) return refuse(ErrorCode.notLeaderOrFollower)
-  const readOnlyReason = client.topics.readOnlyReason(topic)
-  if (readOnlyReason !== undefined) return refuse(ErrorCode.policyViolation, readOnlyReason)
-  // Its newest records are what it is there for.
-  if (compacts(topic.cleanup) && !retains(topic.cleanup))
-    return refuse(ErrorCode.policyViolation, "cannot delete records of a compact-only topic")
+  const problem = client.topics.trimProblem(topic)
+  if (problem !== undefined) return refuse(ErrorCode.policyViolation, problem)
   return client.topics.open(topic, partitionIndex).pipe(
     Effect.flatMap((partition) => admitRead(partition, call)),
     Effect.flatMap((partition) => {

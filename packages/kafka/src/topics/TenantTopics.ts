@@ -30,7 +30,7 @@ import {
   type TopicPartitionsService
 } from "@effectmq/topics/TopicPartitions"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
-import type { Shard } from "@effectmq/storage/Shard"
+import { compacts, retains, type Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
@@ -136,6 +136,12 @@ export class TenantTopics {
   /** Why a mirror keeps the topic from taking writes. Storage enforces that, and Kafka's APIs ask first to give a precise error. */
   readOnlyReason(topic: Topic): string | undefined {
     return readOnlyReasonOf(this.metadata.image(), topic)
+  }
+
+  /** Why the oldest records of the topic cannot be deleted on request. A topic that is only compacted exists to keep a record of each key. */
+  trimProblem(topic: Topic): string | undefined {
+    const isOnlyCompacted = compacts(topic.cleanup) && !retains(topic.cleanup)
+    return this.readOnlyReason(topic) ?? (isOnlyCompacted ? "cannot delete records of a compact-only topic" : undefined)
   }
 
   leaderEpoch(topic: Topic, index: number): number {

@@ -1,8 +1,9 @@
 /**
- * The routes of Kafka's consumer groups.
+ * The routes of Kafka's consumer groups and partitions.
  */
 import * as Groups from "../Groups.js"
 import * as Queries from "../Queries.js"
+import { TrimBody } from "../Records.js"
 import { operator, viewer } from "../Route.js"
 
 const query = Queries.TenantQuery
@@ -20,5 +21,6 @@ export const kafkaRoutes = {
     body: Groups.ResetGroupBody,
     answer: Groups.OffsetChangeList
   }),
-  "DELETE /groups/:group": operator("Deletes an empty group", { query })
+  "DELETE /groups/:group": operator("Deletes an empty group", { query }),
+  "POST /partitions/:name/trim": operator("Deletes the oldest records of a partition", { query, body: TrimBody })
 }

@@ -251,6 +251,20 @@ const readTopic = Command.make(
     })
 ).pipe(Command.withDescription("print a topic's messages"))
 
+const emptyTopic = Command.make("empty", { name, yes, ...adminOptions }, (options) =>
+  Effect.gen(function* () {
+    const params = { name: options.name }
+    const partitions = yield* call(options, "GET /topics/:name/partitions", { params })
+    const filled = partitions.filter(({ endOffset, startOffset }) => endOffset > startOffset)
+    const count = filled.reduce((sum, { endOffset, startOffset }) => sum + endOffset - startOffset, 0)
+    const records = `${count} ${count === 1 ? "record" : "records"} of the topic ${options.name}`
+    if (count > 0) yield* confirmLoss(options, `This deletes ${records}, also those that consumers have not read.`)
+    for (const { endOffset, partition } of filled)
+      yield* call(options, "POST /partitions/:name/trim", { params, body: { partition, beforeOffset: endOffset } })
+    yield* done(options.json, `Deleted ${records}.`, { records: count })
+  })
+).pipe(Command.withDescription("delete a topic's records, and keep the topic"))
+
 const deleteTopic = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
   performConfirmed(
     options,
@@ -265,5 +279,5 @@ const deleteTopic = Command.make("delete", { name, yes, ...adminOptions }, (opti
 
 export const topic = Command.make("topic").pipe(
   Command.withDescription("manage stored topics"),
-  Command.withSubcommands([create, listTopics, showTopic, readTopic, exportTopic, alter, deleteTopic])
+  Command.withSubcommands([create, listTopics, showTopic, readTopic, exportTopic, alter, emptyTopic, deleteTopic])
 )

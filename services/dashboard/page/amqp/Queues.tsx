@@ -7,6 +7,7 @@ import { SaveCsv } from "../SaveCsv.js"
 import { useLive } from "../live.js"
 import { number, rate, short } from "../text.js"
 import { actionsColumn, ChoiceField, Form, InputField, More, NameLink, pageOf, SearchTable, useSearch } from "../ui.js"
+import { Definitions } from "./Definitions.js"
 import { OneQueue, QueueActs } from "./OneQueue.js"
 import { tableOf } from "./table.js"
 
@@ -64,6 +65,7 @@ const List = () => {
           <InputField label="Arguments (JSON)" name="arguments" placeholder='{"x-max-length":1000}' autocomplete="off" />
         </Form>
       </More>
+      <Definitions done={queues.reload} />
     </>
   )
 }

@@ -12,6 +12,7 @@ import { GroupsOfTopic } from "../kafka/Groups.js"
 import { useLive } from "../live.js"
 import { bytes, count, duration, number, short } from "../text.js"
 import { ChoiceField, Form, InputField, ItemHead, More, Name, Problem, Table } from "../ui.js"
+import { EmptyTopic } from "./EmptyTopic.js"
 import { Records } from "./Records.js"
 
 export const dayMs = 86_400_000
@@ -78,23 +79,25 @@ const limitsOf = ({ retentionBytes, retentionMs }: Topic): string => {
   return limits.length === 0 ? "forever" : limits.join(", or ")
 }
 
-const Produce = ({ topic, done }: { readonly topic: string; readonly done: () => void }) => (
+const Produce = ({ topic, done }: { readonly topic: Topic; readonly done: () => void }) => (
   <RepeatForm
     label="Produce"
     send={async (field) => {
       const content = field("tombstone") === "on" ? {} : { payload: field("payload"), subject: field("subject") || undefined }
-      const body = { key: field("key") || undefined, headers: textHeadersOf(field), ...content }
+      const partition = field("partition") === "" ? undefined : Number(field("partition"))
+      const body = { key: field("key") || undefined, partition, headers: textHeadersOf(field), ...content }
       const deletion = `Produce a tombstone for the key ${short(field("key"))}? Compaction and consumers take it as the deletion of that key.`
       const isStored = await askIfNeeded({
         label: "Produce",
         question: field("tombstone") === "on" ? deletion : undefined,
-        act: () => call(["records", topic], { method: "POST", body }),
+        act: () => call(["records", topic.name], { method: "POST", body }),
         done
       })
       return isStored ? "Record stored." : undefined
     }}
   >
     <InputField label="Key" name="key" placeholder="none" autocomplete="off" />
+    <InputField label="To partition" name="partition" type="number" min={0} max={topic.partitions - 1} placeholder="by key" />
     <InputField label="Encode with subject" name="subject" placeholder="none" autocomplete="off" />
     <label class="check">
       <input name="tombstone" type="checkbox" /> Tombstone
@@ -122,6 +125,7 @@ export const OneTopic = ({ name }: { readonly name: string }) => {
         <button type="button" class="small" onClick={refresh}>
           Refresh
         </button>
+        {topic?.cleanup === "compact" ? null : <EmptyTopic name={name} partitions={partitions.data ?? []} done={refresh} />}
         <Delete
           path={["topics", name]}
           question={`Delete the topic ${short(name)} and ${records === undefined ? "all its records" : `its ${count(records, "record")}`}?`}
@@ -145,7 +149,7 @@ export const OneTopic = ({ name }: { readonly name: string }) => {
           />
           <div class="drawers">
             <More label="Produce a record">
-              <Produce topic={name} done={refresh} />
+              <Produce topic={topic} done={refresh} />
             </More>
             <More label="Change retention or partitions">
               <Retention topic={topic} reload={asked.reload} key={JSON.stringify(topic)} />
