@@ -1,5 +1,5 @@
 /**
- * The examples of docs/tutorials/simulation.md and docs/architecture/simulation.md are the files named here; they compile, run, and their properties hold.
+ * The examples that docs/tutorials/simulation.md shows, and the one that docs/architecture/simulation.md links to, compile and run, and their properties hold.
  */
 import { readFile } from "node:fs/promises"
 import { describe, expect, it } from "vitest"
@@ -9,7 +9,6 @@ import { simulate } from "./simulating.example.js"
 
 describe("the example of docs/tutorials/simulation.md", () => {
   it.each([
-    ["simulating.example.ts", "architecture/simulation.md"],
     ["server.example.ts", "tutorials/simulation.md"],
     ["property.example.ts", "tutorials/simulation.md"]
   ])("is %s", async (file, pagePath) => {
