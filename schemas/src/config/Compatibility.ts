@@ -212,6 +212,11 @@ const changesByName = {
     description:
       "A Kafka connector can have the logins of a mirror, and a Parquet connector can write to Azure. Releases before 0.10.0 cannot run such connectors."
   },
+  "earlier-defaults": {
+    level: 11,
+    description:
+      "A topic reports the retention and the engine that were the defaults at its creation as defaults, and not as its own configs. AlterConfigs without retention.ms then keeps that retention."
+  },
   "compressed-records": {
     level: 11,
     description:

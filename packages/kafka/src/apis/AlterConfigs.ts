@@ -44,9 +44,12 @@ export const alterConfigs = apiWith(
   table,
   Effect.all([Broker, TopicMaker, resourceConfigs]),
   (request, call, [{ options }, maker, others]) => {
-    const altered = alterTopic(maker, options)(request, call, ({ configs }, before) =>
-      // What is not Kafka's own is not changed by who does not know it.
-      withConfigs(new Map([...before].filter(([name]) => isForeign(name))), configs)
+    const altered = alterTopic(maker, options)(
+      request,
+      call,
+      // A client that omits an `effectmq.*` config leaves it unchanged.
+      ({ configs }, before) => withConfigs(new Map([...before].filter(([name]) => isForeign(name))), configs),
+      (name) => !isForeign(name) && !call.client.topics.keepsEarlierDefaults
     )
     const how = { isWhole: true, validateOnly: request.validateOnly }
     const namesTopic = request.resources.some(({ resourceType }) => resourceType === resource.topic)

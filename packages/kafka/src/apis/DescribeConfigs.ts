@@ -81,8 +81,9 @@ export const describeConfigs = api(
       const topic = client.topics.get(name)
       if (topic !== undefined && maySeeConfigs(client, topic)) {
         const isNamed = (key: string) => wanted.configurationKeys?.includes(key) === true
+        const shown = showTopicConfigs(topic, options.current, client.topics.keepsEarlierDefaults)
         return [
-          ...withTopicSources(metadata.image(), options.current, showTopicConfigs(topic, options.current)),
+          ...withTopicSources(metadata.image(), options.current, shown),
           ...showConnectorMark(metadata.image(), topic),
           ...(isNamed(originConfigName) ? showOrigin(metadata.image(), topic) : []),
           ...(isNamed(historyConfigName) ? [showHistories(client.topics, topic)] : [])

@@ -247,6 +247,10 @@ export class TenantTopics {
     return hasChange(this.metadata.image(), "early-uploads")
   }
 
+  get keepsEarlierDefaults(): boolean {
+    return hasChange(this.metadata.image(), "earlier-defaults")
+  }
+
   get hasObjectStore(): boolean {
     return this.groups.all()[0]?.engines.all.some(({ isShared }) => isShared) === true
   }

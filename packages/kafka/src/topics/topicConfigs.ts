@@ -324,7 +324,13 @@ export const configsOfTopic = (
 /** The configs in which a topic may differ from the current defaults. */
 export const textsOf = (topic: ConfigFields, options: KafkaOptions): Texts => {
   const { inherited, own } = configsOfTopic(topic, options)
-  return new Map([...own, ...inherited])
+  // Callers compare the entries in order.
+  return new Map(
+    configDefinitions.flatMap(({ name }) => {
+      const text = own.get(name) ?? inherited.get(name)
+      return text === undefined ? [] : [[name, text] as const]
+    })
+  )
 }
 
 /**
