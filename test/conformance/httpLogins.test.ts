@@ -172,9 +172,17 @@ describe("a service for RabbitMQ", { timeout: 60_000 }, () => {
     const channel = await (await amqp("steady"))()
     await channel.assertExchange("outer", "fanout")
     await channel.bindExchange("amq.topic", "outer", "")
-    const isConfirmed = (key: string) =>
-      new Promise((resolve) => channel.publish("outer", key, Buffer.from(""), {}, (error) => resolve(!error)))
-    expect([await isConfirmed("known.key"), await isConfirmed("secret.key")]).toEqual([true, true])
+    await channel.assertExchange("later", "x-delayed-message", { arguments: { "x-delayed-type": "fanout" } })
+    const isConfirmedBy = (exchange: string, headers?: object) => (key: string) =>
+      new Promise((resolve) => channel.publish(exchange, key, Buffer.from(""), { headers }, (error) => resolve(!error)))
+    const [isConfirmed, isDelayed] = [isConfirmedBy("outer"), isConfirmedBy("later", { "x-delay": 600_000 })]
+    expect([await isConfirmed("known.key"), await isConfirmed("secret.key"), await isDelayed("a")]).toEqual([true, true, true])
+    const login = { host: "127.0.0.1", port: broker.amqpPort, username: "steady", password: "right", reconnect: false }
+    const [connection, other] = [await connectAmqp({ ...login, hostname: login.host }), rhea.create_container().connect(login)]
+    onTestFinished(() => connection.close().finally(() => other.on("disconnected", () => {}).close()))
+    const unconfirmed = await connection.createChannel()
+    const settled = other.open_sender({ target: "/exchanges/outer/newer.key", snd_settle_mode: 1 })
+    await next(settled, "sendable")
     override = () => 503
     await until(() => broker.output.includes("rights cannot be asked"), "a refresh has failed")
     const delivered = next(client, "message")
@@ -184,6 +192,14 @@ describe("a service for RabbitMQ", { timeout: 60_000 }, () => {
     await expect(mqtt("newcomer")).rejects.toMatchObject({ code: 0x88 })
     // The second message comes while the failed question is not asked again.
     expect(await Promise.all(["new.key", "new.key", "known.key"].map(isConfirmed))).toEqual([false, false, true])
+    // A binding may lead a delayed message to amq.topic by the time that it is due.
+    expect([await isDelayed("a"), await isDelayed("b")]).toEqual([true, false])
+    // These publishers get no answer to a message, so the end of the channel or the link tells them.
+    unconfirmed.publish("outer", "new.key", Buffer.from(""))
+    expect(await next(unconfirmed, "error")).toMatchObject([{ code: 403, message: expect.stringContaining("cannot be checked") }])
+    settled.send({ body: "" })
+    const [{ sender }] = await next(settled, "sender_error")
+    expect(sender.error).toMatchObject({ description: expect.stringContaining("cannot be checked") })
     // An acknowledgement would make a client of MQTT 3 forget its message.
     let isAcknowledged = false
     old.on("packetreceive", ({ cmd }) => (isAcknowledged ||= cmd === "puback")).publish("unknown", "", { qos: 1 }, () => {})

@@ -70,3 +70,35 @@ it("refreshes a used answer in the background, asks again for an idle one, and k
   nowMs = 3_600_000
   expect(await check()).toEqual(["allow", false])
 })
+
+/** Repeats a check of several queues as a protocol does, while each request takes longer than an answer lasts. Returns the number of waits. */
+const waitsFor = async (queues: ReadonlyArray<string>, answer: (url: string) => Verdict | undefined) => {
+  let nowMs = 0
+  const rights = new AskedRights({
+    ...{ cacheMs: 1000, concurrencyMax: 16, waitingMax: 10 },
+    nowMs: () => nowMs,
+    ask: async ({ url }) => {
+      await new Promise(setImmediate)
+      nowMs += 7000
+      return answer(url) ?? Promise.reject(new Error("status 500"))
+    },
+    warn: () => {}
+  })
+  const client = new ClientQuestions(rights, { tenant: "default", user: "ann" }, { tenant: "default", address: "" }, (use) =>
+    ["host", "name" in use ? use.name : ""].map((url) => ({ url, method: "GET", headers: {} }))
+  )
+  let verdicts: ReadonlyArray<Verdict | undefined> = []
+  const judge = () => void (verdicts = queues.map((name) => client.verdictOf({ kind: "queue", action: "publish", name })))
+  let count = 0
+  while (count < 10 && (await client.learn(judge)) !== undefined) count++
+  return { count, verdicts }
+}
+
+it("waits once for each answer of a service that is slower than the cache lasts", async () => {
+  expect(await waitsFor(["a", "b"], () => "allow")).toEqual({ count: 2, verdicts: ["allow", "allow"] })
+})
+
+it("waits once for requests that fail slowly", async () => {
+  const answer = (url: string) => (url === "host" ? "allow" : undefined)
+  expect(await waitsFor(["a", "b"], answer)).toEqual({ count: 2, verdicts: [undefined, undefined] })
+})

@@ -58,34 +58,35 @@ export const checkCopies = (client: HostClient, message: AmqpMessage, limitsKeys
   }
 }
 
+/** Checks the rights by which the router leaves out a part of a route: those to `amq.topic` and to the topics of streams. */
+const checkRoute = ({ host, rights }: HostClient, exchange: Exchange, message: AmqpMessage, hasCopies: boolean): void => {
+  const routed = new RoutedMessage(message, message.routingKey)
+  const moreKeys = hasCopies ? routed.copyKeys() : []
+  if (exchange.isDelayed && routed.delayMs() > 0) {
+    // The bindings can change during the delay, so these rights are stored with the message whatever its present route is.
+    for (const key of [message.routingKey, ...moreKeys]) (rights.quietly ?? rights).writeTopic(sharedExchange, key)
+  }
+  for (const queue of host.router.allowedRoute(exchange, message, moreKeys, rights).queues) mayWriteTopicOf(queue, rights)
+}
+
 /** For a client whose rights an outside service decides. Returns a promise if the publish must wait for an answer, and then be repeated. */
 export const learnToPublish = (client: HostClient, message: AmqpMessage, hasCopies: boolean): Promise<boolean> | undefined =>
   client.rights.learn?.(() => {
-    const { host, rights } = client
     try {
       const exchange = exchangeToPublish(client, message.exchange, message.routingKey)
-      if (hasCopies) checkCopies(client, message, exchange.declaration.type === "topic" && rights.limitsKeys?.() === true)
-      const moreKeys = hasCopies ? new RoutedMessage(message, message.routingKey).copyKeys() : []
-      for (const queue of host.router.allowedRoute(exchange, message, moreKeys, rights).queues) mayWriteTopicOf(queue, rights)
+      if (hasCopies) checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys?.() === true)
+      checkRoute(client, exchange, message, hasCopies)
     } catch (error) {
       // The publish itself reports the refusal.
       if (!(error instanceof AmqpError)) throw error
     }
   })
 
-/** Whether the route depends on a right to `amq.topic` that an outside service has not told. The router would leave that branch out. */
-const lacksRouteRights = (
-  { host, rights }: HostClient,
-  exchange: Exchange,
-  message: AmqpMessage,
-  hasHeaders: boolean
-): boolean => {
-  const moreKeys = hasHeaders && mayHaveCopies(message) ? new RoutedMessage(message, message.routingKey).copyKeys() : []
-  // The publish has checked its own key.
-  if (exchange.name === sharedExchange && moreKeys.length === 0) return false
+/** Whether the route depends on a right that an outside service has not told. */
+const lacksRouteRights = (client: HostClient, exchange: Exchange, message: AmqpMessage, hasHeaders: boolean): boolean => {
   let isLacking = false
-  void rights.learn?.((lacksAnswer) => {
-    host.router.allowedRoute(exchange, message, moreKeys, rights)
+  void client.rights.learn?.((lacksAnswer) => {
+    checkRoute(client, exchange, message, hasHeaders && mayHaveCopies(message))
     isLacking = lacksAnswer?.() === true
   })
   return isLacking
@@ -134,7 +135,12 @@ export const awaitSubscribers = (
     : undefined
 }
 
-/** Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher. */
+/**
+ * Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher.
+ *
+ * A message whose route depends on an unknown right is refused as a whole, so that it can be sent again.
+ * @throws AmqpError for such a message if there is no `publisher` to tell
+ */
 export const give = (
   client: HostClient,
   exchange: Exchange,
@@ -144,12 +150,29 @@ export const give = (
   tag: number,
   trace?: PublishTrace
 ): number => {
-  if (trace !== undefined) return giveTraced(client, exchange, message, trace, publisher, tag)
-  if (exchange.name !== "" || !message.routingKey.startsWith(replyAddress)) {
-    if (client.rights.learn !== undefined && publisher !== undefined && lacksRouteRights(client, exchange, message, hasHeaders)) {
-      publisher.settled(tag, false)
-      return 1
+  if (client.rights.learn !== undefined && lacksRouteRights(client, exchange, message, hasHeaders)) {
+    trace?.end("refused")
+    if (publisher === undefined) {
+      const reason = `the rights to the route of '${message.routingKey}' from exchange '${exchange.name}' cannot be checked now`
+      throw new AmqpError("accessRefused", reason)
     }
+    publisher.settled(tag, false)
+    return 1
+  }
+  return trace === undefined
+    ? route(client, exchange, message, hasHeaders, publisher, tag)
+    : routeWithTrace(client, exchange, message, trace, publisher, tag)
+}
+
+const route = (
+  client: HostClient,
+  exchange: Exchange,
+  message: AmqpMessage,
+  hasHeaders: boolean,
+  publisher: Publisher | undefined,
+  tag: number
+): number => {
+  if (exchange.name !== "" || !message.routingKey.startsWith(replyAddress)) {
     return client.host.router.publish(exchange, message, hasHeaders, publisher, tag, client.rights)
   }
   // At most once.
@@ -161,11 +184,11 @@ export const give = (
 }
 
 /** Apart from `give`, which makes no closure. */
-const giveTraced = (
+const routeWithTrace = (
   client: HostClient,
   exchange: Exchange,
   message: AmqpMessage,
   trace: PublishTrace,
   publisher: Publisher | undefined,
   tag: number
-): number => routeTraced(trace, publisher, (traced) => give(client, exchange, message, true, traced, tag))
+): number => routeTraced(trace, publisher, (traced) => route(client, exchange, message, true, traced, tag))

@@ -5,7 +5,7 @@
  * | --- | --- |
  * | below `cacheMs` | does not wait |
  * | below twice that | does not wait, and has it refreshed in the background |
- * | older | waits for a new answer, unless a refresh is under way or the service is down |
+ * | older | waits for a new answer, unless a refresh is under way, the service is down, or the check has just waited with this answer |
  *
  * Subscriptions and consumers are not checked for each message. So twice in each `cacheMs`, the protocols are asked to check their clients again,
  * which refreshes these answers. An answer that has changed is reported at once.
@@ -26,6 +26,8 @@ export class Question {
   /** When the answered request was sent. */
   askedAtMs = 0
   failedAtMs = Number.NEGATIVE_INFINITY
+  /** Until then, a check that has waited for the service can be repeated with this answer, however long the wait was. */
+  heldUntilMs = 0
   asking: Promise<boolean> | undefined = undefined
   isRefreshing = false
 
@@ -86,7 +88,8 @@ export class AskedRights {
     const ageMs = atMs - question.askedAtMs
     if (question.verdict === undefined || ageMs < cacheMs || question.isRefreshing) return question.verdict
     if (atMs - question.failedAtMs < failurePauseMs) return question.verdict
-    if (ageMs >= cacheMs + Math.max(cacheMs, graceMsMin) && !acceptsOld && !this.isFailing) return undefined
+    const isExpired = ageMs >= cacheMs + Math.max(cacheMs, graceMsMin) && atMs >= question.heldUntilMs
+    if (isExpired && !acceptsOld && !this.isFailing) return undefined
     question.isRefreshing = true
     this.toRefresh.add(question)
     if (this.refresherCount < refreshersMax) void this.refresh()

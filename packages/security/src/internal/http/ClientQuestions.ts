@@ -1,6 +1,8 @@
 /**
  * The rights that one client has needed from the HTTP service. A check never waits: a right without an answer is denied, and `learn` tells
  * the protocol that it can wait for the answer and check again.
+ *
+ * Invariant: a check that is repeated after a wait does not wait again for a right that it has met before, so its repetitions end.
  */
 import type { Requester } from "@effectmq/schemas/limits/FairQueue"
 import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
@@ -14,6 +16,17 @@ interface Needed {
   readonly questions: ReadonlyArray<Question> | undefined
   failedAtMs: number
 }
+
+/** The rights that one run of a check has met. */
+interface Check {
+  readonly answered: Array<Question>
+  readonly missing: Map<Needed, Question>
+  /** These have no answer, and have failed too recently to be asked for. */
+  readonly paused: Array<Needed>
+}
+
+/** The time that a protocol has to repeat a check after its wait. */
+const holdMs = 1000
 
 /** Enough for some thousands of topics. */
 const bytesMax = () => 8 * 1024 * 1024
@@ -37,7 +50,7 @@ const askersMax = 4
 export class ClientQuestions {
   private readonly neededByUse = new NeededByUse(bytesMax)
   /** Set while `learn` runs. */
-  private missing: Map<Needed, Question> | undefined
+  private check: Check | undefined
   private missCount = 0
   private backgroundCount = 0
 
@@ -53,25 +66,37 @@ export class ClientQuestions {
     const needed = this.neededFor(use)
     if (needed?.questions === undefined) return "deny"
     // Outside of `learn`, a read is a subscription or a consumer that is checked again. It must not end because its answer is old.
-    const acceptsOld = this.missing === undefined && "action" in use && use.action === "subscribe"
+    const acceptsOld = this.check === undefined && "action" in use && use.action === "subscribe"
     let verdict: Verdict | undefined = "ignore"
     for (const question of needed.questions) {
       verdict = this.rights.verdictOf(question, acceptsOld)
       if (verdict === undefined) this.miss(needed, question)
+      else this.check?.answered.push(question)
       if (verdict !== "allow") break
     }
     return verdict
   }
 
-  learn(check: (lacksAnswer: () => boolean) => void): Promise<boolean> | undefined {
-    const [outer, missing, countBefore] = [this.missing, new Map<Needed, Question>(), this.missCount]
-    this.missing = missing
+  learn(run: (lacksAnswer: () => boolean) => void): Promise<boolean> | undefined {
+    const [outer, countBefore] = [this.check, this.missCount]
+    const check: Check = { answered: [], missing: new Map(), paused: [] }
+    this.check = check
     try {
-      check(() => this.missCount > countBefore)
+      run(() => this.missCount > countBefore)
     } finally {
-      this.missing = outer
+      this.check = outer
     }
-    return missing.size === 0 ? undefined : this.askAll(missing)
+    return check.missing.size === 0 ? undefined : this.complete(check)
+  }
+
+  /** The service can take longer than an answer or a failure is remembered, so both are held from the end of the wait. */
+  private async complete({ answered, missing, paused }: Check): Promise<boolean> {
+    const unanswered = await this.askAll(missing)
+    const nowMs = this.rights.options.nowMs()
+    for (const needed of [...paused, ...unanswered]) needed.failedAtMs = nowMs
+    const received = [...missing].flatMap(([needed, question]) => (unanswered.has(needed) ? [] : [question]))
+    for (const question of [...answered, ...received]) question.heldUntilMs = nowMs + holdMs
+    return unanswered.size === 0
   }
 
   private neededFor(use: Use): Needed | undefined {
@@ -90,26 +115,25 @@ export class ClientQuestions {
 
   private miss(needed: Needed, question: Question): void {
     this.missCount++
-    if (this.rights.options.nowMs() - needed.failedAtMs < failurePauseMs) return
-    if (this.missing !== undefined) this.missing.set(needed, question)
+    if (this.rights.options.nowMs() - needed.failedAtMs < failurePauseMs) this.check?.paused.push(needed)
+    else if (this.check !== undefined) this.check.missing.set(needed, question)
     else if (question.asking === undefined && this.backgroundCount < askersMax) {
       // The client may try again.
       this.backgroundCount++
-      void this.askAll(new Map([[needed, question]])).then(() => this.backgroundCount--)
+      void this.complete({ answered: [], missing: new Map([[needed, question]]), paused: [] }).then(() => this.backgroundCount--)
     }
   }
 
-  /** After the first failure, the remaining questions fail without a request. */
-  private async askAll(missing: ReadonlyMap<Needed, Question>): Promise<boolean> {
-    let isAnswered = true
+  /** Returns the rights that have got no answer. After the first failure, the remaining questions fail without a request. */
+  private async askAll(missing: ReadonlyMap<Needed, Question>): Promise<ReadonlySet<Needed>> {
+    const unanswered = new Set<Needed>()
     const waiting = missing.entries()
     const askInTurn = async () => {
       for (const [needed, question] of waiting) {
-        if (isAnswered && !(await this.rights.ask(question, this.requester))) isAnswered = false
-        if (!isAnswered) needed.failedAtMs = this.rights.options.nowMs()
+        if (unanswered.size > 0 || !(await this.rights.ask(question, this.requester))) unanswered.add(needed)
       }
     }
     await Promise.all(Array.from({ length: Math.min(askersMax, missing.size) }, askInTurn))
-    return isAnswered
+    return unanswered
   }
 }
