@@ -197,6 +197,7 @@ export const longest = [
   "test/conformance/mirror/takeover.test.ts",
   "test/clients/dashboardRocketMq.test.ts",
   "test/clients/guides.test.ts",
+  "test/clients/movingFromEmqx.test.ts",
   "test/clients/hdfs.test.ts",
   "test/clients/logins/cluster.test.ts",
   "test/clients/logins/fleet.test.ts",

@@ -305,7 +305,10 @@ export const stepsOf = (
       if (line.startsWith("#")) broker = brokers[line.slice("# At ".length, -1)]
       else {
         const command = Object.entries(replacements).reduce((changed, [from, to]) => changed.replaceAll(from, to), line)
-        const [program, ...words] = command.split(" ").map((word) => word.replace(/^'(.*)'$/, "$1"))
+        const [program, ...words] = command
+          .replace(/ +# .*/, "")
+          .split(" ")
+          .map((word) => word.replace(/^'(.*)'$/, "$1"))
         const { code, stderr, stdout } = await (broker as Broker).process.command(...words)
         expect([program, code], `${line}\n${stdout}${stderr}`).toEqual(["effectmq", 0])
         output += stdout

@@ -160,7 +160,7 @@ it("keeps tombstones, and times that no engine can show", async () => {
   ])
 })
 
-it("adds, renames, widens and drops fields, and stops at a change that Iceberg cannot express", async () => {
+it("adds, renames, widens and drops fields, and gives a field of another type a new column", async () => {
   const [count, note] = [
     { name: "count", type: "long", aliases: ["n"] },
     { name: "note", type: "string", default: "" }

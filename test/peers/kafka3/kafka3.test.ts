@@ -2,10 +2,13 @@
  * The broker beside Apache Kafka 3.9: the requests that Kafka 4 has dropped, configs, `__consumer_offsets`, a move, and the way back.
  */
 import { execFile } from "node:child_process"
+import { once } from "node:events"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { promisify } from "node:util"
-import { afterAll, beforeAll, expect, it } from "vitest"
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
 import type { Fields } from "../../conformance/RawKafkaClient.js"
 import { freePort } from "../../support/BrokerProcess.js"
 import { Broker, expectEqualLogs, Site } from "../../support/MirrorSites.js"
@@ -21,6 +24,8 @@ const python = (peer: string, ...words: ReadonlyArray<string>) =>
   run("python3", words, { PYTHONPATH: join(installed(peer), "python") })
 
 const timestampMs = Date.now()
+const claims = [{ alg: "none" }, { sub: "copier", exp: Math.floor(timestampMs / 1000) + 3600 }]
+const token = `${claims.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".")}.`
 let peer: Awaited<ReturnType<typeof startKafka>>
 let kafka: Site
 let ours: Broker
@@ -215,8 +220,6 @@ it("moves from Kafka only with consent to open rights, and back with the groups'
   await kafka.call("CreateAcls", 1, {
     creations: [{ resourceType: 2, resourceName: "orders", principal: "User:reader", host: "*", operation: 3, permissionType: 3 }]
   })
-  const claims = [{ alg: "none" }, { sub: "copier", exp: Math.floor(Date.now() / 1000) + 3600 }]
-  const token = `${claims.map((part) => Buffer.from(JSON.stringify(part)).toString("base64url")).join(".")}.`
   const login = [
     `kafka://:${token}@127.0.0.1:${tokenPort}`,
     "--mechanism",
@@ -256,4 +259,30 @@ it("moves from Kafka only with consent to open rights, and back with the groups'
   await kafka.produce("orders", 0, ["stray"])
   await ours.produce("orders", 0, ["g", "h"])
   await expect(copyBack()).rejects.toThrow("Kafka has other records")
+})
+
+it("connectors and a mirror log in with the same OAuth options, and each fetches one token", async () => {
+  let tokenCount = 0
+  const provider = createServer((_, response) => {
+    tokenCount++
+    response.end(JSON.stringify({ access_token: token, expires_in: 3600 }))
+  })
+  await once(provider.listen(0, "127.0.0.1"), "listening")
+  onTestFinished(() => provider.close().closeAllConnections())
+  const url = `kafka://client:secret@127.0.0.1:${tokenPort}`
+  const tokenUrl = `http://127.0.0.1:${(provider.address() as AddressInfo).port}/token`
+  await kafka.createTopic("remote", 1, { "retention.ms": "-1" })
+  await ours.createTopic("outbox")
+  for (const words of [
+    ["connector", "kafka", "out", url, "remote", "--topic", "outbox"],
+    ["connector", "kafka", "in", url, "remote", "--into", "inbox", "--group", "copiers"],
+    ["mirror", "create", "copy", url, "--topic", "remote"]
+  ])
+    expect(await ours.process.command(...words, "--token-url", tokenUrl)).toMatchObject({ code: 0 })
+  await ours.produce("outbox", 0, ["a", "b", "c"])
+  await expect.poll(() => kafka.committed("copiers", "remote", 0), { timeout: 60_000 }).toMatchObject({ committedOffset: 3 })
+  expect(Array.from((await ours.read("inbox", 0)).records.values(), ({ key }) => key)).toEqual(["a", "b", "c"])
+  await expectEqualLogs(kafka, ours, "remote")
+  // The command that creates a mirror checks its login once more.
+  expect(tokenCount).toBeLessThanOrEqual(4)
 })
