@@ -2,7 +2,10 @@
  * A data directory of an earlier release keeps its behaviour until the operator raises the compatibility level.
  * test/chaos/rollingUpgrade.test.ts checks the level with the real releases.
  */
+import { once } from "node:events"
 import { mkdtempSync, rmSync } from "node:fs"
+import { createServer } from "node:http"
+import type { AddressInfo } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { ServerSettings } from "@effectmq/server/ServerSettings"
@@ -117,6 +120,63 @@ it("a node refuses a directory of a level that it does not know", async () => {
   const refusal = new RegExp(`compatibility level ${newestLevel + 1}.*Start the release that raised the level`)
   await expect(startInProcess({ "data.dir": folder })).rejects.toThrow(refusal)
   await expect(quietly(Effect.provide(Effect.void, Presets.onDisk(folder)))).rejects.toThrow(refusal)
+})
+
+it("a node refuses to store data in Azure while it can go back to 0.9.0", async () => {
+  // An empty container, which passes the engine's check of conditional writes.
+  const versionsByUrl = new Map<string, number>()
+  const account = createServer(({ headers, method, url = "" }, response) => {
+    if (method !== "PUT") return void response.end("<EnumerationResults><Blobs/></EnumerationResults>")
+    const version = versionsByUrl.get(url) ?? 0
+    if ((headers["if-match"] ?? '"0"') !== `"${version}"`)
+      return void response.writeHead(412, { "x-ms-error-code": "ConditionNotMet" }).end()
+    versionsByUrl.set(url, version + 1)
+    response.writeHead(201, { etag: `"${version + 1}"` }).end()
+  }).listen(0, "127.0.0.1")
+  onTestFinished(() => void account.close())
+  await once(account, "listening")
+  const azure = {
+    "storage.azure.endpoint": `http://127.0.0.1:${(account.address() as AddressInfo).port}/account`,
+    "storage.azure.container": "data",
+    "storage.azure.accountKey": "a2V5"
+  }
+  const settings = { "kafka.tcp.port": 0, "amqp.tcp.port": 0, "data.dir": await directoryOf("0.7.0") }
+  const raise = async (level: number) => {
+    const { adminPort, stop } = await startInProcess(settings)
+    const url = `http://127.0.0.1:${adminPort}/api/v1/cluster/compatibility`
+    expect((await fetch(url, { method: "PUT", body: JSON.stringify({ level }) }).finally(stop)).status).toBe(200)
+  }
+  await raise(10)
+  for (const store of ["none", "s3"])
+    await expect(startInProcess({ ...settings, ...azure, "storage.tier.store": store })).rejects.toThrow(
+      /needs compatibility level 11.*compatibility raise/
+    )
+  expect([...versionsByUrl.keys()].filter((url) => !url.includes("/check/"))).toEqual([])
+  await raise(11)
+  await (await startInProcess({ ...settings, ...azure })).stop()
+})
+
+it("connectors that 0.9.0 could not run are refused until level 11", async () => {
+  const { clients, raise } = await start("0.7.0")
+  const endpoint = `http://127.0.0.1:${await freePort()}`
+  const lake = (credential: string) => ({
+    type: "parquet",
+    folder: emptyDirectory(),
+    iceberg: { catalog: endpoint, table: "shop.orders", credential }
+  })
+  const connectors = [
+    { type: "kafka", url: "kafka://:token@127.0.0.1:1", remoteTopic: "orders", mechanism: "OAUTHBEARER" },
+    { type: "parquet", azure: { endpoint, container: "lake", accountKey: "a2V5" } },
+    lake("secret")
+  ]
+  const put = (options: object, name: unknown) =>
+    clients.api("PUT", `connectors/c${name}`, { ...options, topic: "orders", isPaused: true })
+  await clients.api("PUT", "topics/orders", {})
+  await raise(10)
+  await put(lake("id:secret"), "known")
+  for (const options of connectors) await expect(put(options, "new")).rejects.toThrow("needs compatibility level 11")
+  await raise(11)
+  await Promise.all(connectors.map(put))
 })
 
 it("a cluster of 0.7.0 keeps that behaviour, and its level can only rise", async () => {

@@ -6,9 +6,11 @@ import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { systemTime } from "@effectmq/messaging/Time"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { topicOf } from "@effectmq/metadata/core/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
@@ -178,6 +180,18 @@ simulated(
       [{}, 300],
       [{ _timestamp_hour: 199 }, 200]
     ])
+  })
+)
+
+simulated(
+  "adds no partition spec to a table below compatibility level 10",
+  Effect.gen(function* () {
+    yield* Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 9 })])
+    const { catalog, entries, produce, shards, start, tally } = yield* connector
+    shards.splice(1)
+    yield* Effect.zipRight(produce(Array.from({ length: 8 }, (_, at) => at * hourMs)), start)
+    yield* advanceUntil(() => tally.sent === 8)
+    expect([(yield* entries).length, catalog.table?.["partition-specs"].length]).toEqual([8, 1])
   })
 )
 

@@ -191,7 +191,7 @@ const changesByName = {
   "own-topic-rules": {
     level: 11,
     description:
-      "A rule that writes only topics of its own site runs, although the source of a mirror has the same rule. It begins with the records that it has not read."
+      "A rule that writes only topics of its own site runs, although the source of a mirror has the same rule, unless a job of the source reads those topics. It begins with the records that it has not read."
   },
   "end-of-downgrades": {
     level: 11,
@@ -210,7 +210,11 @@ const changesByName = {
   "connector-options": {
     level: 11,
     description:
-      "A Kafka connector can have the logins of a mirror, and a Parquet connector can write to Azure. Releases before 0.10.0 cannot run such connectors."
+      "A Kafka connector can have the logins of a mirror, a Parquet connector can write to Azure, and an Iceberg credential can be a secret without an id. Releases before 0.10.0 cannot run such connectors."
+  },
+  "azure-storage": {
+    level: 11,
+    description: "A node can store topics and the tier in Azure Blob Storage, which releases before 0.10.0 cannot read."
   },
   "earlier-defaults": {
     level: 11,

@@ -213,11 +213,14 @@ export const releaseNeededBy = (options: AnyConnectorOptions): string | undefine
   return isKnownToFirstRelease(options) ? undefined : sinksSince
 }
 
-/** Whether release 0.9.0 would misread these options. They need the compatibility change `connector-options`. */
-export const needsConnectorOptions = (options: AnyConnectorOptions): boolean =>
-  options.type === "kafka"
-    ? options.mechanism === "OAUTHBEARER" || (options.tokenUrl ?? options.iamRegion ?? options.tls) !== undefined
-    : options.type === "parquet" && options.azure !== undefined
+/** Whether release 0.9.0 would misread these options, whose secrets are resolved. They need the compatibility change `connector-options`. */
+export const needsConnectorOptions = (options: AnyConnectorOptions): boolean => {
+  if (options.type === "kafka")
+    return options.mechanism === "OAUTHBEARER" || (options.tokenUrl ?? options.iamRegion ?? options.tls) !== undefined
+  if (options.type !== "parquet") return false
+  const credential = options.iceberg?.credential
+  return options.azure !== undefined || (credential !== undefined && credential.indexOf(":") < 1)
+}
 
 export const ownTopicPrefix = "connector."
 

@@ -55,6 +55,8 @@ export const JobReport = Schema.Struct({
   mayRepeat: Schema.Boolean,
   /** The stored topics that it writes. `*` stands for a name that a template chooses. */
   outputs: Schema.Array(Schema.String),
+  /** It is true for a rule if no job of the reporting site reads the stored topics that the rule writes. Release 0.9.0 does not report it. */
+  hasUnreadOutputs: Schema.optional(Schema.Boolean),
   /** The job reads another system. Its positions are those in the remote partitions, and `topic` is the topic that it writes. */
   isInbound: Schema.optional(Schema.Boolean),
   /** The reporting site follows another site itself, so no site waits for this job. Otherwise two sites could wait for each other. */
@@ -75,6 +77,8 @@ export const unknownOffset = Number.MAX_SAFE_INTEGER
 export const SourceJob = Schema.Struct({
   sourceTopicId: Schema.String,
   positions: Schema.Array(JobPosition),
+  /** As in the latest report. Release 0.9.0 ignores it. */
+  hasUnreadOutputs: Schema.optional(Schema.Boolean),
   /** The version of the metadata when the source was asked. An answer to an earlier question never replaces the positions. */
   askedAtVersion: Schema.Int
 })

@@ -61,7 +61,14 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
     Layer.provide(logger),
     ManagedRuntime.make
   )
-  const disposal = Effect.flatMap(Effect.forkDaemon(runtime.disposeEffect), (fiber) => awaitStop(fiber))
+  const { directory } = options
+  const oldestDiskCall = directory === undefined ? undefined : (await import("./internal/onDisk.js")).oldestDiskCallIn(directory)
+  const publishes = new Set<Promise<unknown>>()
+  const disposal = Effect.promise(() => Promise.all(publishes)).pipe(
+    Effect.zipRight(runtime.disposeEffect),
+    Effect.forkDaemon,
+    Effect.flatMap((fiber) => awaitStop(fiber, { oldestDiskCall }))
+  )
   const dispose = () => Effect.runPromise(Effect.provide(disposal, logger))
   const start = await runtime.runPromiseExit(
     Effect.all([Presets.listeners, MqttServer, Effect.flatMap(Messaging, ({ space }) => space(defaultTenant))])
@@ -71,14 +78,9 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
   clients.followMqtt(mqtt, space)
   started.unsafeOpen()
 
-  const publishes = new Set<Promise<unknown>>()
   let stopping: Promise<void> | undefined
   const demandRunning = () => {
     if (stopping !== undefined) throw new Error("the broker has been stopped")
-  }
-  const stop = async () => {
-    await Promise.all(publishes)
-    await dispose()
   }
   const checkCall = (name: string, given: unknown, known: ReadonlyArray<string>, rest: ReadonlyArray<unknown>) => {
     if (rest.some((one) => typeof one === "function")) reporter.ignored(`${name} takes no callback`)
@@ -105,6 +107,6 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
     clients: () => clients.list(),
     disconnect: (selector) => clients.disconnect(selector),
     reauthorize: (selector = {}) => clients.reauthorize(selector),
-    stop: () => (stopping ??= stop())
+    stop: () => (stopping ??= dispose())
   }
 }

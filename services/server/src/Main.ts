@@ -6,6 +6,7 @@ import * as Log from "@effectmq/metrics/Log"
 import { ConnectionLimits } from "@effectmq/network/ConnectionLimits"
 import * as TcpCarrier from "@effectmq/network/TcpCarrier"
 import { openFilesMax } from "@effectmq/storage/disk/OpenFiles"
+import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as SqliteDriver from "@effectmq/storage/sqlite/SqliteDriver"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
@@ -123,7 +124,10 @@ export const run = (
     return yield* Effect.forever(Effect.suspend(() => serveUntilRestart(performance.now())))
   }).pipe(
     Effect.scoped,
-    withStopDeadline(settings["cluster.stopTimeoutSeconds"]),
+    withStopDeadline({
+      stopTimeoutSeconds: settings["cluster.stopTimeoutSeconds"],
+      oldestDiskCall: () => NodeDisk.make.oldestCall?.(settings["data.dir"])
+    }),
     Effect.onInterrupt(() => Effect.zipRight(offerCompiledCode, Effect.logInfo("stopped"))),
     Effect.provide(Log.layer({ level, format: settings["log.format"] }))
   )

@@ -12,6 +12,7 @@ import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { soleReplicasOf } from "@effectmq/metadata/core/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
+import { changes } from "@effectmq/schemas/config/Compatibility"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -74,6 +75,15 @@ const finishStartChecks = (settings: Settings, context: Context.Context<ShardEng
   )
 }
 
+/** The engines use their object store only for open shards, and no shard of a topic opens before this check. */
+const requireLevelOfStore = (settings: Settings, context: Context.Context<Metadata>): Effect.Effect<void, StorageError> => {
+  if (settings["storage.azure.container"] === undefined || hasChange(Context.get(context, Metadata).image(), "azure-storage"))
+    return Effect.void
+  const problem = `storage.azure.container needs compatibility level ${changes["azure-storage"].level}, because release 0.9.0 cannot read data in Azure`
+  const remedy = 'Start without that setting, run "effectmq cluster compatibility raise", and then set it again'
+  return Effect.fail(definiteError({ reason: "unsupported", message: `${problem}. ${remedy}` }))
+}
+
 /** Why the metadata or the connections between nodes do not start. */
 export type ClusterStartError = Layer.Layer.Error<ReturnType<typeof Cluster.layer>>
 
@@ -101,5 +111,5 @@ export const layer = (
       ).pipe(Layer.tap((context) => finishStartChecks(settings, context))),
     onFailure: (error): ReturnType<typeof afterDamage> =>
       error.reason === "corrupt" && settings["cluster.nodes"].length > 0 ? afterDamage(error) : Layer.fail(error)
-  })
+  }).pipe(Layer.tap((context) => requireLevelOfStore(settings, context)))
 }

@@ -1,6 +1,7 @@
 /**
  * `Presets.passwords` and clients that send no password.
  */
+import { inspect } from "node:util"
 import { Authenticator, type Credentials } from "@effectmq/security/Authenticator"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
@@ -41,6 +42,29 @@ it("a function that reads the certificate decides, also behind a wrapper", async
   const check: Check = async (user, _password, credentials) => credentials.certificateCommonName === user
   expect([await admits(check), await admits((...given) => check(...given))]).toEqual([true, true])
   expect(await admits(check, { checksCertificates: false })).toBe(false)
+})
+
+it("a function that only logs the credentials or decodes the password cannot admit a client without one", async () => {
+  const log: Array<unknown> = []
+  const checks: ReadonlyArray<Check> = [
+    (_user, password, credentials) => log.push({ ...credentials }) > 0 && password === "",
+    (_user, password, credentials) => log.push(JSON.stringify(credentials)) > 0 && password === "",
+    (_user, password, credentials) => log.push(inspect(credentials)) > 0 && password === "",
+    (_user, _password, { password }) => Buffer.from(password ?? []).toString() === ""
+  ]
+  for (const check of checks) expect(await admits(check), String(check)).toBe(false)
+  expect(log).toContain(inspect(certified))
+})
+
+it("a function decides if it tells such a client from one with an empty password, however it gets the credentials", async () => {
+  const isCertified = (user: string, { certificateCommonName }: Partial<Credentials>) => certificateCommonName === user
+  const checks: ReadonlyArray<Check> = [
+    (user, _password, credentials) => isCertified(user, { ...credentials }),
+    (user, _password, credentials: Partial<Credentials> = {}) => isCertified(user, credentials),
+    (user, ...rest) => isCertified(user, rest[1]),
+    (user, _password, { password }) => password === undefined && user === "admin"
+  ]
+  for (const check of checks) expect(await admits(check), String(check)).toBe(true)
 })
 
 it("checksCertificates lets any function decide", async () => {

@@ -2,21 +2,24 @@
  * A stop always ends.
  */
 import { it } from "@effect/vitest"
+import * as Mqtt from "@effectmq/mqtt/MqttProtocol"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Layer from "effect/Layer"
 import * as TestClock from "effect/TestClock"
-import { expect } from "vitest"
+import { expect, vi } from "vitest"
 import { pausingScheduler } from "../src/internal/warmUp/pausingScheduler.js"
 import { withStopDeadline } from "../src/internal/withStopDeadline.js"
+import * as Presets from "../src/Presets.js"
 
 /** The defects of a server with this finalizer, once it has been interrupted and the time has passed. */
-const defectsOfStop = (finalizer: Effect.Effect<void>, seconds: number) =>
+const defectsOfStop = (finalizer: Effect.Effect<void>, seconds: number, oldestDiskCall?: () => object) =>
   Effect.gen(function* () {
     const started = yield* Effect.makeLatch()
     const server = Effect.ensuring(Effect.zipRight(started.open, Effect.never), finalizer)
-    const fiber = yield* Effect.fork(withStopDeadline(45)(server))
+    const fiber = yield* Effect.fork(withStopDeadline({ stopTimeoutSeconds: 45, oldestDiskCall })(server))
     yield* started.await
     yield* Fiber.interruptFork(fiber)
     yield* TestClock.adjust(`${seconds} seconds`)
@@ -36,6 +39,45 @@ it.effect("a stop whose finalizer hangs ends with an error", () =>
     expect(yield* defectsOfStop(Effect.never, 550)).toEqual([expect.stringContaining("has not stopped within")])
   })
 )
+
+it.effect("a stop gets more time while a slow disk completes calls, but not while one call hangs", () =>
+  Effect.gen(function* () {
+    const idle = vi.spyOn(performance, "eventLoopUtilization").mockReturnValue({ idle: 1, active: 0, utilization: 0 })
+    yield* Effect.addFinalizer(() => Effect.sync(() => idle.mockRestore()))
+    const [slow, hanging] = [Effect.sleep("300 seconds"), {}]
+    expect(yield* defectsOfStop(slow, 300, () => ({}))).toEqual([])
+    expect(yield* defectsOfStop(slow, 300, () => hanging)).toEqual([expect.stringContaining("within 55 s")])
+    expect(yield* defectsOfStop(Effect.never, 550, () => ({}))).toEqual([expect.stringContaining("within 550 s")])
+  }).pipe(Effect.scoped)
+)
+
+it("concurrent work of a protocol ends at whichever yield of its fiber it is interrupted", async () => {
+  const opsMax = 128
+  const interruptAtEachYield = Effect.forEach(Array(2 * opsMax).keys(), (steps) =>
+    Effect.gen(function* () {
+      const concurrent = Effect.all([Effect.never, Effect.never], { concurrency: 2 })
+      const work = Effect.zipRight(
+        Effect.replicateEffect(
+          Effect.sync(() => {}),
+          steps
+        ),
+        concurrent
+      )
+      const fiber = yield* Effect.fork(Effect.withMaxOpsBeforeYield(work, opsMax))
+      yield* Effect.yieldNow()
+      yield* Fiber.interrupt(fiber)
+    })
+  )
+  const protocol = {
+    ...Mqtt.registration,
+    start: (...given) => Effect.zipRight(interruptAtEachYield, Mqtt.registration.start(...given))
+  } as typeof Mqtt.registration
+  const broker = Presets.protocols(protocol).pipe(
+    Layer.provide([Presets.passwords(() => false), Presets.allowAll, Presets.minimal]),
+    Layer.provide(Presets.inMemory({ "mqtt.tcp.port": 0, "mqtt.ws.enabled": false }))
+  )
+  await Effect.runPromise(Effect.provide(Effect.void, broker))
+})
 
 it("concurrent work ends at whichever pause of the warm-up's scheduler it is interrupted", async () => {
   const work = Effect.forever(Effect.all([Effect.void, Effect.void], { concurrency: 2 }))

@@ -103,6 +103,14 @@ it.runIf(hasRelease("1604d468"))(
       await broker.createTopic("local")
       await broker.admin("PUT", "rules/own", { sql, actions: [{ to: "topic", topic: "local" }] })
       await broker.admin("PUT", "rules/live", { sql, actions: [{ to: "mqtt", topic: "live" }] })
+      await broker.createTopic("sent")
+      await broker.admin("PUT", "rules/exported", { sql, actions: [{ to: "topic", topic: "sent" }] })
+      await broker.admin("PUT", "connectors/hook", {
+        type: "webhook",
+        url: source.process.adminUrl,
+        topic: "sent",
+        isPaused: true
+      })
     }
     await site.process.stop()
     site.process.bin = undefined
@@ -111,22 +119,29 @@ it.runIf(hasRelease("1604d468"))(
       expect.poll(async () => (await site.admin("GET", `rules/${rule}`)).status, { timeout: 30_000, interval: 200 })
 
     await source.produce("orders", 0, ["a"])
-    for (const rule of ["own", "live"]) await statusOf(rule).toMatchObject({ received: 1, lag: 0 })
+    const rules = ["own", "live", "exported"]
+    for (const rule of rules) await statusOf(rule).toMatchObject({ received: 1, lag: 0 })
 
     await site.admin("PUT", "cluster/compatibility", { level: 10 })
-    for (const rule of ["own", "live"]) await statusOf(rule).toMatchObject({ waitsForMirror: "first" })
+    for (const rule of rules) await statusOf(rule).toMatchObject({ waitsForMirror: "first" })
     await source.produce("orders", 0, ["b", "c"])
-    for (const rule of ["own", "live"]) await statusOf(rule).toMatchObject({ received: 1, lag: 2 })
+    for (const rule of rules) await statusOf(rule).toMatchObject({ received: 1, lag: 2 })
     expect((await site.process.command("doctor")).stdout).toContain("rule live of tenant default: mirror first, 2 offsets unread")
 
     await site.admin("PUT", "cluster/compatibility", { level: 11 })
     await statusOf("own").toMatchObject({ received: 3, lag: 0 })
-    await statusOf("live").toMatchObject({ received: 1, waitsForMirror: "first" })
+    // If the last rule ran, the webhook would get its outputs from both sites.
+    for (const rule of ["live", "exported"]) await statusOf(rule).toMatchObject({ received: 1, waitsForMirror: "first" })
+    await source.admin("DELETE", "connectors/hook")
+    await statusOf("exported").toMatchObject({ received: 3, lag: 0 })
 
     // A script may delete the mirror of a source that is shut down, and the rule that was running repeats nothing afterwards.
     await source.process.kill9()
     await until(async () => (await site.admin("GET", "mirrors/first")).problems.length > 0, "the source is missed")
-    expect(await site.process.command("mirror", "delete", "first")).toMatchObject({ code: 0 })
+    expect(await site.process.command("mirror", "delete", "first")).toMatchObject({
+      code: 0,
+      stderr: expect.stringContaining("Warning: The mirror cannot tell whether the source has further records")
+    })
     await site.process.stop()
     await site.process.start()
     await site.produce("orders", 0, ["d"])

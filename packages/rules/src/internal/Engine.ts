@@ -233,7 +233,8 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
           arrival,
           (name) => Definitions.get(metadata.image(), anyConnectors, tenant, name)?.value.options
         ),
-      checkConnector: (options: AnyConnectorOptions) => Effect.asVoid(usable(host, options)),
+      /** Succeeds with the options whose secrets are resolved. */
+      checkConnector: (options: AnyConnectorOptions) => usable(host, options),
       hasSubject: (tenant: string, subject: string) => codecs.has(tenant, subject),
       tryRule: (tenant: string, rule: CompiledRule, sample: TryRuleBody) =>
         rule.query.usesJq

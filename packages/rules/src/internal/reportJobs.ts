@@ -110,7 +110,13 @@ const appendsRows = (image: Image, tenant: string, action: RuleAction): boolean 
   return options?.type === "parquet" || (options?.type === "postgres" && options.upsertKeys === undefined)
 }
 
-const reportReader = (image: Image, { job, rule, topics }: Work, outputs: ReadonlyArray<string>): ReadonlyArray<JobReport> => {
+/** `readTopics` has the stored topics that any job reads. The records of a bound topic can also reach a job through its filter. */
+const reportReader = (
+  image: Image,
+  { job, rule, topics }: Work,
+  outputs: ReadonlyArray<string>,
+  readTopics: ReadonlySet<string>
+): ReadonlyArray<JobReport> => {
   const { kind, name, settings, tenant } = job
   const options = kind === "connector" ? Definitions.get(image, anyConnectors, tenant, name)?.value.options : undefined
   const type = options?.type
@@ -118,11 +124,14 @@ const reportReader = (image: Image, { job, rule, topics }: Work, outputs: Readon
   const rowsCaution = actions.some((action) => appendsRows(image, tenant, action)) ? cautions.rows : undefined
   // Such a position must not wait for dead letters, because an earlier one could repeat rows. Parquet and Iceberg refuse no record.
   const hasPositionInTarget = type === "parquet" || type === "postgres"
+  const isUnread = (output: string) =>
+    output !== "*" && !readTopics.has(output) && topicOf(image, tenant, output)?.mqttFilter === undefined
   const common = {
     id: settings.sharedId ?? "",
     title: `${kind} ${name}`,
     mayRepeat: settings.isPaused !== true && !hasPositionInTarget,
     outputs: hasPositionInTarget ? [] : outputs,
+    hasUnreadOutputs: (rule !== undefined && outputs.every(isUnread)) || undefined,
     caution: options !== undefined && hasRelativeTarget(options) ? cautions.relativeTarget : rowsCaution
   }
   const run =
@@ -169,12 +178,13 @@ export const reportJobs = (
   Effect.gen(function* () {
     const reports: Array<JobReport> = []
     const outputsByRule = new Map<RunningRule, ReadonlyArray<string>>()
+    const readTopics = new Set(works.flatMap(({ topics }) => topics))
     yield* visitInSteps("rules.report-jobs", works, (work) => {
       if (mayCopy?.(ownTopicOf(work.job.name)) === true)
         for (const { trim } of work.job.positionsByPartition.values()) trim.noteMirror()
       const outputs = outputsOf(image, work)
       if (work.rule !== undefined) outputsByRule.set(work.rule, outputs)
-      reports.push(...reportReader(image, work, outputs), ...reportInbound(image, work, outputs))
+      reports.push(...reportReader(image, work, outputs, readTopics), ...reportInbound(image, work, outputs))
     })
     const reportsMax = reports.length + boundTopicsMax
     yield* visitInSteps("rules.report-jobs", outputsByRule.size === 0 ? [] : topicsWithFilter(image), (topic) => {

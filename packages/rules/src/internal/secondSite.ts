@@ -32,11 +32,18 @@ export interface Handover extends JobPosition {
 
 /**
  * Whether a rule that reads the mirrored topic writes only topics that no mirror copies. The source's outputs never reach those topics,
- * so the rule neither waits nor takes over.
+ * so the rule neither waits nor takes over. The source must have said that none of its jobs reads those topics. Otherwise the same job here
+ * would send each output to its target a second time.
  */
-export const writesOnlyOwnTopics = (image: Image, input: Topic, { actions = [], deadLetterTopic }: Identity): boolean => {
+export const writesOnlyOwnTopics = (image: Image, input: Topic, job: Identity): boolean => {
+  const { actions = [], deadLetterTopic, sharedId = "" } = job
   if (actions.length === 0 || (holdsAllJobs(image) && !hasChange(image, "own-topic-rules"))) return false
   const { tenant } = input
+  const mirrorId = mirrorStateOf(image, input)?.mirrorId ?? ""
+  const hasUnreadOutputs = (topic: string) =>
+    Definitions.get(image, sourceJobs, tenant, sourceJobName(mirrorId, topic, sharedId))?.value.hasUnreadOutputs === true
+  // A rule on MQTT filters is reported without a topic.
+  if (!hasUnreadOutputs(input.name) && !hasUnreadOutputs("")) return false
   const isCopied = (name: string) => {
     const topic = topicOf(image, tenant, name)
     if (topic !== undefined && mirrorStateOf(image, topic) !== undefined) return true

@@ -1,6 +1,7 @@
 /**
  * `effectmq mirror`: copies topics from another Kafka-compatible cluster at equal offsets, and switches over to the copies.
  */
+import process from "node:process"
 import * as Args from "@effect/cli/Args"
 import * as Command from "@effect/cli/Command"
 import * as Options from "@effect/cli/Options"
@@ -13,7 +14,7 @@ import { confirmLoss, requireConsent, yes } from "../internal/confirmation.js"
 import * as Flags from "../internal/Flags.js"
 import { kafkaLoginOf, kafkaLoginOptions } from "../internal/kafkaLoginOptions.js"
 import { perform } from "../internal/perform.js"
-import { date, done, json, line, table } from "../Output.js"
+import { date, done, json, line, printable, table } from "../Output.js"
 import { bytes, quantityOption } from "../UnitOptions.js"
 import { duration, text, texts } from "./Jobs.js"
 
@@ -220,10 +221,23 @@ const resume = Command.make(
 const showsLoss = ({ differences = [], topics }: MirrorView): boolean =>
   differences.some(({ opensRights }) => opensRights === true) || topics.some(({ lag }) => lag > 0)
 
+/** Says why a lag of 0 does not prove that everything was copied. */
+const doubtOf = ({ problems, topics }: MirrorView): string | undefined => {
+  const reasons = topics.flatMap(({ name, problem, state, unknownPartitions }) => {
+    if (problem !== undefined) return `${name}: ${problem}`
+    return state !== "copying" || unknownPartitions > 0 ? `the lag of ${name} is unknown` : []
+  })
+  const [first, ...others] = [...problems, ...reasons]
+  const more = others.length > 0 ? ` (and ${others.length} more)` : ""
+  return first && `The mirror cannot tell whether the source has further records: ${first}${more}`
+}
+
 const remove = Command.make("delete", { name, yes, ...adminOptions }, (options) =>
   Effect.gen(function* () {
     const view = yield* call(options, "GET /mirrors/:name", { params: { name: options.name } })
     const loss = view.state === "copying" ? [`The mirror was not promoted. ${uncopiedLoss}`, ...differencesOf(view)] : []
+    const doubt = loss.length > 0 ? doubtOf(view) : undefined
+    if (doubt !== undefined) process.stderr.write(`Warning: ${printable(doubt)}\n`)
     if (loss.length > 0) yield* (showsLoss(view) ? requireConsent : confirmLoss)(options, loss.join("\n"))
     yield* perform(
       options,

@@ -11,6 +11,7 @@ import type { ConfigError } from "@effectmq/schemas/config/ConfigError"
 import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
 import { version } from "@effectmq/schemas/Version"
 import * as DirectoryLock from "@effectmq/storage/disk/DirectoryLock"
+import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
@@ -18,6 +19,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { BaseServices } from "../ServerTypes.js"
 import { base, memoryOptions, type ProtocolSettings, withSettings } from "./protocolPresets.js"
+
+export const oldestDiskCallIn = (directory: string) => () => NodeDisk.make.oldestCall?.(directory)
 
 /** Like `inMemory`, but stores everything in files below `directory`, which it locks. */
 export const onDisk = (

@@ -34,24 +34,24 @@ const unavailable = (cause: Cause.Cause<unknown>) =>
     new AuthenticationFailed({ reason: "unavailable", message: "the password check failed", detail: String(Cause.squash(cause)) })
   )
 
-/** A copy of the credentials that records whether the check has read a field which tells a missing password from an empty one. */
+/** A copy of the credentials that records which of its fields are read. */
 const observed = (credentials: Credentials) => {
-  let wasRead = false
-  const read = <A>(value: A): A => {
-    wasRead = true
-    return value
-  }
-  const copy: Credentials = {
-    ...credentials,
-    get password() {
-      return read(credentials.password)
-    },
-    get certificateCommonName() {
-      return read(credentials.certificateCommonName)
+  const fields = { ...credentials, password: credentials.password }
+  const unread = new Set(Object.keys(fields))
+  const copy = Object.defineProperty({ ...fields }, Symbol.for("nodejs.util.inspect.custom"), { value: () => credentials })
+  for (const [name, value] of Object.entries(fields)) {
+    const get = () => {
+      unread.delete(name)
+      return value
     }
+    Object.defineProperty(copy, name, { get })
   }
-  return { copy, wasRead: () => wasRead }
+  return { copy, unread }
 }
+
+/** The length of a function leaves out its rest parameter, and all parameters from the first one with a default. */
+const mayTakeCredentials = (check: (...given: never) => unknown): boolean =>
+  check.length === 0 || check.length > 2 || /^[^(=]*\([^)]*(=|\.\.\.)/.test(String(check))
 
 const ignoresCertificates = () =>
   Effect.fail(badCredentials("the client sent no password, and the function of Presets.passwords does not check certificates"))
@@ -83,21 +83,33 @@ export function passwords<R>(
   ) => boolean | Promise<boolean> | Effect.Effect<boolean, unknown, R>,
   { checksCertificates, checksTenant = false }: PasswordOptions = {}
 ): Layer.Layer<Authenticator, never, R> {
-  // A function with only rest parameters has the length 0.
-  const takesCredentials = check.length === 0 || check.length > 2
+  const takesCredentials = mayTakeCredentials(check)
   const make = (context: Context.Context<R>): AuthenticatorService => {
-    const ask = (user: string, password: string, credentials: Credentials) =>
+    const accepts = (user: string, password: string, credentials: Credentials) =>
       Effect.promise(async () => check(user, password, credentials)).pipe(
         Effect.flatMap((result) => (Effect.isEffect(result) ? Effect.provide(result, context) : Effect.succeed(result))),
         Effect.catchAllCause(unavailable),
-        Effect.flatMap((isRight) => (isRight === true ? Effect.void : Effect.fail(badCredentials())))
+        Effect.map((isRight) => isRight === true)
       )
+    const ask = (user: string, password: string, credentials: Credentials) =>
+      Effect.flatMap(accepts(user, password, credentials), (isRight) => (isRight ? Effect.void : Effect.fail(badCredentials())))
     // A function that compares only passwords would take the empty one for that of an account whose password is unset.
     const askAboutCertificate = (user: string, credentials: Credentials) => {
       if (checksCertificates === true) return ask(user, "", credentials)
       if (checksCertificates === false || !takesCredentials) return ignoresCertificates()
-      const { copy, wasRead } = observed(credentials)
-      return Effect.flatMap(ask(user, "", copy), () => (wasRead() ? Effect.void : ignoresCertificates()))
+      const { copy, unread } = observed(credentials)
+      return Effect.flatMap(ask(user, "", copy), () => {
+        if (unread.has("certificateCommonName") && unread.has("password")) return ignoresCertificates()
+        if (!unread.has("certificateCommonName") && unread.size > 0) return Effect.void
+        // The function has copied all fields, or has read only the password. It counts if it refuses an empty password without a certificate.
+        const plain = {
+          ...credentials,
+          username: credentials.username ?? user,
+          password: Buffer.alloc(0),
+          certificateCommonName: undefined
+        }
+        return Effect.flatMap(accepts(user, "", plain), (isAccepted) => (isAccepted ? ignoresCertificates() : Effect.void))
+      })
     }
     return {
       authenticate: (credentials) => {

@@ -9,42 +9,48 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 
-/** What a stop may take beyond `cluster.stopTimeoutSeconds`. The manual asks service managers for 15 s. */
+export interface StopDeadline {
+  readonly stopTimeoutSeconds?: number
+  /** The oldest pending call of the node's disk. It is the same object until the call returns. */
+  readonly oldestDiskCall?: (() => object | undefined) | undefined
+}
+
+/** How long a stop may stall beyond `cluster.stopTimeoutSeconds`. The manual asks service managers for 15 s. */
 const marginMs = 10_000
-const extensionMs = 5000
-/** A node with very many sessions is busy writing them. It gets more time, up to this multiple of the limit. */
-const busyFactorMax = 10
+const sampleMs = 5000
+/** A node that has very many sessions to write, or a slow disk, gets up to this multiple of the limit while it makes progress. */
+const progressFactorMax = 10
 const busyUtilizationMin = 0.2
 
 /** Waits for the fiber that stops a server, and passes on its defects. After the deadline it leaves the fiber behind, and dies. */
 export const awaitStop = (
   stopping: Fiber.Fiber<unknown, unknown>,
-  stopTimeoutSeconds = defaults["cluster.stopTimeoutSeconds"]
+  { oldestDiskCall, stopTimeoutSeconds = defaults["cluster.stopTimeoutSeconds"] }: StopDeadline = {}
 ): Effect.Effect<void> =>
   Effect.gen(function* () {
     const limitMs = stopTimeoutSeconds * 1000 + marginMs
-    for (let waitedMs = extensionMs; ; waitedMs += extensionMs) {
-      const before = performance.eventLoopUtilization()
-      const exit = yield* Timeouts.timeoutOption(Effect.interruptible(Fiber.await(stopping)), extensionMs)
+    let [waitedMs, stalledMs] = [0, 0]
+    while (stalledMs < limitMs && waitedMs < limitMs * progressFactorMax) {
+      const [utilization, diskCall] = [performance.eventLoopUtilization(), oldestDiskCall?.()]
+      const exit = yield* Timeouts.timeoutOption(Effect.interruptible(Fiber.await(stopping)), sampleMs)
       if (Option.isSome(exit)) {
         const defects = Option.flatMap(Exit.causeOption(exit.value), Cause.keepDefects)
         return Option.isSome(defects) ? yield* Effect.failCause(defects.value) : undefined
       }
-      const isBusy = performance.eventLoopUtilization(before).utilization > busyUtilizationMin
-      if (waitedMs >= limitMs * (isBusy ? busyFactorMax : 1))
-        return yield* Effect.dieMessage(
-          `the broker has not stopped within ${waitedMs / 1000} s: its next start recovers as after a crash`
-        )
+      const isBusy = performance.eventLoopUtilization(utilization).utilization > busyUtilizationMin
+      stalledMs = isBusy || oldestDiskCall?.() !== diskCall ? 0 : stalledMs + sampleMs
+      waitedMs += sampleMs
     }
+    yield* Effect.dieMessage(`the broker has not stopped within ${waitedMs / 1000} s: its next start recovers as after a crash`)
   })
 
 /** Runs the effect. If it is interrupted, its finalizers have a deadline. */
 export const withStopDeadline =
-  (stopTimeoutSeconds: number) =>
+  (deadline: StopDeadline) =>
   <A, E, R>(server: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
     Effect.uninterruptibleMask((restore) =>
       Effect.flatMap(Effect.forkDaemon(restore(server)), (fiber) => {
-        const stop = Effect.zipRight(Fiber.interruptFork(fiber), awaitStop(fiber, stopTimeoutSeconds))
+        const stop = Effect.zipRight(Fiber.interruptFork(fiber), awaitStop(fiber, deadline))
         return Effect.onInterrupt(restore(Fiber.join(fiber)), () => stop)
       })
     )

@@ -86,10 +86,10 @@ const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
       `an older node could not read this connector: upgrade all nodes to ${releasedVersionOf(release)} first`
     )
   }
-  if (needsConnectorOptions(options) && !hasChange((yield* Metadata).image(), "connector-options"))
-    return yield* conflict(`this connector needs compatibility level ${changes["connector-options"].level}`)
   const engine = yield* (yield* NodeRules).load
-  yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))
+  const resolved = yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))
+  if (needsConnectorOptions(resolved) && !hasChange((yield* Metadata).image(), "connector-options"))
+    return yield* conflict(`this connector needs compatibility level ${changes["connector-options"].level}`)
   yield* checkUser(tenantId, options.user)
   if (options.type === "parquet" && options.schema !== undefined && !engine.hasSubject(tenantId, options.schema)) {
     return yield* Effect.fail(badRequest(`the registry has no subject ${options.schema}`))

@@ -5,15 +5,8 @@
  * begun. The forked fiber is uninterruptible, and so is the fork. Therefore uninterruptible fibers run first here, and never have to yield.
  */
 import type { Steps } from "@effectmq/schemas/Ticks"
-import type * as Fiber from "effect/Fiber"
-import * as RuntimeFlags from "effect/RuntimeFlags"
 import * as Scheduler from "effect/Scheduler"
-
-/** Effect offers the flags of a fiber only as an effect, which a scheduler cannot run. */
-const isInterruptible = (fiber: Fiber.RuntimeFiber<unknown, unknown>): boolean => {
-  const { currentRuntimeFlags } = fiber as { readonly currentRuntimeFlags?: RuntimeFlags.RuntimeFlags }
-  return currentRuntimeFlags !== undefined && RuntimeFlags.interruptible(currentRuntimeFlags)
-}
+import { isInterruptible } from "../withSafeYields.js"
 
 export const pausingScheduler = (steps: Pick<Steps, "isDue" | "resume">): Scheduler.Scheduler => {
   const urgentTasks: Array<() => void> = []

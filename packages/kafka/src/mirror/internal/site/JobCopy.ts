@@ -103,11 +103,13 @@ export class JobCopy {
     const byKey = new Map<string, JobReport>()
     for (const report of answers.flatMap((answer) => answer ?? [])) {
       if (!this.concerns(report)) continue
-      const { busyMs = 0, outputs = [], positions = [] } = byKey.get(keyOf(report)) ?? {}
+      const earlier = byKey.get(keyOf(report))
+      const { busyMs = 0, outputs = [], positions = [] } = earlier ?? {}
       byKey.set(keyOf(report), {
         ...report,
         // A node does not name a new dead-letter topic before it has heard of it.
         outputs: [...new Set([...outputs, ...report.outputs])],
+        hasUnreadOutputs: (earlier ?? report).hasUnreadOutputs && report.hasUnreadOutputs,
         positions: merged(report.id, positions, report.positions),
         busyMs: Math.max(busyMs, report.busyMs ?? 0)
       })
@@ -221,17 +223,20 @@ export class JobCopy {
       const stepsIn = (image: Image) => {
         const mirror = context.definitionIn(image)
         if (mirror === undefined || !context.isCopying) return []
-        const steps = chunk.flatMap(({ id, positions, reported, topic }) => {
+        const steps = chunk.flatMap(({ hasUnreadOutputs, id, positions, reported, topic }) => {
           if (topic !== "" && !this.follows(topic, source)) return []
           const name = sourceJobName(identity.id, topic, id)
           const sourceTopicId = source.topicsByName.get(topic)?.topicId ?? ""
           const { revision = 0, value: before } = Definitions.get(image, sourceJobs, identity.tenant, name) ?? {}
           const after = {
             sourceTopicId,
+            hasUnreadOutputs,
             positions: fitted(merged(id, before?.sourceTopicId === sourceTopicId ? before.positions : [], positions, reported))
           }
           const isSame =
-            before?.sourceTopicId === sourceTopicId && JSON.stringify(after.positions) === JSON.stringify(before.positions)
+            before?.sourceTopicId === sourceTopicId &&
+            before.hasUnreadOutputs === hasUnreadOutputs &&
+            JSON.stringify(after.positions) === JSON.stringify(before.positions)
           if (isSame || askedAtVersion < (before?.askedAtVersion ?? 0)) return []
           return [Definitions.put(sourceJobs, name, { ...after, askedAtVersion }, revision)]
         })

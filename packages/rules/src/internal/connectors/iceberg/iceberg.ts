@@ -10,6 +10,7 @@ import { createHash } from "node:crypto"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import * as FileEncoder from "@effectmq/export/FileEncoder"
 import { fitsTimestamp, type IcebergField } from "@effectmq/export/IcebergField"
+import { levelOf } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { FairQueue, inTurns } from "@effectmq/schemas/limits/FairQueue"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
@@ -97,9 +98,11 @@ export const iceberg = (
       target.usesVendedCredentials === true ? catalog : undefined
     )
     const removesUnusedFiles = target.signingName === "s3tables" || target.warehouse?.includes(":s3tablescatalog/") === true
+    // Level 10 came with release 0.9.0, which began to add a partition spec for scattered times.
+    const mayAddSpec = () => levelOf(metadata.image()) >= 10
     const propose = yield* joinCommitter(
       job,
-      { catalog, warehouse, removesUnusedFiles, note: (error) => job.note(error) },
+      { catalog, warehouse, removesUnusedFiles, mayAddSpec, note: (error) => job.note(error) },
       groupId
     )
     const load = sharedLoad(catalog)
@@ -110,11 +113,17 @@ export const iceberg = (
     yield* Effect.addFinalizer(() => Effect.sync(() => pending.clear()))
     const knowsParts = () => clusterHas(metadata.image(), "iceberg-parts")
     let mixFromMs = 0
-    const mayMix = () => knowsParts() && performance.now() >= mixFromMs
+    let hasMixedSpec = false
+    const mayMix = () => knowsParts() && (hasMixedSpec || mayAddSpec()) && performance.now() >= mixFromMs
     /** As the table was last seen to be partitioned. */
     let lastPeriodMs = periodMsByTransform[partitionBy]
 
-    const periodMsOf = (table: Table) => checked(() => (lastPeriodMs = periodMsByTransform[specOf(table).fields[0]?.transform]))
+    const periodMsOf = (table: Table) =>
+      checked(() => {
+        hasMixedSpec = mixedSpecOf(table) !== undefined
+        lastPeriodMs = periodMsByTransform[specOf(table).fields[0]?.transform]
+        return lastPeriodMs
+      })
 
     const create = (wanted: ReadonlyArray<IcebergField>) => {
       const fields = firstFieldsOf(wanted)
