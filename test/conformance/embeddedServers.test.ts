@@ -101,7 +101,7 @@ describe("the program's own server", () => {
   }
 
   it("serves a stream in memory, and publishes its will when it breaks", async () => {
-    const broker = await started()
+    const broker = await started({ authenticate: () => true })
     const wills = await broker.subscribe("wills")
     const client = inMemory(broker, { will: { topic: "wills", payload: "gone" } })
     await expectEcho(client)
@@ -121,7 +121,7 @@ describe("the program's own server", () => {
   })
 
   it("applies the limit of connections, and destroys the streams that come after the stop", async () => {
-    const broker = await started({ settings: { "limits.connectionsMax": 1 } })
+    const broker = await started({ authenticate: () => true, settings: { "limits.connectionsMax": 1 } })
     const [gone, first, second, late] = [new PassThrough().destroy(), new PassThrough(), new PassThrough(), new PassThrough()]
     for (const stream of [gone, first, second]) broker.handle(stream)
     expect([first.destroyed, second.destroyed]).toEqual([false, true])
@@ -275,22 +275,69 @@ describe("clients", () => {
     await amqp.close().catch(() => {})
   })
 
-  it("do not keep the rights that they were given during reauthorize", async () => {
-    const answers: Array<(filters: Array<string>) => void> = []
+  it.each([
+    ["first", [0, 1]],
+    ["last", [1, 0]]
+  ])("that are logging in get new rights from reauthorize, if the old answer comes %s", async (_, order) => {
+    const answers: Array<() => void> = []
+    let subscribe = ["#"]
     const { broker, clientOf } = await tcp({
       authenticate: () => true,
-      authorize: () => new Promise((resolve) => answers.push((subscribe) => resolve({ subscribe })))
+      authorize: () => new Promise((resolve) => answers.push(resolve.bind(undefined, { subscribe })))
     })
-    const connecting = clientOf()
+    const connecting = clientOf({ username: "ann" })
     await expect.poll(() => answers.length).toBe(1)
-    await broker.reauthorize()
-    answers[0](["#"])
-    const client = await connecting
-    const ended = closed(client)
-    client.subscribe("news", () => {})
+    subscribe = []
+    await broker.reauthorize({ user: "bob" })
+    const renewed = broker.reauthorize({ user: "ann" })
+    for (const index of order) {
+      answers[index]()
+      await [connecting, renewed][index]
+    }
+    await expect((await connecting).subscribeAsync("news")).rejects.toThrow(/Not authorized/)
+    expect(answers.length).toBe(2)
+  })
+
+  it("of AMQP get new rights between their login and the opening of their virtual host", async () => {
+    let publish = ["#"]
+    const { broker } = await tcp({ listen: { "amqp.tcp": 0 }, authenticate: () => true, authorize: () => ({ publish }) })
+    // The broker's second frame is Tune, which follows the login.
+    const proxy = net.createServer((near) => {
+      const far = net.connect(broker.ports["amqp.tcp"], "127.0.0.1")
+      const passOn = async () => {
+        near.write((await once(far, "data"))[0])
+        const [tune] = await once(far, "data")
+        publish = []
+        await broker.reauthorize()
+        near.write(tune)
+        far.pipe(near)
+      }
+      near.on("error", () => {}).pipe(far.on("error", () => {}))
+      void passOn()
+    })
+    const amqp = await connect(`amqp://ann:any@127.0.0.1:${await portOf(proxy)}`)
+    const channel = (await amqp.createChannel()).on("error", () => {})
+    await expect(channel.assertQueue("jobs")).rejects.toThrow(/403/)
+    await amqp.close()
+  })
+
+  it("that are logging in are refused after disconnect, and those that have left are forgotten", async () => {
+    const answers: Array<(isAdmitted: boolean) => void> = []
+    const authorize = vi.fn(() => ({}))
+    const { broker, clientOf } = await tcp({ authenticate: () => new Promise((resolve) => answers.push(resolve)), authorize })
+    const [ann, bob] = [clientOf({ username: "ann" }), clientOf({ username: "bob" })]
     await expect.poll(() => answers.length).toBe(2)
-    answers[1]([])
-    await ended
+    // Neither client is authenticated yet.
+    await broker.reauthorize()
+    expect(authorize).not.toHaveBeenCalled()
+    broker.disconnect({ user: "ann" })
+    for (const answer of answers) answer(true)
+    await expect(ann).rejects.toThrow(/Not authorized/)
+    await (await bob).endAsync()
+    await expect.poll(broker.clients).toEqual([])
+    authorize.mockClear()
+    await broker.reauthorize()
+    expect(authorize).not.toHaveBeenCalled()
   })
 })
 

@@ -10,6 +10,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vites
 import { freePort } from "../support/BrokerProcess.js"
 import { byAmqp, byEveryProtocol, byKafka } from "../support/EveryProtocol.js"
 import { Tool } from "../support/Tool.js"
+import { checkClusterWorkers } from "./checkClusterWorkers.js"
 import { hasRegistry, npm, Project, root } from "./Project.js"
 
 const alice = { username: "alice", password: "sesame" }
@@ -127,6 +128,8 @@ NodeRuntime.runMain(Presets.server({ settings: { "data.dir": "./list-data" }, en
     running[0].kill("SIGKILL")
     await expect.poll(() => byAmqp(ports[1].amqp, guest).catch(() => 0), patiently).toBeGreaterThanOrEqual(2)
   })
+
+  it("the workers share a port, and keep a session when one is killed", { timeout: 600_000 }, () => checkClusterWorkers(project.folder))
 
   it("the engine passes the suite, and stores a topic in the server", async () => {
     expect(await runLong("vitest", "run", "ListEngine.test.ts")).toMatch(/Tests +2\d passed \(2\d\)/)

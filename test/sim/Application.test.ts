@@ -295,6 +295,22 @@ it("a crash that needs no fault fails the check, although a fault came before it
   ).rejects.toThrow(/"service" crashed without a fault: it exited because of SyntaxError.*fails without any fault/s)
 })
 
+it("a failure with many faults shows the first and the last, and counts the others", async () => {
+  const directory = mkdtempSync(join(tmpdir(), "effectmq-timeline-"))
+  onTestFinished(() => rmSync(directory, { recursive: true }))
+  const idle = () => sleep(600_000)
+  const application: Application = () => ({
+    processes: { early: idle, middle: idle, late: idle },
+    workload: { job: () => sleep(5000) },
+    goals: { never: () => false }
+  })
+  const names = ["early", ...Array.from({ length: 30 }, () => "middle"), "late"]
+  const scenario = () => oneNode(names.map((name) => ({ kind: "pause", process: name, afterMs: 10, durationMs: 1 })))
+  await expect(
+    checkApplication(Presets.simulated(), application, { directory, runs: 1, scenario, shrinkRuns: 0 })
+  ).rejects.toThrow(/with these faults:\n[^\n]*early.*\.\.\. \d+ more faults, which the timeline shows.*late/s)
+})
+
 it("without mayCrash, a service that exits until its dependency has started causes one warning", async () => {
   const written = vi.spyOn(process.stderr, "write").mockReturnValue(true)
   onTestFinished(() => written.mockRestore())

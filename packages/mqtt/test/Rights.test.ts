@@ -182,6 +182,17 @@ describe("who may not stay", () => {
     expect(left("anna", ended, { user: "bob" }, false)).toEqual([undefined, true])
   })
 
+  it("is refused if the login ends while the client waits to take over a session", async () => {
+    const { world, lost } = await ruled()
+    const first = world.connect("c", { username: "bob" })
+    const second = world.client(5)
+    second.send({ cmd: "connect", clientId: "c", username: "anna" })
+    lost.set("anna", { reason: "login-ended" })
+    world.rightsChanged({ user: "anna" })
+    expect(second.take()).toMatchObject([{ cmd: "connack", reasonCode: 0x87 }])
+    expect(first.closed).toBe(false)
+  })
+
   it("is found among many, and nobody else is", async () => {
     const { world, lost } = await ruled()
     const clients = Array.from({ length: 300 }, (_, at) => world.connect(`c${at}`, { username: `u${at % 3}` }))

@@ -167,11 +167,14 @@ export interface EmbeddedBroker extends RunningBroker {
   handleUpgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void
   /** The connections that have logged in. */
   clients(): Array<BrokerClient>
-  /** Ends the selected connections, and returns their number. Persistent sessions stay, and the clients may connect again. */
+  /**
+   * Ends the selected connections, and returns their number. It also refuses the selected logins that are under way. Persistent sessions
+   * stay, and the clients may connect again.
+   */
   disconnect(selector: ClientSelector): number
   /**
-   * Calls `authorize` again for the selected clients, or for all, and resolves once the new rights apply. An MQTT client that may no longer
-   * have one of its subscriptions is disconnected, and so is a client for which `authorize` fails.
+   * Calls `authorize` again for the selected clients, or for all, including those that are connecting, and resolves once the new rights
+   * apply. An MQTT client that may no longer have one of its subscriptions is disconnected, and so is a client for which `authorize` fails.
    */
   reauthorize(selector?: ClientSelector): Promise<void>
 }

@@ -30,7 +30,12 @@ const run = async (replaced: Server.Replaced, use: (services: Services) => void 
   const ports = ["mqtt.tcp", "mqtt.ws", "kafka.tcp", "amqp.tcp", "amqp.http", "admin.http", "registry.http"]
   const flags = [`data.dir=${data}`, "mqtt.flapping.enabled=true", ...ports.map((name) => `${name}.port=0`)]
   const reported: Array<unknown> = []
-  const logger = Logger.make(({ annotations }) => reported.push(...Option.toArray(HashMap.get(annotations, "service"))))
+  const warnings: Array<string> = []
+  const logger = Logger.make(({ annotations, logLevel, message }) => {
+    if (logLevel.label !== "WARN") return
+    reported.push(...Option.toArray(HashMap.get(annotations, "service")))
+    warnings.push(String(message))
+  })
   const exit = await resolve({ flags }).pipe(
     Effect.flatMap((settings) => Layer.build(Server.layer(ServerSettings.make(settings), replaced))),
     Effect.map(({ unsafeMap }) => use(unsafeMap)),
@@ -38,7 +43,7 @@ const run = async (replaced: Server.Replaced, use: (services: Services) => void 
     Effect.provide(Logger.replace(Logger.defaultLogger, logger)),
     Effect.runPromiseExit
   )
-  return { exit, reported }
+  return { exit, reported, warnings }
 }
 
 const providing = (make: (own: Services) => Iterable<readonly [string, unknown]>): Server.Replaced =>
@@ -46,13 +51,18 @@ const providing = (make: (own: Services) => Iterable<readonly [string, unknown]>
     Effect.contextWith(({ unsafeMap }: Context.Context<never>) => Context.unsafeMake<never>(new Map(make(unsafeMap))))
   )
 
-/** Effect looks every service up in a `Map`. Returns the results of those lookups, by key, until the test ends. */
+/** When a fiber ends, Effect compares its context with that of its parent. That reads every service, and uses none. */
+const isComparison = () => new Error().stack?.includes("contextPatch") === true
+
+/** Effect looks every service up in a `Map`. Returns all keys that are looked up, and the results for the replaceable ones. */
 const watchLookups = () => {
   const { get } = Map.prototype
   const foundByKey: Record<string, Array<unknown>> = {}
   Map.prototype.get = function (key) {
     const found = get.call(this, key)
-    if (typeof key === "string" && key.startsWith("@effectmq/")) (foundByKey[key] ??= []).push(found)
+    if (typeof key !== "string" || !key.startsWith("@effectmq/")) return found
+    foundByKey[key] ??= []
+    if (replaceableKeys.includes(key) && !isComparison()) foundByKey[key].push(found)
     return found
   }
   const stop = () => void (Map.prototype.get = get)
@@ -60,20 +70,38 @@ const watchLookups = () => {
   return { foundByKey, stop }
 }
 
-it("the replaceable services are not used before they are replaced, and are not reported", async () => {
+it("every service of the server is either replaced everywhere or reported", async () => {
+  const copies: Record<string, unknown> = {}
   const { foundByKey, stop } = watchLookups()
+  let keys: Array<string> = []
   let usedEarlier: Array<string> = []
   const wrappers = providing((own) => {
     usedEarlier = replaceableKeys.filter((key) => foundByKey[key]?.splice(0).length > 0)
     const services = [...own].filter(([key]) => replaceableKeys.includes(key))
-    return services.map(([key, service]) => [key, new Proxy(service as object, {})])
+    return services.map(([key, service]) => [key, (copies[key] = new Proxy(service as object, {}))])
   })
   const interceptor = Interceptor.layer({ name: "own", intercept: () => undefined })
-  const first = await run(Layer.merge(wrappers, interceptor))
+  const first = await run(Layer.merge(wrappers, interceptor), (services) => {
+    keys = [...new Set([...services.keys(), ...Object.keys(foundByKey)])].filter((key) => key.startsWith("@effectmq/"))
+  })
   stop()
   expect(first).toMatchObject({ exit: { _tag: "Success" }, reported: [] })
   // The server's own authenticator and authorizer each wrap another, and its own flapping detector has its own bans.
   expect(usedEarlier).toEqual([Authenticator.key, Authorizer.key, Bans.key])
+  // Afterwards only the check of the replacements looks up the server's own service.
+  const othersOf = (key: string) => [key, foundByKey[key].filter((found) => found !== copies[key]).length]
+  expect(replaceableKeys.map(othersOf)).toEqual(replaceableKeys.map((key) => [key, 1]))
+  for (const key of replaceableKeys) expect(foundByKey[key].includes(copies[key]), key).toBe(true)
+
+  const others = keys.filter(
+    (key) => !replaceableKeys.includes(key) && !/\/(Interceptor\/.*|ConnectionWatcher|Waiting)$/.test(key)
+  )
+  for (const name of ["Messaging", "Meters", "Alarms", "Network"])
+    expect(others).toContainEqual(expect.stringMatching(`/${name}$`))
+  // The server cannot run with these, but the report comes before their first use.
+  const { reported, warnings } = await run(providing(() => others.map((key) => [key, {}])))
+  expect(reported).toEqual(others)
+  expect(warnings).toContainEqual(expect.stringMatching(/^Messaging cannot be replaced.* services are Authenticator, /))
 })
 
 it("a client that flaps is banned in the replaced bans", async () => {

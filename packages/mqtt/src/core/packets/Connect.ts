@@ -218,6 +218,8 @@ const refuseLogin = (machine: ConnectionMachine, refusal: Refusal): void => {
   machine.refuse(refusal.reasonCode, refusal.message, tenant)
 }
 
+const banned: Refusal = { reasonCode: ReasonCode.banned, message: "banned" }
+const loginEnded: Refusal = { reasonCode: ReasonCode.notAuthorized, message: "the login is no longer valid" }
 const rightsUnknown: Refusal = { reasonCode: ReasonCode.serverUnavailable, message: "the rights cannot be checked now" }
 
 /** A takeover waits about 5 s at most for the old connection's packets that are behind an interceptor, which may end with DISCONNECT. */
@@ -269,7 +271,11 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   const packet = machine.connect as ConnectPacket
   const { context, clientId } = machine
   if (admission.tenant.isClosed?.() === true) return refuseLogin(machine, shuttingDown)
-  const { external, user } = admission.principal
+  const { principal } = admission
+  // A review of rights sees only clients with a session, and this one may have waited for its client id since its login.
+  const loss = context.login.lossOf?.({ principal, clientId, address: machine.connection.remoteAddress })
+  if (loss !== undefined) return refuseLogin(machine, loss.reason === "banned" ? banned : loginEnded)
+  const { external, user } = principal
   let will: Will | undefined = packet.will
   if (will !== undefined) {
     const verdict = context.rules.publish(will.topic, clientId, user)

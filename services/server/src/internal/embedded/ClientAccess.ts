@@ -20,10 +20,10 @@ const nothing: Checks = { publish: () => false, subscribe: () => false }
 export interface Login {
   readonly client: BrokerClient
   checks: Checks
-  /** The latest call of `reauthorize` that has considered this login. */
-  seenRound: number
-  /** The round in which `checks` were asked for. */
-  checksRound: number
+  /** Counts the calls of `authorize`. It is 0 until the client is authenticated. */
+  askedCount: number
+  /** The number of the call that gave `checks`. */
+  answeredCount: number
   isEnded: boolean
 }
 
@@ -52,8 +52,10 @@ const checkOf = (rights: ClientRights, action: keyof ClientRights, reporter: Rep
 export class ClientAccess {
   private readonly loginsByPrincipal = new WeakMap<Principal, Login>()
   private readonly listeners = new Set<(change: RightsChange) => void>()
-  /** Counts the calls of `reauthorize`. */
-  private round = 0
+  /** No protocol reports a client that gives up between its login and its connection, so these logins are held weakly. */
+  private readonly underWay = new Set<WeakRef<Login>>()
+  private readonly referencesByLogin = new WeakMap<Login, WeakRef<Login>>()
+  private readonly abandoned = new FinalizationRegistry<WeakRef<Login>>((reference) => this.underWay.delete(reference))
 
   constructor(
     private readonly options: Pick<BrokerOptions, "authenticate" | "authorize">,
@@ -84,8 +86,8 @@ export class ClientAccess {
         // For an absent client, the broker only checks again what it allowed while the client was connected, such as a will or a binding.
         if (login === undefined) return isAway === true ? everything : nothing
         return {
-          publish: (topic, retain) => this.checksOf(login).publish(topic, retain),
-          subscribe: (filter) => this.checksOf(login).subscribe(filter)
+          publish: (topic, retain) => login.checks.publish(topic, retain),
+          subscribe: (filter) => login.checks.subscribe(filter)
         }
       }
     })
@@ -96,53 +98,58 @@ export class ClientAccess {
     return this.loginsByPrincipal.get(principal)
   }
 
-  /** The protocol ends the connection when it next reviews its clients. */
+  /** The logins that have begun, and whose clients are not yet in the list of connected clients. */
+  connecting(): Array<Login> {
+    return [...this.underWay].flatMap((reference) => reference.deref() ?? []).filter(({ isEnded }) => !isEnded)
+  }
+
+  /** The client has connected, or has been refused. */
+  settled(login: Login): void {
+    const reference = this.referencesByLogin.get(login)
+    if (reference !== undefined && this.underWay.delete(reference)) this.abandoned.unregister(reference)
+  }
+
+  /** The protocol refuses a client that is connecting, and ends a connection when it next reviews its clients. */
   end(login: Login): void {
     login.isEnded = true
     this.changed(login)
   }
 
-  /** `connected` has the logins of all connections. A client that is still connecting is asked about when it first uses its rights. */
-  beginRound(connected: Iterable<Login>): void {
-    const missed = [...connected].filter((login) => {
-      const hasMissed = login.seenRound < this.round
-      login.seenRound = this.round + 1
-      return hasMissed
-    })
-    this.round++
-    for (const login of missed) void this.reauthorize(login)
-  }
-
-  /** It never rejects. */
+  /** It never rejects. A client that is still being authenticated gets its first rights afterwards. */
   async reauthorize(login: Login): Promise<void> {
-    const { round } = this
-    login.seenRound = round
-    const checks = await this.authorize(login.client).catch((error) => {
+    if (login.askedCount === 0) return
+    await this.askForRights(login).catch((error) => {
       this.reporter.failed("authorize", error)
-      login.isEnded = true
-      return nothing
+      Object.assign(login, { checks: nothing, answeredCount: login.askedCount, isEnded: true })
     })
-    // A slow answer must not undo a newer one.
-    if (round >= login.checksRound) Object.assign(login, { checks, checksRound: round })
     this.changed(login)
-  }
-
-  private checksOf(login: Login): Checks {
-    if (login.seenRound < this.round) void this.reauthorize(login)
-    return login.checks
   }
 
   private changed({ client }: Login): void {
     for (const listener of this.listeners) listener({ tenant: defaultTenant, clientId: client.clientId })
   }
 
-  private async authorize(client: BrokerClient): Promise<Checks> {
+  private async askForRights(login: Login): Promise<void> {
     const { options, reporter } = this
     const { authorize } = options
-    if (authorize === undefined) return everything
-    const rights = await authorize(client)
+    if (authorize === undefined) return
+    const number = ++login.askedCount
+    const rights = await authorize(login.client)
     reporter.checkKeys("the result of authorize", rights, ["publish", "subscribe"])
-    return { publish: checkOf(rights, "publish", reporter), subscribe: checkOf(rights, "subscribe", reporter) }
+    const checks = { publish: checkOf(rights, "publish", reporter), subscribe: checkOf(rights, "subscribe", reporter) }
+    // A slow answer must not undo a newer one.
+    if (number > login.answeredCount) Object.assign(login, { checks, answeredCount: number })
+  }
+
+  private begin(client: BrokerClient): Login {
+    const login = { client, checks: nothing, askedCount: 0, answeredCount: 0, isEnded: false }
+    // Without `authenticate`, a client has no rights to lose.
+    if (this.options.authenticate === undefined) return login
+    const reference = new WeakRef(login)
+    this.underWay.add(reference)
+    this.referencesByLogin.set(login, reference)
+    this.abandoned.register(login, reference, reference)
+    return login
   }
 
   private async logIn(credentials: Credentials): Promise<Principal | undefined> {
@@ -156,11 +163,17 @@ export class ClientAccess {
       request === undefined ? value : Object.defineProperty(value, "request", { value: request })
     const passwords = { password: password && passwordText(password), passwordBytes: password && Buffer.from(password) }
     const attempt = withRequest({ ...client, ...passwords, certificateCommonName })
-    if (authenticate !== undefined && (await authenticate(attempt)) !== true) return undefined
-    const { round } = this
-    const checks = await this.authorize(withRequest(client))
+    const login = this.begin(withRequest(client))
+    let isAdmitted = false
+    try {
+      if (authenticate !== undefined && (await authenticate(attempt)) !== true) return undefined
+      await this.askForRights(login)
+      isAdmitted = true
+    } finally {
+      if (!isAdmitted) this.settled(login)
+    }
     const principal = { tenant, user: client.user, superuser: false }
-    this.loginsByPrincipal.set(principal, { client, checks, seenRound: round, checksRound: round, isEnded: false })
+    this.loginsByPrincipal.set(principal, login)
     return principal
   }
 }

@@ -26,7 +26,7 @@ const concurrentCallsMax = 100
 const selectorKeys = ["protocol", "clientId", "user", "address", "request"] as const
 
 /** A misspelt key would select every client. */
-const matcherOf = (selector: ClientSelector): ((one: Connected) => boolean) => {
+const matcherOf = (selector: ClientSelector): ((one: { readonly client: BrokerClient }) => boolean) => {
   const keys =
     typeof selector === "object" && selector !== null ? (Object.keys(selector) as Array<keyof BrokerClient>) : undefined
   if (keys === undefined || !keys.every((key) => selectorKeys.includes(key)))
@@ -50,8 +50,9 @@ export class ConnectedClients {
     const { options, others, reporter } = this
     const { onConnect, onDisconnect } = options
     return Layer.succeed(ConnectionWatcher, (first, current = () => first) => {
-      const { client } = this.connectedAs(first)
+      const { client, login } = this.connectedAs(first)
       others.add(current)
+      this.access.settled(login)
       reporter.notify("onConnect", () => onConnect?.(client))
       return () => {
         others.delete(current)
@@ -63,7 +64,7 @@ export class ConnectedClients {
   /** MQTT's events come from the topics below `$SYS`, to which no client can publish. */
   followMqtt(server: MqttServerService, space: TenantSpace): void {
     this.mqtt = server
-    const { onConnect, onDisconnect, onSubscribe, onUnsubscribe } = this.options
+    const { authenticate, onConnect, onDisconnect, onSubscribe, onUnsubscribe } = this.options
     type Event = { readonly reason: string; readonly topic: string; readonly subopts: { readonly qos: 0 | 1 | 2 } }
     // When the end of a connection is reported, its session may be gone, or belong to the next connection.
     const clientsById = new Map<string, BrokerClient>()
@@ -72,13 +73,15 @@ export class ConnectedClients {
         if (publisher !== "") return
         const event = JSON.parse(payload.toString())
         const { clientid: clientId, ipaddress: address = "", username } = event
-        const known = topic === "connected" ? this.ofSession(clientId)?.client : clientsById.get(clientId)
+        const login = topic === "connected" ? this.ofSession(clientId)?.login : undefined
+        if (login !== undefined) this.access.settled(login)
+        const known = topic === "connected" ? login?.client : clientsById.get(clientId)
         const client = known ?? { protocol: "mqtt", clientId, user: username ?? undefined, address }
         if (topic === "connected") clientsById.set(clientId, client)
         else if (topic === "disconnected") clientsById.delete(clientId)
         if (handle !== undefined) this.reporter.notify(name, () => handle(client, event))
       })
-    if ((onConnect ?? onDisconnect ?? onSubscribe ?? onUnsubscribe) === undefined) return
+    if ((authenticate ?? onConnect ?? onDisconnect ?? onSubscribe ?? onUnsubscribe) === undefined) return
     follow("connected", "onConnect", onConnect && ((client) => onConnect(client)))
     follow("disconnected", "onDisconnect", onDisconnect && ((client, { reason }) => onDisconnect(client, reason)))
     if (onSubscribe) follow("subscribed", "onSubscribe", (client, { subopts, topic }) => onSubscribe(client, topic, subopts.qos))
@@ -97,21 +100,23 @@ export class ConnectedClients {
       if (mqtt === undefined) this.access.end(login)
       else this.mqtt?.registry(defaultTenant)?.kick(client.clientId)
     }
+    for (const login of this.access.connecting().filter(matches)) this.access.end(login)
     return selected.length
   }
 
   async reauthorize(selector: ClientSelector): Promise<void> {
     const matches = matcherOf(selector)
     if (this.options.authorize === undefined) throw new TypeError("reauthorize needs the option authorize")
-    const all = this.all()
-    this.access.beginRound(all.map(({ login }) => login))
-    const selected = all.filter(matches)
+    const connected = this.all().flatMap((one) => (matches(one) ? one.login : []))
+    const selected = [...new Set([...connected, ...this.access.connecting().filter(matches)])]
     const steps = new Steps("server.reauthorize")
     const work = async () => {
       for (let next = selected.pop(); next !== undefined; next = selected.pop()) {
-        await this.access.reauthorize(next.login)
+        await this.access.reauthorize(next)
+        // A client that was connecting may have its session by now.
+        const session = this.ofSession(next.client.clientId)
         // MQTT's own review would come a moment later, and the client would receive messages until then.
-        for (const _ of next.mqtt?.reviewRights() ?? []) if (steps.isDue()) await steps.pause()
+        if (session?.login === next) for (const _ of session.mqtt?.reviewRights() ?? []) if (steps.isDue()) await steps.pause()
         if (steps.isDue()) await steps.pause()
       }
     }

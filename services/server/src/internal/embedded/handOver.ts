@@ -1,7 +1,7 @@
 /**
  * `handle` and `handleUpgrade` of an embedded broker, which check their arguments and pass the connection to MQTT's inlet.
  */
-import { Socket } from "node:net"
+import { type Server, Socket } from "node:net"
 import type { Duplex } from "node:stream"
 import { clientAddress } from "@effectmq/network/core/ClientAddress"
 import type { Inlet } from "@effectmq/network/internal/Inlet"
@@ -14,6 +14,14 @@ const isByteStream = (stream: Duplex | undefined): boolean =>
   [stream?.on, stream?.read, stream?.write, stream?.destroy].every((one) => typeof one === "function") &&
   !stream?.readableEncoding
 
+/** Any other stream without an address may carry a remote client. So does a TCP socket that was reset, whose input can still be read. */
+const isLocal = (stream: Duplex): boolean => {
+  const { remoteAddress, server } = stream as Socket & { readonly server?: Server | null }
+  if (remoteAddress !== undefined) return isLoopback(clientAddress(remoteAddress))
+  // The address of a server on a Unix socket or a named pipe is its path.
+  return stream instanceof Socket && typeof server?.address() === "string"
+}
+
 export const handOver = (
   inlet: Inlet,
   { authenticate }: BrokerOptions,
@@ -21,11 +29,8 @@ export const handOver = (
 ): Pick<EmbeddedBroker, "handle" | "handleUpgrade"> => {
   /** A broker that admits everybody serves only this machine, as its own listeners do. */
   const admits = (stream: Duplex, below: Duplex): boolean => {
-    const { localAddress, remoteAddress } = below as Socket
-    // A TCP socket that its client has reset has no remote address, but its input can still be read.
-    const isLocal = remoteAddress === undefined ? localAddress === undefined : isLoopback(clientAddress(remoteAddress))
-    if (authenticate !== undefined || isLocal) return true
-    reporter.warnOnce("to serve clients of other machines, pass the option authenticate")
+    if (authenticate !== undefined || isLocal(below)) return true
+    reporter.warnOnce("to serve clients of other machines, or streams without an address, pass the option authenticate")
     stream.on("error", () => {}).destroy()
     return false
   }
