@@ -7,7 +7,14 @@ import { World } from "./World.js"
 
 const mebibyte = 1024 * 1024
 
-const setups = [{ limitMib: 256, nodes: 1, messageBytes: 500_000 }]
+/** Any two of limit, nodes and message size meet in some row. */
+const setups = [
+  { limitMib: 256, nodes: 1, messageBytes: 500_000 },
+  { limitMib: 256, nodes: 1, messageBytes: 500 },
+  { limitMib: 256, nodes: 3, messageBytes: 500_000 },
+  { limitMib: 512, nodes: 1, messageBytes: 500_000 },
+  { limitMib: 512, nodes: 3, messageBytes: 500 }
+]
 
 describe.each(setups)("$nodes x $limitMib MiB, messages of $messageBytes bytes", ({ limitMib, messageBytes, nodes }) => {
   it.each(Object.entries(causes))("%s", async (_, cause) => {

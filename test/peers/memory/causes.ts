@@ -7,6 +7,7 @@ import type { Socket } from "node:net"
 import type { ConfirmChannel } from "amqplib"
 import type { IClientOptions, MqttClient } from "mqtt"
 import { generate } from "mqtt-packet"
+import rhea, { type Delivery } from "rhea"
 import { expect } from "vitest"
 import { numberOf, type World } from "./World.js"
 
@@ -149,6 +150,28 @@ const unacknowledgedDeliveries: Cause = async (world) => {
   }
 }
 
+const unsettledAmqp10: Cause = async (world) => {
+  await (await world.amqp()).assertQueue("links")
+  const connection = rhea
+    .create_container()
+    .connect({ host: "127.0.0.1", port: world.nodes[0].amqpPort, reconnect: false, username: "anonymous" })
+  connection.on("disconnected", () => {})
+  world.onStop(() => connection.close())
+  // The client cannot hold more than 2,048 unsettled deliveries.
+  connection.open_receiver({ source: "/queues/links", autoaccept: false, credit_window: 0 }).add_credit(2000)
+  const sender = connection.open_sender("/queues/links")
+  const waiting = new Map<Delivery | undefined, (value: unknown) => void>()
+  sender.on("accepted", ({ delivery }) => waiting.get(delivery)?.(waiting.delete(delivery)))
+  await once(sender, "sendable")
+  const acknowledged = await world.flood(
+    (body) => new Promise((resolve) => waiting.set(sender.send({ body: rhea.message.data_section(body) }), resolve))
+  )
+  return () => {
+    connection.close()
+    return drain(world, ["links"], acknowledged)
+  }
+}
+
 /** A Fetch request of version 4 for up to 50 MiB from the start of partition 0. */
 const fetchRequest = (topic: string): Buffer => {
   const int32 = (...values: ReadonlyArray<number>) => Buffer.from(Int32Array.from(values).buffer).swap32()
@@ -206,6 +229,7 @@ export const causes: Readonly<Record<string, Cause>> = {
   "MQTT and Kafka requests stay unfinished": unfinishedRequests,
   "an AMQP queue has no consumer": queueBacklog,
   "AMQP consumers do not acknowledge": unacknowledgedDeliveries,
+  "an AMQP 1.0 receiver does not settle": unsettledAmqp10,
   "Kafka consumers do not read their fetches": unreadFetches,
   "RocketMQ delayed messages pile up": delayedRocketMq,
   "several causes meet": together(stalledCleanSessions, stalledPersistentSessions, queueBacklog, unreadFetches)
