@@ -5,6 +5,7 @@ x-node: &node
   image: effectmq:0.10.0
   pull_policy: never
   restart: unless-stopped
+  mem_limit: ${NODE_MEMORY:-0}
   stop_grace_period: 60s
   healthcheck:
     test:

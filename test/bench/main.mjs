@@ -47,6 +47,7 @@ const say = (text) => process.stdout.write(`${text}\n`)
 const others = {
   protocols: async () => (await import("./protocols.mjs")).benchProtocols,
   mqtt: async () => (await import("./mqtt.mjs")).benchMqtt,
+  allocator: async () => (await import("./allocator.mjs")).benchAllocator,
   replication: async () => (await import("./cluster/replication.mjs")).benchReplication,
   bounds: async () => (await import("./bounds/main.mjs")).benchBounds,
   client: async () => (await import("./client.mjs")).benchClient,

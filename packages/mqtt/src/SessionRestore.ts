@@ -20,6 +20,7 @@ import { Delivery, handOutGate, messageGate, notStored, retainedSource } from ".
 import type { Session } from "./core/Session.js"
 import type { SessionContext } from "./core/SessionPorts.js"
 import { readOrigin, readWillOrigin, type StoredDelivery, type StoredWill } from "./core/SessionRecords.js"
+import { mustUnload, StandIn, unloadedBytesMin } from "./core/StandIn.js"
 import { DormantSessions } from "./internal/DormantSessions.js"
 import type { RestoreParked } from "./internal/handover/CarriedSessions.js"
 import { makeSession, noLimits } from "./internal/makeSession.js"
@@ -31,6 +32,8 @@ interface Wanted {
   readonly offset: number
   /** Of a retained message. */
   readonly topic: string
+  /** A `StandIn` may take the place of its message. */
+  readonly canUnload: boolean
   message: Message | undefined
 }
 
@@ -118,7 +121,7 @@ export const restoreSessions = (
 const placeOf = (stored: StoredDelivery, wanted: Array<Wanted>): Wanted | undefined => {
   if (stored.source === notStored) return undefined
   const { source, offset, topic } = stored
-  const place: Wanted = { source, offset, topic, message: undefined }
+  const place: Wanted = { source, offset, topic, canUnload: stored.groupFilter === undefined, message: undefined }
   wanted.push(place)
   return place
 }
@@ -126,6 +129,7 @@ const placeOf = (stored: StoredDelivery, wanted: Array<Wanted>): Wanted | undefi
 /** Reads the messages at all places, each stretch of the log once. */
 const fetchAll = (space: TenantSpace, wanted: ReadonlyArray<Wanted>): Effect.Effect<void, StorageError> => {
   const bySource = new Map<number, Array<Wanted>>()
+  const kept = { bytes: 0 }
   for (const place of wanted) {
     if (place.source >= space.log.sourceCount) continue
     const places = bySource.get(place.source) ?? []
@@ -140,7 +144,8 @@ const fetchAll = (space: TenantSpace, wanted: ReadonlyArray<Wanted>): Effect.Eff
         : fetchFrom(
             space,
             source,
-            places.sort((a, b) => a.offset - b.offset)
+            places.sort((a, b) => a.offset - b.offset),
+            kept
           ),
     { discard: true }
   )
@@ -157,12 +162,23 @@ const fetchRetained = (space: TenantSpace, places: ReadonlyArray<Wanted>): Effec
   )
 
 /** A failed read is not repeated here: a restore cannot be interrupted, and the group can move to a sound replica only once it has ended. */
-const fetchFrom = (space: TenantSpace, source: number, places: ReadonlyArray<Wanted>): Effect.Effect<void, StorageError> =>
+const fetchFrom = (
+  space: TenantSpace,
+  source: number,
+  places: ReadonlyArray<Wanted>,
+  kept: { bytes: number }
+): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
     let next = 0
+    const keep = (place: Wanted, message: Message | undefined): void => {
+      if (message === undefined) return
+      const isUnloaded = place.canUnload && message.sizeBytes >= unloadedBytesMin && mustUnload(kept.bytes)
+      place.message = isUnloaded ? new StandIn(message) : message.compact()
+      kept.bytes += place.message.sizeBytes
+    }
     const take: ReadCallback = (entries, nextOffset) => {
       const messagesByOffset = new Map(entries.map(({ offset, message }) => [offset, message]))
-      do places[next].message = messagesByOffset.get(places[next].offset)
+      do keep(places[next], messagesByOffset.get(places[next].offset))
       while (++next < places.length && places[next].offset < nextOffset)
     }
     // An offset that has not been dispatched was never durable.

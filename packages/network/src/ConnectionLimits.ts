@@ -32,7 +32,7 @@ export type RefusalReason = (typeof refusalReasons)[number]
 export interface ConnectionLimitsOptions {
   readonly connectionsMax: number
   readonly connectionsPerAddressMax: number
-  /** The size of the `MemoryBudget` of all connections. Default 256 MiB. The process's budget may lower it. */
+  /** The size of the `MemoryBudget` of all connections. Default 256 MiB, or less in a small process. A given size is lowered only while memory is short. */
   readonly memoryBytesMax?: number
 }
 
@@ -79,7 +79,10 @@ export const layerCountsOnly = (
   )
 
 const makeMemory = (options: Live<ConnectionLimitsOptions>, meters: MetersService): MemoryBudget => {
-  const memory = new MemoryBudget(() => processMemory.capped(options.current.memoryBytesMax ?? defaultMemoryBytesMax, 1 / 2))
+  const memory = new MemoryBudget(() => {
+    const { memoryBytesMax: given } = options.current
+    return given === undefined || processMemory.isShort ? processMemory.capped(given ?? defaultMemoryBytesMax, 1 / 2) : given
+  })
   meters.gauge(
     "effectmq_connections_memory_bytes",
     "Memory used by incomplete requests, decompression and unsent responses",

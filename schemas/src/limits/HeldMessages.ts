@@ -1,5 +1,5 @@
 /**
- * The memory in which the queues and the storage engines of this thread hold messages. A holder is counted until it is collected.
+ * The memory in which the queues and the storage engines of this thread hold messages, and its coordinators hold consumer groups. A holder is counted until it is collected.
  */
 import { WeakList } from "../internal/WeakList.js"
 
@@ -16,11 +16,16 @@ export interface EngineMemory {
 const shardBytes = 3000
 
 const budgets = new WeakList<QueueMemory>()
+const coordinators = new WeakList<{ readonly usedBytes: number }>()
 const engines = new WeakList<EngineMemory>()
 
 export const countQueueMemory = (budget: QueueMemory): void => budgets.add(budget)
 
 export const countPartitionMemory = (engine: EngineMemory): void => engines.add(engine)
+
+export const countGroupMemory = (memory: { readonly usedBytes: number }): void => coordinators.add(memory)
+
+export const consumerGroupBytes = (): number => coordinators.values().reduce((sum, { usedBytes }) => sum + usedBytes, 0)
 
 export const queuedBytes = (): number => budgets.values().reduce((sum, { usedBytes }) => sum + usedBytes, 0)
 

@@ -25,9 +25,9 @@ class ProcessMemory {
   /** Near the limit, this figure is from the latest garbage collection. */
   usedBytes = 0
   stage: MemoryStage = memoryStage.normal
-  /** Refusing new state has not been enough, so new connections and subscriptions are refused too. */
+  /** Refusing new state has not been enough, so new subscriptions and all but a few connections are refused too. */
   isExhausted = false
-  /** With more sessions, retained messages and delayed messages, those of a failed node would not fit beside them. */
+  /** With more sessions, retained messages, delayed messages and consumer groups, those of a failed node would not fit beside them. */
   lacksFailoverRoom = false
   /** The bytes that clients may still send until the next refill. */
   intakeBytes = Number.POSITIVE_INFINITY
@@ -56,6 +56,26 @@ class ProcessMemory {
   /** The limit for one kind of state. While new state is refused, only a kind that holds little may still grow. */
   stateLimit(bytesMax: number): number {
     return this.refusesState ? this.capped(bytesMax, 1 / 64) : bytesMax
+  }
+
+  /** `stateLimit` for state that moves to another node if this one fails. */
+  movableLimit(bytesMax: number): number {
+    return this.lacksFailoverRoom ? this.capped(bytesMax, 1 / 64) : this.stateLimit(bytesMax)
+  }
+
+  /** A backlog that is read for clients fills memory as fast as their own messages do, so it draws from the same intake. */
+  noteRead(bytes: number): void {
+    this.intakeBytes -= bytes
+  }
+
+  /** Runs `read` now, or after the next refill if the intake is used up. */
+  whenReadable(read: () => void): void {
+    const later = () => {
+      this.refillListeners.delete(later)
+      read()
+    }
+    if (this.intakeBytes > 0) read()
+    else this.refillListeners.add(later)
   }
 
   /** Reports new buffers. This may collect garbage and change the stage, but it calls no part of the broker. */

@@ -17,8 +17,9 @@ cluster:
   enabled: true
   # false: the pool `nodes` has all roles. true: the pools `meta`, `journals` and `brokers`. It cannot be changed later.
   separateRoles: false
-  # Gives each pool that has no memory limit its memory request as the limit. This is recommended.
-  limitMemory: false
+  # true gives each pool that has no memory limit its memory request as the limit. Unset: `helm install` does that, and `helm upgrade`
+  # keeps what the cluster has. Set it if you use `helm template`, which cannot see the cluster.
+  limitMemory: null
   # Each pool also takes nodeSelector, tolerations and podTemplate; storage also takes className.
   nodes:
     replicas: 3

@@ -205,7 +205,7 @@ const roles = (
   // Alarms and background work.
   const upkeep = Layer.mergeAll(
     AlarmRules.layer(liveWithRoom),
-    MemoryMeters.layer,
+    MemoryMeters.layer(settings["node.id"]),
     ClusterAlarms.layer,
     Rules.alarms,
     Layer.unwrapScoped(Effect.map(healStores(settings), (afterScrub) => StorageAlarms.layer(live, afterScrub))),

@@ -1,7 +1,9 @@
 import { registerCache } from "@effectmq/schemas/limits/ProcessCaches"
 import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { budgetBytesOf } from "../src/internal/memory/memoryBudget.js"
+import { failoverShare } from "../src/internal/MemoryMeters.js"
 import { MemoryWatch } from "../src/internal/memory/MemoryWatch.js"
 
 const mebibyte = 1024 * 1024
@@ -106,6 +108,40 @@ it("keeps half of the working memory free for the state of a failed node", () =>
     return processMemory.lacksFailoverRoom
   }
   expect([350, 355, 350].map(lacksRoomAt)).toEqual([false, true, false])
+})
+
+it("keeps no room for a group that cannot fail over, or that it serves for a failed node", () => {
+  const group = (owner: number, ...target: ReadonlyArray<number>) =>
+    ({ owner, target, replicas: target, broker: 0 }) as ShardGroup
+  expect(failoverShare([group(1, 1, 2, 3), group(2, 2, 3, 1)], 1)).toBe(1)
+  expect(failoverShare([group(1, 1, 2, 3), group(1, 2, 3, 1)], 1)).toBe(1 / 2)
+  expect(failoverShare([group(1, 1), group(2, 2)], 1)).toBe(0)
+  expect(failoverShare([], 1)).toBe(0)
+})
+
+it("passes through the stages faster when little room is left", () => {
+  const { held, told } = watched()
+  held.state = 890
+  vi.advanceTimersByTime(2000)
+  expect(told).toEqual([1, 2, 3, 4])
+})
+
+it("lets a backlog be read only as fast as clients may send", () => {
+  const { held } = watched()
+  held.state = 820
+  vi.advanceTimersByTime(10_000)
+  let reads = 0
+  const read = (): void => {
+    reads++
+    processMemory.noteRead(mebibyte)
+    if (reads < 12) processMemory.whenReadable(read)
+  }
+  processMemory.whenReadable(read)
+  expect(reads).toBe(3)
+  vi.advanceTimersByTime(100)
+  expect(reads).toBe(6)
+  vi.advanceTimersByTime(1000)
+  expect([reads, processMemory.refillListeners.size]).toEqual([12, 0])
 })
 
 it("shares a node's memory between its processes and their supervisor", () => {

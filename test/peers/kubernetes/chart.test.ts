@@ -8,7 +8,7 @@ import { join } from "node:path"
 import { fileURLToPath } from "node:url"
 import { expect, it, onTestFinished } from "vitest"
 import { installed } from "../installs.mjs"
-import { chart, helm } from "./ControlPlane.js"
+import { chart, helm, startControlPlane } from "./ControlPlane.js"
 
 const here = (path: string) => fileURLToPath(new URL(path, import.meta.url))
 const render = (values: string, ...more: ReadonlyArray<string>) =>
@@ -39,6 +39,20 @@ it("limits the memory of a pool to its request, if told to", async () => {
   expect(await limitsOf("cluster.nodes.resources.requests.memory=4Gi")).toEqual(["1Gi", "4Gi"])
   expect(await limitsOf("cluster.nodes.resources.limits.memory=2Gi")).toEqual(["1Gi", "2Gi"])
   expect(await render("operator.enabled=false")).not.toContain("limits:")
+})
+
+it("limits the memory of a new cluster, and leaves a running one as it is", async () => {
+  const plane = await startControlPlane()
+  onTestFinished(() => plane.stop())
+  const limitAfter = async (name: string, cluster: object) => {
+    await plane.helm(["upgrade", "--install", name, chart], { operator: { enabled: false }, cluster })
+    return (await plane.api("GET", `effectmqclusters/${name}`)).spec.nodes.resources.limits?.memory
+  }
+  expect(await limitAfter("new", {})).toBe("1Gi")
+  expect(await limitAfter("new", { nodes: { resources: { requests: { memory: "2Gi" } } } })).toBe("2Gi")
+  expect(await limitAfter("old", { limitMemory: false })).toBeUndefined()
+  expect(await limitAfter("old", { zones: [] })).toBeUndefined()
+  expect(await limitAfter("old", { limitMemory: true })).toBe("1Gi")
 })
 
 it("installs the operator alone, or a cluster alone", async () => {

@@ -21,6 +21,11 @@ const config = (env: Record<string, string>) =>
 
 it("asks for a secret", () => expect(config({}).stderr).toContain("openssl rand -hex 16"))
 
+it("limits the memory of each node as the guide says", () => {
+  const { services } = JSON.parse(config({ CLUSTER_SECRET: "5c0e7f1a9b3d4e68a2c1", NODE_MEMORY: "1g" }).stdout)
+  expect(Object.values<Json>(services).map((service) => Number(service.mem_limit))).toEqual(new Array(3).fill(2 ** 30))
+})
+
 it("starts three nodes that let nobody in until there is a user", async () => {
   const containers = new Containers()
   onTestFinished(() => containers.close())

@@ -8,6 +8,9 @@ import process from "node:process"
 import type { BrokerProcess, Settings } from "../../support/BrokerProcess.js"
 import { until } from "../../support/Until.js"
 
+/** `setting` makes no control group, even where that is possible. */
+export type LimitKind = "container" | "setting"
+
 let count = 0
 
 const createGroup = (limitBytes: number): string | undefined => {
@@ -34,8 +37,11 @@ export class Container {
   private readonly group: string | undefined
   private timer: ReturnType<typeof setInterval> | undefined
 
-  constructor(readonly limitBytes: number) {
-    this.group = createGroup(limitBytes)
+  constructor(
+    readonly limitBytes: number,
+    kind: LimitKind
+  ) {
+    this.group = kind === "container" ? createGroup(limitBytes) : undefined
   }
 
   get settings(): Settings {

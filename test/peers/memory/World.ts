@@ -5,19 +5,21 @@ import { randomBytes } from "node:crypto"
 import { connect as connectSocket, type Socket } from "node:net"
 import { setTimeout as sleep } from "node:timers/promises"
 import { connect as connectAmqp } from "amqplib"
-import { Kafka, logLevel, Partitioners } from "kafkajs"
+import { Kafka, logLevel, Partitioners, type ProducerConfig } from "kafkajs"
 import { connectAsync, type IClientOptions } from "mqtt"
 import { RemotingClient } from "../../clients/rocketmq/RemotingClient.js"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { until } from "../../support/Until.js"
-import { Container } from "./Container.js"
+import { Container, type LimitKind } from "./Container.js"
 
 const host = "127.0.0.1"
 const ignore = () => {}
 
 /** A flood of small messages would take many minutes to reach its volume. */
-const floodMsMax = 20_000
+const floodMsMax = 15_000
 const refusalsMax = 200
+/** About what a broker needs for a message beside its payload. */
+const overheadBytes = 1000
 
 /** Every message begins with its number. */
 export const numberOf = (body: Buffer): number => body.readUInt32BE(0)
@@ -25,7 +27,12 @@ export const numberOf = (body: Buffer): number => body.readUInt32BE(0)
 export class World {
   readonly nodes: Array<BrokerProcess> = []
   readonly containers: Array<Container> = []
-  private rocketMqPort = 0
+  readonly rocketMqPorts: Array<number> = []
+  readonly failedProbes: Array<string> = []
+  readonly debug: Array<string> = [] //DEBUG
+  private names = 0
+  private crashed: BrokerProcess | undefined
+  private prober: ReturnType<typeof setInterval> | undefined
   private readonly closers: Array<() => unknown> = []
 
   constructor(
@@ -33,15 +40,20 @@ export class World {
     readonly messageBytes: number
   ) {}
 
-  async start(count: number): Promise<void> {
+  /** The size of a request that holds its memory only as long as its connection. With less, a test would need too many connections. */
+  get unfinishedBytes(): number {
+    return Math.max(this.messageBytes, 50_000)
+  }
+
+  async start(count: number, limit: LimitKind): Promise<void> {
     const ports = await Promise.all(Array.from({ length: count }, freePort))
     const members = ports.map((port, at) => `${at + 1}@${host}:${port}`).join(",")
     for (const [at, port] of ports.entries()) {
-      const container = new Container(this.limitBytes)
+      const container = new Container(this.limitBytes, limit)
       this.containers.push(container)
       const rocketMqPort = await freePort()
-      this.rocketMqPort ||= rocketMqPort
-      const cluster = { "node.id": at + 1, "cluster.rpc.port": port, "cluster.nodes": members, "cluster.nodeTimeoutSeconds": 10 }
+      this.rocketMqPorts.push(rocketMqPort)
+      const cluster = { "node.id": at + 1, "cluster.rpc.port": port, "cluster.nodes": members, "cluster.nodeTimeoutSeconds": 6 }
       const rocketMq = { "rocketmq.enabled": true, "rocketmq.tcp.port": rocketMqPort, "rocketmq.tcp.host": host }
       const settings = {
         "kafka.tcp.host": host,
@@ -55,10 +67,28 @@ export class World {
     }
     await Promise.all(this.nodes.map((node) => node.start()))
     await this.isServed()
+    this.prober = setInterval(() => this.nodes.map((node) => this.probe(node)), 1000)
+  }
+
+  private async probe(node: BrokerProcess): Promise<void> {
+    if (node === this.crashed) return
+    const answer = fetch(`${node.adminUrl}/health/live`, { signal: AbortSignal.timeout(10_000) })
+    const outcome = await answer.then((response) => response.text().then(() => String(response.status))).catch(String)
+    if (outcome !== "200" && node !== this.crashed) this.failedProbes.push(outcome)
+  }
+
+  /** A name for a topic, a queue or a group that no earlier row has used. */
+  newName(): string {
+    return `name-${this.names++}-`
+  }
+
+  closeClients(): void {
+    for (const close of this.closers.splice(0)) void Promise.resolve().then(close).catch(ignore)
   }
 
   async stop(): Promise<void> {
-    for (const close of this.closers) void Promise.resolve().then(close).catch(ignore)
+    clearInterval(this.prober)
+    this.closeClients()
     await Promise.all(this.nodes.map((node) => node.remove()))
     await Promise.all(this.containers.map((container) => container.remove()))
   }
@@ -67,32 +97,53 @@ export class World {
     this.closers.push(close)
   }
 
+  private assertAlive(): void {
+    if (this.nodes.some((node) => !node.isRunning && node !== this.crashed)) throw new Error("a broker was killed")
+  }
+
   /** Like `until`, but it fails at once if a broker has been killed. */
-  until(condition: () => boolean | Promise<boolean>, what: string | (() => string), limitMs = 120_000): Promise<void> {
+  until(condition: () => boolean | Promise<boolean>, what: string | (() => string), limitMs = 60_000): Promise<void> {
     const check = () => {
-      if (this.nodes.some(({ isRunning }) => !isRunning)) throw new Error("a broker was killed")
+      this.assertAlive()
       return condition()
     }
     return until(check, what, limitMs)
   }
 
+  /** A client of a killed broker may wait for ever. */
+  async unlessKilled<A>(work: Promise<A>): Promise<A> {
+    let isOver = false
+    const end = () => {
+      isOver = true
+    }
+    work.then(end, end)
+    await this.until(() => isOver, "the clients have finished", 120_000)
+    return work
+  }
+
   /** Kills the first node, and starts it again once the others, if any, have taken over its shard groups. */
   async crash(): Promise<void> {
+    this.assertAlive()
+    this.crashed = this.nodes[0]
     await this.nodes[0].kill9()
     const [, other] = this.nodes
     const isTakenOver = async () => {
-      const answer = await fetch(`${other.adminUrl}/api/v1/cluster`, { headers: other.adminHeaders })
-      const { groups = [] } = (await answer.json()) as { groups?: Array<{ owner: number; state: string }> }
-      return groups.length > 0 && groups.every(({ owner, state }) => owner !== 1 && state === "online")
+      const answer = await fetch(`${other.adminUrl}/api/v1/cluster/groups`, { headers: other.adminHeaders })
+      const groups = answer.ok ? ((await answer.json()) as Array<{ owner: number; state: string }>) : []
+      return groups.length > 0 && groups.every(({ owner, state }) => owner !== 1 && state === "degraded")
     }
-    if (other !== undefined) await until(isTakenOver, "the other nodes have taken over", 90_000)
+    if (other !== undefined) await this.until(isTakenOver, "the other nodes have taken over")
     await this.nodes[0].start()
+    this.crashed = undefined
+    const isReady = async () => (await fetch(`${this.nodes[0].adminUrl}/health/ready`)).ok
+    await this.until(isReady, "the node is ready again")
   }
 
   async mqtt(options: IClientOptions = {}) {
-    const all = { protocolVersion: 5, reconnectPeriod: 0, keepalive: 0, ...options } as const
-    const client = (await connectAsync(`mqtt://${host}:${this.nodes[0].port}`, all, false)).on("error", ignore)
-    this.onStop(() => client.stream.destroy())
+    const { protocol = "mqtt", port = this.nodes[0].port } = options
+    const all = { protocolVersion: 5, reconnectPeriod: 0, keepalive: 0, log: ignore } as const
+    const client = (await connectAsync(`${protocol}://${host}:${port}`, { ...all, ...options }, false)).on("error", ignore)
+    this.onStop(() => client.end(true))
     return client
   }
 
@@ -102,19 +153,25 @@ export class World {
     return (await connection.createConfirmChannel()).on("error", ignore)
   }
 
-  get kafka(): Kafka {
+  private get kafka(): Kafka {
     return new Kafka({ brokers: [`${host}:${this.nodes[0].kafkaPort}`], logLevel: logLevel.NOTHING, connectionTimeout: 10_000 })
   }
 
-  async producer() {
-    const producer = this.kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner })
+  kafkaAdmin() {
+    const admin = this.kafka.admin()
+    this.onStop(() => admin.disconnect())
+    return admin
+  }
+
+  async producer(config: ProducerConfig = {}) {
+    const producer = this.kafka.producer({ createPartitioner: Partitioners.DefaultPartitioner, ...config })
     this.onStop(() => producer.disconnect())
     await producer.connect()
     return producer
   }
 
   async rocketMq(): Promise<RemotingClient> {
-    const client = await RemotingClient.open(this.rocketMqPort)
+    const client = await RemotingClient.open(this.rocketMqPorts[0])
     this.onStop(() => client.socket.destroy())
     return client
   }
@@ -126,26 +183,62 @@ export class World {
     return socket
   }
 
-  /** Sends one and a half times the limit, unless the broker keeps refusing or holds the senders back. Returns the acknowledged numbers. */
-  async flood(send: (body: Buffer, number: number) => Promise<unknown>): Promise<ReadonlyArray<number>> {
-    const filling = randomBytes(this.messageBytes)
-    const acknowledged: Array<number> = []
-    let [next, refusals, isOver] = [0, 0, false]
-    const sender = async () => {
-      while (!isOver && refusals < refusalsMax && next * this.messageBytes < 1.5 * this.limitBytes) {
-        const [body, number] = [Buffer.from(filling), next++]
-        body.writeUInt32BE(number)
-        await send(body, number).then(
-          () => acknowledged.push(number),
-          () => refusals++
-        )
+  /**
+   * Repeats a step, so many at a time, until the bytes that the steps return add up to the limit. It ends earlier if the broker keeps refusing
+   * or holds the clients back. Returns the numbers of the steps that have succeeded.
+   */
+  async repeat(concurrency: number, countMax: number, step: (number: number) => Promise<number>): Promise<ReadonlyArray<number>> {
+    const succeeded: Array<number> = []
+    let [next, bytes, refusals, isOver] = [0, 0, 0, false]
+    let refusal: unknown
+    const worker = async () => {
+      while (!isOver && refusals < refusalsMax && next < countMax && bytes < this.limitBytes) {
+        const number = next++
+        try {
+          const sentBytes = await step(number)
+          bytes += sentBytes
+          succeeded.push(number)
+        } catch (error) {
+          refusal = error
+          refusals++
+        }
       }
     }
-    const senders = Array.from({ length: this.messageBytes > 10_000 ? 20 : 500 }, sender)
-    await Promise.race([Promise.all(senders), sleep(floodMsMax, undefined, { ref: false })])
+    await Promise.race([Promise.all(Array.from({ length: concurrency }, worker)), sleep(floodMsMax, undefined, { ref: false })])
     isOver = true
-    if (acknowledged.length === 0) throw new Error("the broker accepted no message")
-    return [...acknowledged]
+    this.debug.push(`${succeeded.length}/${refusals}`) //DEBUG
+    if (succeeded.length === 0) throw new Error(`the broker accepted nothing: ${refusal}`)
+    return [...succeeded]
+  }
+
+  /** Sends numbered messages that would fill `share` of the limit, and returns the numbers of the acknowledged ones. */
+  flood(send: (body: Buffer, number: number) => Promise<unknown>, share = 1): Promise<ReadonlyArray<number>> {
+    const filling = randomBytes(this.messageBytes)
+    return this.repeat(this.messageBytes > 10_000 ? 20 : 500, Number.POSITIVE_INFINITY, async (number) => {
+      const body = Buffer.from(filling)
+      body.writeUInt32BE(number)
+      await send(body, number)
+      return (body.length + overheadBytes) / share
+    })
+  }
+
+  /** Waits until the first node has taken the input from its sockets' buffers, or reads only slowly. */
+  async hasReadInput(): Promise<void> {
+    const [{ adminHeaders: headers, adminUrl }] = this.nodes
+    let earlierBytes = 0
+    await this.until(async () => {
+      await sleep(500)
+      const metrics = await (await fetch(`${adminUrl}/metrics`, { headers })).text()
+      const counts = metrics.match(/(?<=^effectmq_network_received_bytes_total\S* )\S+/gm) ?? []
+      const newBytes = counts.reduce((sum, count) => sum + Number(count), -earlierBytes)
+      earlierBytes += newBytes
+      return newBytes < 2_000_000
+    }, "the node has read its input")
+  }
+
+  /** The time by which a flood that begins now has ended, in seconds since 1970. */
+  endOfFloodSeconds(): number {
+    return Math.ceil((Date.now() + floodMsMax) / 1000)
   }
 
   /** Waits for at most a minute until new clients of every protocol are served, and no node has a memory alarm. */

@@ -1,40 +1,91 @@
 /**
  * The real command stays within the memory limit of its container, whatever its clients do.
+ *
+ * The rows of one setup use the same nodes, so each row also shows that the earlier ones have left nothing behind.
  */
-import { describe, expect, it, onTestFailed, onTestFinished } from "vitest"
-import { causes } from "./causes.js"
+import { afterAll, describe, expect, it, onTestFailed } from "vitest"
+import * as amqp from "./amqpCauses.js"
+import { type Cause, together } from "./Cause.js"
+import * as kafka from "./kafkaCauses.js"
+import * as mqtt from "./mqttCauses.js"
+import * as rocketMq from "./rocketMqCauses.js"
 import { World } from "./World.js"
 
-const mebibyte = 1024 * 1024
+const singleCauses: Readonly<Record<string, Cause>> = {
+  "MQTT clean sessions stop reading": mqtt.stalledCleanSessions,
+  "MQTT persistent sessions stop reading, and the node crashes": mqtt.stalledPersistentSessions(600, true),
+  "MQTT members of a shared subscription stop reading": mqtt.stalledSharedSubscription,
+  "MQTT subscribers of a broadcast stop reading, also over WebSocket": mqtt.stalledBroadcast,
+  "MQTT retained messages pile up, and the node crashes": mqtt.retainedMessages,
+  "MQTT subscriptions pile up, and the node crashes": mqtt.subscriptions,
+  "MQTT delayed messages pile up": mqtt.delayedMessages,
+  "MQTT connections with wills pile up": mqtt.wills,
+  "AMQP queues have no consumer": amqp.queueBacklog,
+  "AMQP consumers do not acknowledge": amqp.unacknowledgedDeliveries,
+  "AMQP consumers of exclusive queues stop reading": amqp.stalledExclusiveQueues,
+  "AMQP transactions stay open": amqp.openAmqpTransactions,
+  "AMQP 1.0 receivers do not settle": amqp.unsettledAmqp10,
+  "Kafka consumers do not read their fetches": kafka.unreadFetches,
+  "Kafka transactions stay open": kafka.openKafkaTransaction,
+  "Kafka offsets pile up, and the node crashes": kafka.committedOffsets,
+  "Kafka members of groups pile up": kafka.groupMembers,
+  "RocketMQ delayed messages pile up": rocketMq.timedMessages,
+  "RocketMQ transactions stay open": rocketMq.halfMessages,
+  "RocketMQ consumers do not read their pulls": rocketMq.unreadPulls,
+  "requests of every protocol stay unfinished": together(
+    mqtt.unfinishedPublishes,
+    kafka.unfinishedProduces,
+    amqp.unfinishedMessages,
+    rocketMq.unfinishedFrames
+  )
+}
 
-/** Any two of limit, nodes and message size meet in some row. */
+const severalCauses = together(mqtt.stalledCleanSessions, mqtt.stalledPersistentSessions(40), amqp.queueBacklog, kafka.unreadFetches)
+
+const [small, large] = [500, 500_000]
+
+/** Each cause runs where memory is scarcest, and on a larger single node. Several causes at once run in every setup. */
 const setups = [
-  { limitMib: 256, nodes: 1, messageBytes: 500_000 },
-  { limitMib: 256, nodes: 1, messageBytes: 500 },
-  { limitMib: 256, nodes: 3, messageBytes: 500_000 },
-  { limitMib: 512, nodes: 1, messageBytes: 500_000 },
-  { limitMib: 512, nodes: 3, messageBytes: 500 }
-]
+  { nodes: 3, limitMib: 256, messageBytes: small, hasSingleCauses: true },
+  { nodes: 3, limitMib: 256, messageBytes: large, hasSingleCauses: true },
+  { nodes: 1, limitMib: 512, messageBytes: large, hasSingleCauses: true },
+  { nodes: 1, limitMib: 512, messageBytes: small },
+  { nodes: 3, limitMib: 512, messageBytes: small },
+  { nodes: 3, limitMib: 512, messageBytes: large },
+  { nodes: 1, limitMib: 256, messageBytes: small },
+  { nodes: 1, limitMib: 256, messageBytes: large },
+  { nodes: 1, limitMib: 256, messageBytes: large, limit: "setting" as const }
+].map((setup) => ({ hasSingleCauses: false, limit: "container" as const, ...setup }))
 
-describe.each(setups)("$nodes x $limitMib MiB, messages of $messageBytes bytes", ({ limitMib, messageBytes, nodes }) => {
-  it.each(Object.entries(causes))("%s", async (_, cause) => {
-    const world = new World(limitMib * mebibyte, messageBytes)
-    onTestFinished(() => world.stop(), 60_000)
-    onTestFailed(() => {
-      for (const node of world.nodes) console.log(node.output.replaceAll(/.*"publish refused".*\n/g, "").slice(-4000))
-    })
-    await world.start(nodes)
-    const expectAlive = async () => {
-      for (const { adminUrl, isRunning } of world.nodes) {
-        expect(isRunning, "the broker runs").toBe(true)
-        expect((await fetch(`${adminUrl}/health/live`, { signal: AbortSignal.timeout(10_000) })).status).toBe(200)
-      }
+describe.each(setups)("$nodes x $limitMib MiB by $limit, messages of $messageBytes bytes", (setup) => {
+  let running: World | undefined
+  const stop = async () => {
+    await running?.stop()
+    running = undefined
+  }
+  afterAll(stop, 60_000)
+
+  it.each(Object.entries({ ...(setup.hasSingleCauses && singleCauses), "several causes meet": severalCauses }))(
+    "%s",
+    async (_, cause) => {
+      const isNew = running === undefined
+      const world = (running ??= new World(setup.limitMib * 1024 * 1024, setup.messageBytes))
+      onTestFailed(async () => {
+        for (const { output } of world.nodes) console.log(output.replaceAll(/.*"publish refused".*\n/g, "").slice(-4000))
+        await stop()
+      }, 60_000)
+      const T = [Date.now()]; const L = world.nodes.map((n) => { n.output = ""; return 0 }); for (const c of world.containers) c.peakBytes = 0 //DEBUG
+      if (isNew) await world.start(setup.nodes, setup.limit)
+      T.push(Date.now()) //DEBUG
+      const removeCause = await world.unlessKilled(cause(world))
+      T.push(Date.now()) //DEBUG
+      await world.unlessKilled(removeCause())
+      T.push(Date.now()) //DEBUG
+      await world.isServed()
+      world.closeClients()
+      console.log("PEAK", world.containers.map((c) => c.peakBytes >> 20).join(), "t", T.slice(1).map((t, i) => Math.round((t - T[i]) / 1000)).join(), "n", world.debug.splice(0).join(), world.nodes.map((n) => [...new Set(n.output.match(/(?<=memory is short: )\w+|for a failover|disconnected the/g))].join()).join("|")) //DEBUG
+      expect(world.failedProbes).toEqual([])
+      for (const { limitBytes, peakBytes } of world.containers) expect(peakBytes).toBeLessThan(limitBytes)
     }
-    const removeCause = await cause(world)
-    await expectAlive()
-    await removeCause()
-    await world.isServed()
-    await expectAlive()
-    for (const { limitBytes, peakBytes } of world.containers) expect(peakBytes).toBeLessThan(limitBytes)
-  })
+  )
 })

@@ -365,6 +365,7 @@ export class GroupCoordinator {
   /** Nobody is answered from now on; what has gathered is appended. The last thing before the engine closes. */
   close(): void {
     this.isClosed = true
+    this.memory.isClosed = true
     this.deleted.stop()
     this.modern.stop()
     for (const group of this.groupsById.values()) group.disarm?.()

@@ -8,6 +8,7 @@
  * Invariant: a feed is *aboard* a piece if it waited at or behind its beginning when it was asked for. Only then does it get entries of
  * the piece: no other was looked for.
  */
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
 import type { Arrivals } from "./Arrivals.js"
 import type { LogEntry, Subscriber } from "../Subscriber.js"
@@ -103,8 +104,9 @@ export class LogReplay {
     if (this.moving || this.riders.size === 0) return
     this.moving = true
     const { arrivals } = this
-    if (arrivals?.isFleet === true && arrivals.count !== this.arrivedCount) arrivals.rest(() => this.nextPiece())
-    else inTurnWithRoom("messaging.log-replay", () => this.nextPiece(), this.time)
+    const next = () => processMemory.whenReadable(() => this.nextPiece())
+    if (arrivals?.isFleet === true && arrivals.count !== this.arrivedCount) arrivals.rest(next)
+    else inTurnWithRoom("messaging.log-replay", next, this.time)
     this.arrivedCount = arrivals?.count ?? 0
   }
 
@@ -127,6 +129,7 @@ export class LogReplay {
         for (const rider of lostCount === 0 ? [] : riders) {
           if (rider.isAboard) rider.skipped(Math.max(0, from + lostCount - rider.position(source)))
         }
+        for (const { message } of entries) processMemory.noteRead(message.sizeBytes)
         log.giveOut(entries)
         this.membersAboard = undefined
         this.reached = Math.max(from, nextOffset)

@@ -83,11 +83,12 @@ export class ClientConnection extends ConnectionMachine {
     if (deferredBytes > ownMax || this.context.packetLimits.deferredBytes > node) this.connection.pause(pauseFor.move)
   }
 
-  /** A persistent session keeps its messages in flight when its client is disconnected, so they do not count. */
+  /** A persistent session keeps its small messages in flight when its client is disconnected, so they do not count. */
   evictableBytes(): number {
     if (this.session === undefined) return 0
     const { feed, inflight, queue } = this.session.outbound
-    return (queue?.sizeBytes ?? 0) + (feed?.queuedBytes ?? 0) + (this.session.durable ? 0 : (inflight?.bytes ?? 0))
+    const inflightBytes = this.session.durable ? inflight?.unloadableBytes : inflight?.bytes
+    return (queue?.sizeBytes ?? 0) + (feed?.queuedBytes ?? 0) + (inflightBytes ?? 0)
   }
 
   evictionName(): string {

@@ -3,10 +3,12 @@
  *
  * Invariant: `AllWaiting.bytes` is the sum over the tables of connected clients, and the live queues of all.
  */
+import type { Message } from "@effectmq/messaging/Message"
 import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { Delivery } from "./Delivery.js"
 import { PacketTable } from "./PacketTable.js"
 import type { AllWaiting, DeliveryContext, DeliveryTotals, SessionOptions } from "./SessionPorts.js"
+import { canUnload, mustUnload, StandIn, unloadedBytesMin } from "./StandIn.js"
 
 /** What each client may still have, in flight and in its queue, while all together have too much. */
 const crowdedBytes = 64 * 1024
@@ -41,9 +43,27 @@ export class Inflight extends PacketTable<Delivery> {
 
   isFull(options: SessionOptions): boolean {
     if (this.bytes >= allowedBytes(options.inflightBytesMax, this.all, options)) return true
-    if (this.bytes < crowdedBytes) return false
-    // A persistent session keeps these messages when its client has gone, so disconnecting the client would not free them.
-    return processMemory.isShort || this.all.bytes + (this.all.offlineBytes ?? 0) >= processMemory.workingBytes / 4
+    if (this.bytes < unloadedBytesMin) return false
+    // A persistent session keeps its small messages when its client has gone, so disconnecting the client would not free them.
+    const share = (this.all.bytes + (this.all.offlineBytes ?? 0)) / processMemory.workingBytes
+    return this.bytes < crowdedBytes ? processMemory.isShort && share >= 1 / 4 : processMemory.isShort || share >= 1 / 4
+  }
+
+  /** The bytes that `unload` can free. */
+  get unloadableBytes(): number {
+    return this.bytes < unloadedBytesMin ? 0 : this.values().reduce((sum, one) => sum + (canUnload(one) ? one.sizeBytes : 0), 0)
+  }
+
+  /** Its client has gone. If memory is scarce, the large messages are left to the log. */
+  unload(): void {
+    if (!mustUnload(this.all.offlineBytes ?? 0)) return
+    for (const one of this.values()) if (canUnload(one)) this.replaceMessage(one, new StandIn(one.message as Message))
+  }
+
+  lowestOffset(source: number): number {
+    let lowest = Number.POSITIVE_INFINITY
+    for (const delivery of this.values()) if (delivery.source === source && delivery.offset < lowest) lowest = delivery.offset
+    return lowest
   }
 
   override allocate(delivery: Delivery): number {

@@ -28,6 +28,7 @@ import { drop, write } from "./Outcomes.js"
 import type { Receiver } from "./Receiver.js"
 import type { Replay } from "./Replay.js"
 import type { DeliveryContext, SessionOutput } from "./SessionPorts.js"
+import { reload, StandIn } from "./StandIn.js"
 
 export type { Receiver } from "./Receiver.js"
 
@@ -70,8 +71,7 @@ export class Outbound implements SlicedWork {
 
   get capacity(): number {
     if (!this.hasRoom()) return 0
-    const free = this.window - (this.inflight?.size ?? 0) - (this.queue?.size ?? 0)
-    return free > 0 ? free : 0
+    return Math.max(0, this.window - (this.inflight?.size ?? 0) - (this.queue?.size ?? 0))
   }
 
   // --- messages come in
@@ -94,8 +94,7 @@ export class Outbound implements SlicedWork {
   accept(entry: LogEntry, match: Match): void {
     const { message, source, offset } = entry
     const retain = message.retain && match.retainAsPublished
-    const qos = lower(message.qos, match.qos)
-    this.take(new Delivery(message, qos, retain, match.subscriptionIds, match.group, source, offset))
+    this.take(new Delivery(message, lower(message.qos, match.qos), retain, match.subscriptionIds, match.group, source, offset))
   }
 
   replay(replay: Replay): void {
@@ -148,9 +147,12 @@ export class Outbound implements SlicedWork {
     const { resends } = this
     if (resends === undefined) return
     while (resends.size > 0 && this.counted < this.window && this.output?.saturated === false) {
-      const delivery = resends.shift() as Delivery
+      const delivery = resends.peek() as Delivery
       // It may have been settled or released since.
-      if (delivery.state === "unsent" && this.isInFlight(delivery)) this.transmit(delivery)
+      const isDue = delivery.state === "unsent" && this.isInFlight(delivery)
+      if (isDue && reload(this.context.space, delivery, this, this.session)) return
+      resends.shift()
+      if (isDue) this.transmit(delivery)
     }
     if (resends.size === 0) this.resends = undefined
   }
@@ -181,7 +183,8 @@ export class Outbound implements SlicedWork {
 
   private hasRoom(): boolean {
     if (this.output === undefined || this.output.saturated || this.output.isMoving === true) return false
-    return this.inflight === undefined || (this.inflight.size < this.window && !this.inflight.isFull(this.context.options))
+    if (this.inflight === undefined) return true
+    return this.resends === undefined && this.inflight.size < this.window && !this.inflight.isFull(this.context.options)
   }
 
   private sendRetained(entry: RetainedEntry, replay: Replay): void {
@@ -349,7 +352,7 @@ export class Outbound implements SlicedWork {
 
   private finish(delivery: Delivery, nowMs: number): void {
     const { message, qos } = delivery
-    if (message !== undefined) {
+    if (message !== undefined && !(message instanceof StandIn)) {
       this.context.space.onMessageEvent?.({ event: "message.acked", message, client: this.session, qos })
       // A retained message may be old; how long it was kept says nothing of its reader.
       if (!delivery.dup && delivery.source !== retainedSource)
@@ -425,8 +428,8 @@ export class Outbound implements SlicedWork {
         delivery.compact()
       }
     }
-    const queued = this.takeFromQueue(({ group }) => group !== undefined)
-    for (const delivery of released.concat(queued)) release(delivery)
+    this.inflight?.unload()
+    for (const delivery of released.concat(this.takeFromQueue(({ group }) => group !== undefined))) release(delivery)
   }
 
   /** The session has ended: nothing is kept. What a group gave at QoS 2 and was sent goes to nobody else [MQTT-4.8.2-5]. */
@@ -490,10 +493,7 @@ export class Outbound implements SlicedWork {
 
   /** The lowest offset of the log that this client still needs. */
   lowestHeld(source: number): number {
-    let lowest = this.feed?.safePosition(source) ?? Number.POSITIVE_INFINITY
-    for (const delivery of this.inflight?.values() ?? []) {
-      if (delivery.source === source && delivery.offset < lowest) lowest = delivery.offset
-    }
-    return lowest
+    const none = Number.POSITIVE_INFINITY
+    return Math.min(this.feed?.safePosition(source) ?? none, this.inflight?.lowestOffset(source) ?? none)
   }
 }

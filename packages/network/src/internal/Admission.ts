@@ -6,6 +6,9 @@ import type { ConnectionLimitsService, RefusalReason } from "../ConnectionLimits
 import type { ConnectionRate } from "../ListenOptions.js"
 import { TokenBucket } from "../core/TokenBucket.js"
 
+/** A node whose memory is used up still takes so many connections. Otherwise no client could delete the state that fills it. */
+const exhaustedConnectionsMax = 256
+
 export class Admission {
   closed = false
 
@@ -24,7 +27,8 @@ export class Admission {
   enter(nowMs: number): RefusalReason | undefined {
     if (this.closed) return "shutting-down"
     if (this.rate !== undefined && !this.rate.take(nowMs)) return "rate-limit"
-    if (processMemory.isExhausted && this.limits.memory !== undefined) return "total-limit"
+    const lacksMemory = processMemory.isExhausted && this.limits.memory !== undefined
+    if (lacksMemory && this.limits.connections() >= exhaustedConnectionsMax) return "total-limit"
     return this.limits.acquire() ? undefined : "total-limit"
   }
 

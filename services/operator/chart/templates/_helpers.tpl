@@ -20,3 +20,16 @@ app.kubernetes.io/part-of: effectmq
 {{ dig "replicas" (ternary 2 0 .Values.cluster.separateRoles) .Values.cluster.brokers }}
 {{- end -}}
 {{- end }}
+
+{{/*
+Not empty if the pools get memory limits. Unless cluster.limitMemory decides, a new cluster gets them, and a running one stays as it is.
+`helm template` cannot tell the two apart. Its lookup returns no list at all, so it adds no limits.
+*/}}
+{{- define "effectmq.limitsMemory" -}}
+{{- if kindIs "bool" .Values.cluster.limitMemory -}}
+{{- ternary "true" "" .Values.cluster.limitMemory -}}
+{{- else if hasKey (lookup "effectmq.io/v1alpha1" "EffectMQCluster" .Release.Namespace "") "items" -}}
+{{- $running := lookup "effectmq.io/v1alpha1" "EffectMQCluster" .Release.Namespace .Release.Name -}}
+{{- if $running }}{{ dig "metadata" "annotations" "effectmq.io/limit-memory" "" $running }}{{ else }}true{{ end -}}
+{{- end -}}
+{{- end }}

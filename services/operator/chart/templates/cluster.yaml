@@ -5,7 +5,8 @@
 {{- $_ := set $spec . (get $cluster .) }}
 {{- end }}
 {{- $_ := set $spec "brokers" (set (deepCopy $cluster.brokers) "replicas" (include "effectmq.brokerReplicas" . | int)) }}
-{{- if $cluster.limitMemory }}
+{{- $limitsMemory := include "effectmq.limitsMemory" . }}
+{{- if $limitsMemory }}
 {{- range $name, $pool := pick $spec "nodes" "meta" "journals" "brokers" }}
 {{- $request := dig "resources" "requests" "memory" "" $pool }}
 {{- if $request }}
@@ -23,6 +24,9 @@ kind: EffectMQCluster
 metadata:
   name: {{ .Release.Name | quote }}
   labels: {{- include "effectmq.labels" . | nindent 4 }}
+  {{- if $limitsMemory }}
+  annotations: { effectmq.io/limit-memory: "true" }
+  {{- end }}
 spec: {{- toYaml $spec | nindent 2 }}
 {{- if .Values.adminUser.enabled }}
 ---

@@ -3,6 +3,7 @@
  *
  * Only growth is refused: at the limit, members still rejoin and commit the partitions that they have committed before.
  */
+import { countGroupMemory } from "@effectmq/schemas/limits/HeldMessages"
 import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { ClassicGroup } from "../core/ClassicGroup.js"
 import { memberBytes } from "../core/groupBytes.js"
@@ -36,16 +37,24 @@ export const exceedsCommitLimit = (offsets: GroupOffsets, commits: Commits): boo
 const usualBytesMax = 256 * 1024 * 1024
 
 export class GroupMemory {
+  /** The coordinator has ended, and only waits to be collected. */
+  isClosed = false
   private bytes = 0
 
-  constructor(private readonly options: Pick<GroupCoordinatorLimits, "bytesMax" | "bytesPerGroupMax">) {}
+  constructor(private readonly options: Pick<GroupCoordinatorLimits, "bytesMax" | "bytesPerGroupMax">) {
+    countGroupMemory(this)
+  }
+
+  get usedBytes(): number {
+    return this.isClosed ? 0 : this.bytes
+  }
 
   private get bytesPerGroupMax(): number {
     return this.options.bytesPerGroupMax ?? limits.groupBytesMax
   }
 
   private get bytesMax(): number {
-    return processMemory.stateLimit(this.options.bytesMax ?? usualBytesMax)
+    return processMemory.movableLimit(this.options.bytesMax ?? usualBytesMax)
   }
 
   get isFull(): boolean {

@@ -8,6 +8,7 @@ import { encodeAuth } from "../../codec/Auth.js"
 import { encodeConnack } from "../../codec/Connack.js"
 import { type ConnackFields, type ConnectPacket, packetSizeLimit, remainingLengthMax, type Will } from "../../codec/Packets.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
 import type { Credentials } from "@effectmq/security/Authenticator"
 import type { Admission, LoginAnswer, Refusal, RelayedLogin } from "../ConnectionContext.js"
 import { type ConnectionMachine, pauseFor } from "../ConnectionMachine.js"
@@ -23,6 +24,14 @@ import { followPacketTrace } from "../../internal/followPacketTrace.js"
 import { reportConnack, reportLogin } from "../accessEvents.js"
 import { resumeParser } from "../../internal/resumeParser.js"
 
+const smallConnectBytesMax = 4096
+
+/** A will is kept for as long as its connection lasts, so a large one is new state. */
+const judgeMemory = ({ will }: ConnectPacket, bytes: Buffer | undefined): Refusal | undefined => {
+  const isLarge = will !== undefined && (bytes?.length ?? 0) > smallConnectBytesMax
+  return isLarge && (processMemory.refusesState || processMemory.isExhausted) ? noMemoryForWill : undefined
+}
+
 export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket): void => {
   const { context, options } = machine
   machine.version = packet.version
@@ -37,7 +46,7 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
   machine.connect = packet
   machine.loginTenant =
     machine.relayed?.principal.tenant ?? context.login.tenantOf?.({ tenant: options.tenant, username: packet.username })
-  const refusal = judge(packet, options) ?? (context.shuttingDown ? shuttingDown : undefined)
+  const refusal = judge(packet, options) ?? (context.shuttingDown ? shuttingDown : judgeMemory(packet, parser.connectBytes))
   if (refusal !== undefined) {
     refuseLogin(machine, refusal)
     return
@@ -76,6 +85,7 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
 }
 
 const shuttingDown: Refusal = { reasonCode: ReasonCode.serverUnavailable, message: "the server is shutting down" }
+const noMemoryForWill: Refusal = { reasonCode: ReasonCode.quotaExceeded, message: "the broker has no memory for a large will" }
 const oldSessionStored: Refusal = {
   reasonCode: ReasonCode.serverUnavailable,
   message: "the end of the previous session cannot be stored: try again"

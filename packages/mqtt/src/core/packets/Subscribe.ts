@@ -54,6 +54,16 @@ const refuseAtLimit = (machine: ConnectionMachine, { clientId, context }: Sessio
   return ReasonCode.quotaExceeded
 }
 
+/** A node that refuses new state still lets each client make a few short subscriptions, because consumers may be what frees its memory. */
+const fewSubscriptionsMax = 16
+const shortFilterLengthMax = 1024
+
+const lacksMemory = ({ durable, subscriptionCount }: Session, filter: string): boolean => {
+  if (processMemory.isExhausted) return true
+  if (!processMemory.refusesState && !(durable && processMemory.lacksFailoverRoom)) return false
+  return subscriptionCount >= fewSubscriptionsMax || filter.length > shortFilterLengthMax
+}
+
 /** The reason code of one filter. */
 const subscribe = (
   machine: ConnectionMachine,
@@ -77,7 +87,7 @@ const subscribe = (
   const { subscriptionsMax } = tenant.quota()
   if (isNew && subscriptionsMax !== undefined && tenant.space.routes.subscriptionCount >= subscriptionsMax)
     return refuseAtLimit(machine, session, "the tenant has too many subscriptions: see its quota subscriptionsMax")
-  if (isNew && processMemory.isExhausted) return refuseAtLimit(machine, session, "the memory budget is used up")
+  if (isNew && lacksMemory(session, target.text)) return refuseAtLimit(machine, session, "the memory budget is used up")
   // Somebody else has it to himself.
   if (session.exclusivelyTaken(target)) return ReasonCode.quotaExceeded
   const { retainHandling } = entry

@@ -18,7 +18,7 @@ const reserveBytesMin = 80 * mebibyte
 /** The share of the limit at which the relief starts, unless the alarm is set higher. */
 export const markPercent = 80
 
-/** The time that a stage gets to take effect before the next one begins. */
+/** The time that a stage gets to take effect before the next one begins. It shrinks with the room below the ceiling. */
 const patienceMsByStage = [0, 100, 1000, 2000]
 /** Slightly below the mark, the relief ends only after this time, so that the alarm does not flap. */
 const settleMs = 10_000
@@ -72,7 +72,7 @@ export class MemoryPressure {
 
   /** Consumers must be able to connect to a full node, so they are refused only well above the mark. */
   get isExhausted(): boolean {
-    return this.stage === memoryStage.refusing && this.excessBytes >= 0.75 * this.gapBytes
+    return this.excessBytes >= (this.stage === memoryStage.refusing ? 0.75 : 1) * this.gapBytes
   }
 
   /** Below this figure, V8 alone decides when to collect. */
@@ -110,7 +110,7 @@ export class MemoryPressure {
     }
     this.overAtMs = nowMs
     if (this.stage === memoryStage.refusing) return
-    const patienceMs = patienceMsByStage[this.stage] / (liveBytes >= this.ceilingBytes ? 4 : 1)
+    const patienceMs = patienceMsByStage[this.stage] * Math.max(0, 1 - this.excessBytes / this.gapBytes) ** 2
     if (nowMs - this.stageSinceMs < patienceMs) return
     this.stage++
     this.stageSinceMs = nowMs

@@ -12,8 +12,8 @@ export interface MemoryProbe {
   /** `usedBytes` is the heap and the buffers, including garbage. `residentBytes` may be too high as long as it is below `exactFromBytes`. */
   measure(exactFromBytes: number): { readonly usedBytes: number; readonly residentBytes: number }
   collect(): void
-  /** The memory of the state that moves to another node if this one fails. Absent without a cluster. */
-  readonly movableBytes?: (() => number) | undefined
+  /** The memory of the state that moves to another node if this one fails. */
+  movableBytes?(): number
   nowMs(): number
 }
 

@@ -10,6 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import { OtherProcesses } from "../../OtherProcesses.js"
+import { failoverGauge } from "../MemoryMeters.js"
 import { type MemoryEvents, type MemoryProbe, MemoryWatch } from "./MemoryWatch.js"
 import { machineBytes, processProbe } from "./processProbe.js"
 
@@ -50,7 +51,7 @@ const linesByStage: Record<MemoryStage, string> = {
 }
 
 const failoverLine =
-  "new persistent sessions, retained messages and delayed messages are refused, because the rest of the memory is kept for a failover"
+  "new persistent sessions, retained messages, delayed messages and consumer groups are refused, because the rest of the memory is kept for a failover"
 
 /** Under lasting load, the first stages come and go several times a second. */
 const repeatMs = 60_000
@@ -101,9 +102,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
           run(Effect.annotateLogs(line, { count: holdings.length, largest: largest.join("; "), ...figures() }))
         }
       }
-      const canFailOver = live.current["cluster.nodes"].length > 1 || live.current["cluster.join"]
-      const movableBytes = canFailOver ? () => meters.value(memoryGauge, { part: "sessions" }) || 0 : undefined
-      const probe = { ...processProbe, movableBytes }
+      const probe = { ...processProbe, movableBytes: () => meters.value(failoverGauge) || 0 }
       const server = { limitBytes: budgetBytesOf(live.current["node.memoryBytes"] || machineBytes(), count), live, probe, events }
       servers.add(server)
       watchAgain()

@@ -1,0 +1,80 @@
+/**
+ * Takes the place of a large message that is in flight to a client that has gone, when memory is scarce. The log has the message, and it is
+ * read again when its turn comes after the client's return.
+ */
+import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Message } from "@effectmq/messaging/Message"
+import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import type { Time } from "@effectmq/messaging/Time"
+import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
+import type { Delivery } from "./Delivery.js"
+import type { Receiver } from "./Receiver.js"
+
+/** A smaller message is not worth a read of its own. */
+export const unloadedBytesMin = 4096
+
+const noBytes = Buffer.alloc(0)
+
+export class StandIn extends Message {
+  isLoading = false
+
+  constructor({ expiresAtMs, publishedAtMs, publisher, qos, retain, topic }: Message) {
+    super(topic, noBytes, 0, 0, qos, retain, undefined, publishedAtMs, expiresAtMs, publisher, undefined)
+  }
+}
+
+/** Whether sessions without a client, whose messages in flight take `offlineBytes`, must leave further ones to the log. */
+export const mustUnload = (offlineBytes: number): boolean =>
+  processMemory.isShort || offlineBytes >= processMemory.workingBytes / 8
+
+/** A shared group may pass a delivery's message on to another member, so that message must stay. */
+export const canUnload = ({ group, sizeBytes, source, state }: Delivery): boolean =>
+  source >= 0 && group === undefined && sizeBytes >= unloadedBytesMin && (state === "sent" || state === "unsent")
+
+/** Reads one message at a time, so that a fleet that returns at once is not given all its messages at once. */
+class Loads {
+  private readonly waiting = new Fifo<(done: () => void) => void>()
+  private isBusy = false
+
+  constructor(private readonly time: Time) {}
+
+  add(load: (done: () => void) => void): void {
+    this.waiting.push(load)
+    if (!this.isBusy) this.next()
+  }
+
+  private readonly next = (): void => {
+    this.isBusy = this.waiting.size > 0
+    if (this.isBusy)
+      inTurnWithRoom("mqtt.reload", () => processMemory.whenReadable(() => this.waiting.shift()?.(this.next)), this.time)
+  }
+}
+
+const loadsBySpace = new WeakMap<TenantSpace, Loads>()
+
+interface Sender {
+  readonly output: object | undefined
+  restoreMessage(delivery: Delivery, message: Message | undefined): void
+}
+
+/** Returns whether the delivery has to wait for its message. If so, `session.roomAgain` is called when it has it, or has lost it to retention. */
+export const reload = (space: TenantSpace, delivery: Delivery, sender: Sender, session: Pick<Receiver, "roomAgain">): boolean => {
+  const { message: standIn, offset, source } = delivery
+  if (!(standIn instanceof StandIn)) return false
+  if (standIn.isLoading) return true
+  standIn.isLoading = true
+  const loads = loadsBySpace.get(space) ?? new Loads(space.time)
+  loadsBySpace.set(space, loads)
+  loads.add((done) =>
+    space.log.fetch(source, offset, (message) => {
+      standIn.isLoading = false
+      processMemory.noteRead(message?.sizeBytes ?? 0)
+      done()
+      if (sender.output === undefined) return
+      sender.restoreMessage(delivery, message)
+      session.roomAgain()
+    })
+  )
+  return true
+}

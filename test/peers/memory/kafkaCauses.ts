@@ -1,0 +1,118 @@
+/**
+ * The ways in which Kafka clients make a broker hold memory. The requests that no ordinary client would repeat fast enough are written out.
+ */
+import { expect } from "vitest"
+import { type Cause, int32, range, silentConnections, unreadResponses } from "./Cause.js"
+import type { World } from "./World.js"
+
+const int16 = (value: number) => int32(value).subarray(2)
+const string = (text: string) => Buffer.concat([int16(text.length), Buffer.from(text)])
+
+const request = (apiKey: number, version: number, ...parts: ReadonlyArray<Buffer>): Buffer => {
+  const body = Buffer.concat([int16(apiKey), int16(version), int32(1), string(""), ...parts])
+  return Buffer.concat([int32(body.length), body])
+}
+
+/** Returns a function that sends a request on one connection, and resolves to the response. */
+const caller = (world: World, port: number) => {
+  const waiting: Array<(response: Buffer) => void> = []
+  let received = Buffer.alloc(0)
+  const socket = world.socket(port).on("data", (chunk) => {
+    received = Buffer.concat([received, chunk])
+    while (received.length >= 4 && received.length >= 4 + received.readInt32BE(0)) {
+      waiting.shift()?.(received.subarray(0, 4 + received.readInt32BE(0)))
+      received = received.subarray(4 + received.readInt32BE(0))
+    }
+  })
+  return (bytes: Buffer) =>
+    new Promise<Buffer>((resolve) => {
+      waiting.push(resolve)
+      socket.write(bytes)
+    })
+}
+
+/** Names of groups that the first node coordinates, so that it gets all the load. */
+const groupsOfFirstNode = async (world: World, count: number): Promise<ReadonlyArray<string>> => {
+  const [{ kafkaPort }] = world.nodes
+  const [call, groups] = [caller(world, kafkaPort), [] as Array<string>]
+  const ask = async (group: string) => {
+    const response = await call(request(10, 0, string(group)))
+    if (response.readInt32BE(response.length - 4) === kafkaPort) groups.push(group)
+  }
+  await world.until(async () => {
+    await Promise.all(range(count).map(() => ask(world.newName())))
+    return groups.length >= count
+  }, "the first node coordinates groups")
+  return groups
+}
+
+export const storedCount = async (world: World, topic: string): Promise<number> =>
+  (await world.kafkaAdmin().fetchTopicOffsets(topic)).reduce((sum, { high }) => sum + Number(high), 0)
+
+/** A producer sends small records in batches. */
+const produceFlood = async (world: World, send: (messages: Array<{ value: Buffer; partition: number }>) => Promise<unknown>) => {
+  const batchSize = Math.ceil(10_000 / world.messageBytes)
+  const batchOf = (value: Buffer) => range(batchSize).map(() => ({ value, partition: 0 }))
+  return batchSize * (await world.flood((value) => send(batchOf(value)), 1 / batchSize)).length
+}
+
+export const unreadFetches: Cause = async (world) => {
+  const [topic, producer] = [world.newName(), await world.producer()]
+  await producer.send({ topic, messages: [{ value: "first", partition: 0 }] })
+  const count = await produceFlood(world, (messages) => producer.send({ topic, messages }))
+  const bytesMax = 50 * 1024 * 1024
+  const fetch = request(1, 4, int32(-1, 0, 1, bytesMax), Buffer.of(0), int32(1), string(topic), int32(1, 0, 0, 0, bytesMax))
+  const ports = world.nodes.map(({ kafkaPort }) => kafkaPort)
+  const hangUp = await unreadResponses(world, ports, Buffer.concat(range(5).map(() => fetch)))
+  return async () => {
+    await hangUp()
+    expect(await storedCount(world, topic)).toBeGreaterThan(count)
+  }
+}
+
+export const openKafkaTransaction: Cause = async (world) => {
+  const topic = world.newName()
+  await (await world.producer()).send({ topic, messages: [{ value: "first", partition: 0 }] })
+  const transaction = await (await world.producer({ transactionalId: topic, transactionTimeout: 300_000 })).transaction()
+  const count = await produceFlood(world, (messages) => transaction.send({ topic, messages }))
+  return async () => {
+    await transaction.commit()
+    expect(await storedCount(world, topic)).toBeGreaterThan(count)
+  }
+}
+
+export const committedOffsets: Cause = async (world) => {
+  const [topic, admin, partitions] = [world.newName(), world.kafkaAdmin(), 100]
+  await admin.createTopics({ topics: [{ topic, numPartitions: partitions }], waitForLeaders: false })
+  const metadata = "x".repeat(Math.min(world.messageBytes, 4000))
+  const offsets = Buffer.concat(range(partitions).flatMap((partition) => [int32(partition, 0, 0), string(metadata)]))
+  const groups = await groupsOfFirstNode(world, Math.ceil(world.limitBytes / offsets.length))
+  const [call, committed] = [caller(world, world.nodes[0].kafkaPort), [] as Array<string>]
+  await world.repeat(10, groups.length, async (at) => {
+    const head = [string(groups[at]), int32(-1), string(""), int32(-1, -1, 1), string(topic), int32(partitions)]
+    const response = await call(request(8, 2, ...head, offsets))
+    if (response.readInt16BE(response.length - 2) !== 0) throw new Error("the commit was refused")
+    committed.push(groups[at])
+    return offsets.length
+  })
+  await world.crash()
+  return async () => {
+    const restarted = world.kafkaAdmin()
+    const [stored] = await restarted.fetchOffsets({ groupId: committed[committed.length - 1], topics: [topic] })
+    expect(stored.partitions.filter((one) => one.metadata === metadata)).toHaveLength(partitions)
+    await restarted.deleteTopics({ topics: [topic], timeout: 30_000 })
+  }
+}
+
+export const groupMembers: Cause = async (world) => {
+  const groups = await groupsOfFirstNode(world, 500)
+  const protocols = Buffer.concat([int32(1), string("range"), int32(world.unfinishedBytes), Buffer.alloc(world.unfinishedBytes)])
+  return silentConnections(world, world.nodes[0].kafkaPort, (at) =>
+    request(11, 1, string(groups[at % groups.length]), int32(10_000, 10_000), string(""), string("workers"), protocols)
+  )
+}
+
+export const unfinishedProduces: Cause = (world) => {
+  const beginning = request(0, 7, Buffer.alloc(world.unfinishedBytes)).subarray(0, -1)
+  return silentConnections(world, world.nodes[0].kafkaPort, () => beginning)
+}

@@ -1,0 +1,140 @@
+/**
+ * The ways in which MQTT clients make a broker hold memory.
+ */
+import { once } from "node:events"
+import type { IClientOptions, MqttClient } from "mqtt"
+import { generate } from "mqtt-packet"
+import { expect } from "vitest"
+import { type Cause, destroying, range, receipts, silentConnections } from "./Cause.js"
+import type { World } from "./World.js"
+
+const stalledSubscriber = async (world: World, filter: string, qos: 0 | 1 | 2, options?: IClientOptions): Promise<MqttClient> => {
+  const client = await world.mqtt(options)
+  await client.subscribeAsync(filter, { qos })
+  client.stream.unpipe().pause()
+  return client
+}
+
+const hangingUp = (clients: ReadonlyArray<MqttClient>) => destroying(clients.map(({ stream }) => stream))
+
+const persistent = (clientId: string) => ({ clientId, clean: false, properties: { sessionExpiryInterval: 3600 } })
+
+/** Connects again until the broker accepts the client, also after the broker has shed it. */
+const comeBack = async (device: MqttClient): Promise<void> => {
+  device.stream.destroy()
+  if (device.connected) await once(device as never, "close")
+  device.options.reconnectPeriod = 1000
+  device.options.reconnectOnConnackError = true
+  device.reconnect()
+}
+
+export const stalledCleanSessions: Cause = async (world) => {
+  const topic = world.newName()
+  const devices = await Promise.all(range(40).map((at) => stalledSubscriber(world, `${topic}/${at}`, 1)))
+  const publisher = await world.mqtt()
+  await world.flood((body, number) => publisher.publishAsync(`${topic}/${number % 40}`, body, { qos: 1 }))
+  return hangingUp(devices)
+}
+
+/** With many devices, even one message in flight to each is more than fits. */
+export const stalledPersistentSessions =
+  (count: number, crashes = false): Cause =>
+  async (world) => {
+    const topic = world.newName()
+    const devices = await Promise.all(range(count).map((at) => stalledSubscriber(world, `${topic}/${at}`, 1, persistent(topic + at))))
+    const publisher = await world.mqtt()
+    const acknowledged = await world.flood((body, number) => publisher.publishAsync(`${topic}/${number % count}`, body, { qos: 1 }))
+    const received = receipts(world, acknowledged)
+    if (crashes) await world.crash()
+    return async () => {
+      await Promise.all(devices.map((device) => comeBack(device.on("message", (_, body) => received.add(body)))))
+      await received.all()
+    }
+  }
+
+export const stalledSharedSubscription: Cause = async (world) => {
+  const topic = world.newName()
+  const filter = `$share/workers/${topic}`
+  const members = await Promise.all(range(40).map((at) => stalledSubscriber(world, filter, 1, persistent(topic + at))))
+  const publisher = await world.mqtt()
+  const received = receipts(world, await world.flood((body) => publisher.publishAsync(topic, body, { qos: 1 })))
+  return async () => {
+    await Promise.all(members.map((member) => comeBack(member.on("message", (_, body) => received.add(body)))))
+    await received.all()
+  }
+}
+
+export const stalledBroadcast: Cause = async (world) => {
+  const topic = world.newName()
+  const webSocket = { protocol: "ws", port: world.nodes[0].wsPort, path: "/mqtt" } as const
+  const devices = await Promise.all(range(200).map((at) => stalledSubscriber(world, topic, 0, at % 4 === 0 ? webSocket : {})))
+  const publisher = await world.mqtt()
+  await world.flood((body) => publisher.publishAsync(topic, body, { qos: 1 }), 1 / 4)
+  return hangingUp(devices)
+}
+
+export const retainedMessages: Cause = async (world) => {
+  const [prefix, publisher] = [world.newName(), await world.mqtt()]
+  const acknowledged = await world.flood((body, number) =>
+    publisher.publishAsync(`${prefix}/${number}`, body, { qos: 1, retain: true })
+  )
+  await world.crash()
+  return async () => {
+    const [received, topics] = [receipts(world, acknowledged), new Set<string>()]
+    const reader = (await world.mqtt()).on("message", (topic, body) => {
+      topics.add(topic)
+      received.add(body)
+    })
+    await reader.subscribeAsync(`${prefix}/#`, { qos: 1 })
+    await received.all()
+    reader.stream.destroy()
+    const [cleaner, left] = [await world.mqtt(), [...topics]]
+    while (left.length > 0)
+      await Promise.all(left.splice(0, 500).map((topic) => cleaner.publishAsync(topic, "", { qos: 1, retain: true })))
+  }
+}
+
+export const delayedMessages: Cause = async (world) => {
+  const topic = world.newName()
+  const [reader, publisher] = [await world.mqtt(persistent(topic)), await world.mqtt()]
+  await reader.subscribeAsync(topic, { qos: 1 })
+  const [dueAt, early] = [world.endOfFloodSeconds(), [] as Array<Buffer>]
+  const delaySeconds = () => Math.max(1, dueAt - Math.floor(Date.now() / 1000))
+  reader.on("message", (_, body) => early.push(Buffer.from(body.subarray(0, 4))))
+  const acknowledged = await world.flood((body) => publisher.publishAsync(`$delayed/${delaySeconds()}/${topic}`, body, { qos: 1 }))
+  const received = receipts(world, acknowledged)
+  reader.removeAllListeners("message").on("message", (_, body) => received.add(body))
+  for (const body of early) received.add(body)
+  return received.all
+}
+
+export const subscriptions: Cause = async (world) => {
+  const prefix = world.newName()
+  const devices = await Promise.all(range(100).map((at) => world.mqtt({ ...persistent(prefix + at), resubscribe: false })))
+  const filling = "x".repeat(Math.min(world.messageBytes / 10, 4000))
+  const filtersOf = (number: number) => range(world.messageBytes / filling.length).map((at) => `${prefix}/${number}/${at}${filling}`)
+  const acknowledged = await world.flood((_, number) => devices[number % 100].subscribeAsync(filtersOf(number), { qos: 1 }))
+  await world.crash()
+  return async () => {
+    const last = acknowledged[acknowledged.length - 1]
+    const device = await world.mqtt(persistent(prefix + (last % 100)))
+    const arrival = once(device as never, "message")
+    await device.publishAsync(filtersOf(last)[9], "kept", { qos: 1 })
+    expect(String((await arrival)[1])).toBe("kept")
+    for (const at of range(100)) await (await world.mqtt({ clientId: prefix + at })).endAsync()
+  }
+}
+
+export const wills: Cause = (world) => {
+  const will = { topic: world.newName(), payload: Buffer.alloc(Math.min(world.messageBytes, 65_535)), qos: 1 } as const
+  const connect = generate({ cmd: "connect", clientId: "", keepalive: 0, will })
+  return silentConnections(world, world.nodes[0].port, () => connect)
+}
+
+export const unfinishedPublishes: Cause = (world) => {
+  const connect = generate({ cmd: "connect", clientId: "", keepalive: 0 })
+  const payload = Buffer.alloc(world.unfinishedBytes)
+  const publish = generate({ cmd: "publish", topic: "t", payload, qos: 0, dup: false, retain: false })
+  const beginning = Buffer.concat([connect, publish.subarray(0, -1)])
+  return silentConnections(world, world.nodes[0].port, () => beginning)
+}
