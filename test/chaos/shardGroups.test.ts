@@ -2,8 +2,9 @@
  * Real processes under the load of all protocols: groups move and are replicated, and nothing acknowledged is lost.
  */
 import { expect, it } from "vitest"
+import type { BrokerProcess } from "../support/BrokerProcess.js"
 import { isFull } from "../support/Full.js"
-import { buildRelease, hasRelease } from "../support/Releases.js"
+import { bundleRelease, hasRelease } from "../support/Releases.js"
 import { until } from "../support/Until.js"
 import { underLoad } from "./underLoad.js"
 
@@ -57,20 +58,25 @@ it("one node grows into three, and a fourth takes the replicas of a lost one", a
 })
 
 it.runIf(isFull && hasRelease("8e6e543"))(
-  "a cluster of 0.5.0 is upgraded node by node, and replicated",
+  "a cluster of 0.5.0 refuses a rolling upgrade, is upgraded after a full stop, and is replicated",
   { timeout: 900_000 },
   async () => {
-    const { cluster, command, load, settled, well, without } = await underLoad({ nodes: 3, bin: await buildRelease("8e6e543") })
-    for (const nodeId of cluster.nodeIds) {
-      const node = cluster.node(nodeId)
-      // A node of 0.5.0 gives a client whose node is away an empty session: clients wait for their own.
-      well.clear()
-      await node.stop()
-      node.bin = undefined
-      await node.start()
-      for (const one of cluster.nodeIds) well.add(one)
-      await load.progress()
-    }
+    const { cluster, command, load, settled, well, without } = await underLoad({ nodes: 3, bin: await bundleRelease("8e6e543") })
+    const nodes = cluster.nodeIds.map((nodeId) => cluster.node(nodeId))
+    await load.progress()
+    // A node of 0.5.0 gives a client whose node is away an empty session: clients wait for their own.
+    well.clear()
+    await Promise.all(nodes.map((node) => node.stop()))
+    const [first, ...others] = nodes as [BrokerProcess, ...Array<BrokerProcess>]
+    first.bin = undefined
+    const starting = Promise.all(nodes.map((node) => node.start()))
+    await until(() => /node \d runs 0\.5\.0 .* stop all nodes/.test(first.output), "the refusal", 60_000)
+    await starting
+    await Promise.all(nodes.map((node) => node.stop()))
+    for (const node of others) node.bin = undefined
+    await Promise.all(nodes.map((node) => node.start()))
+    for (const nodeId of cluster.nodeIds) well.add(nodeId)
+    await load.progress()
     await settled()
     await until(async () => JSON.stringify(await cluster.call(1, "GET", "alarms")).includes("one copy"), "the alarm", 60_000)
     await command("replicate")

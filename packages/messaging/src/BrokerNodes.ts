@@ -28,7 +28,7 @@ export interface BrokerNodes {
   lost(): ReadonlyArray<number>
   /** The node that looks after a name: the same one on all nodes that see the same others. */
   keeperOf(name: string): NodeTarget
-  /** It runs a release that knows only the channels of 0.5. */
+  /** @deprecated It runs a release before 0.6.0, which cannot run beside this one. */
   isLegacy?(nodeId: number): boolean
   /** It runs release 0.6.0 or older. */
   isBeforeScaleOut?(nodeId: number): boolean
@@ -70,7 +70,7 @@ export const keeperAmong = <Node extends { readonly nodeId: number }>(nodes: Rea
 /** A node or a shard group, as others call it. */
 export interface Peer extends NodeTarget {
   readonly isLost: boolean
-  /** It runs a release that knows only the channels of 0.5. */
+  /** @deprecated It runs a release before 0.6.0, which cannot run beside this one. */
   readonly isLegacy?: boolean
   /** The release of its node. */
   readonly version?: string | undefined

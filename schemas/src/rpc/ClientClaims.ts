@@ -7,7 +7,7 @@ import * as Schema from "effect/Schema"
 import { quicklyChecked } from "../CheckedJson.js"
 
 export const claimsChannel = "clients/2"
-/** To and from release 0.5: the same payloads and results, as `NodeQuestions`. */
+/** @deprecated The channel of release 0.5, which nodes no longer speak. */
 export const clientsChannel = "clients/1"
 
 const named = { tenant: Schema.String, clientId: Schema.String }

@@ -13,7 +13,7 @@ import { kind, orLaterKinds } from "../CheckedJson.js"
 import { ExternalIdentity } from "../metadata/ExternalIdentity.js"
 
 export const brokerStreamChannel = "broker/2"
-/** To and from release 0.5: the same messages, each as a plain frame. */
+/** The channel of release 0.5. A node accepts a link on it only to refuse the caller. */
 export const brokerChannel = "broker/1"
 
 const Int = Schema.Number

@@ -3,7 +3,7 @@
  *
  * Invariant: a link ends with the activation on this side, and as soon as the metadata show a later epoch of the other side.
  * A link from another node's endpoint ends when that node is fenced.
- * All links to another node share one connection. Two implicit groups use the plain channel between their nodes, as release 0.5 does.
+ * All links to another node share one connection. Two implicit groups use the plain channel between their nodes, as release 0.6.0 expects.
  */
 import { versionHas } from "@effectmq/schemas/Features"
 import { groupOf, isAlive, isImplicit, ownerNodeOf } from "@effectmq/metadata/core/Groups"

@@ -1,11 +1,10 @@
 /**
- * Carries the calls about client ids: to this group itself at once, to others by RPC, and to nodes of release 0.5 as they know them.
+ * Carries the calls about client ids: to this group itself at once, and to others by RPC.
  */
 import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
-import * as NodeQuestions from "@effectmq/network/NodeQuestions"
 import * as NodeRpcBrief from "@effectmq/network/NodeRpcBrief"
 import { type NodeTarget, NodeTransport } from "@effectmq/network/NodeTransport"
-import { ClaimRpcs, type ClaimWord, claimsChannel, clientsChannel } from "@effectmq/schemas/rpc/ClientClaims"
+import { ClaimRpcs, type ClaimWord, claimsChannel } from "@effectmq/schemas/rpc/ClientClaims"
 import * as Effect from "effect/Effect"
 
 export type ClaimHandler = (word: ClaimWord, from: number, answer: (result: NonNullable<unknown>) => void) => void
@@ -22,14 +21,10 @@ export const claimCalls = (nodes: BrokerNodes, handler: ClaimHandler) =>
     const handlers = { claim: served, settled: served, find: served, look: served, drop: served, compare: served }
     yield* NodeRpcBrief.serve(ClaimRpcs, claimsChannel, handlers, { callsMax })
     const peers = yield* NodeRpcBrief.peers(ClaimRpcs, claimsChannel, { callsMax, backOffMs, backOffMsMax: backOffMs })
-    const legacy = yield* NodeQuestions.make(nodes.transport, clientsChannel, (word, from, answer) =>
-      handler(word as ClaimWord, from, answer)
-    )
     const stop = nodes.onChange(() => peers.retain(nodes.alive().map(({ nodeId }) => nodeId)))
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     return (target: NodeTarget, word: ClaimWord, done: (answer: unknown) => void): void => {
       if (target.nodeId === nodes.transport.nodeId) handler(word, target.nodeId, done)
-      else if (nodes.isLegacy?.(target.nodeId) === true) legacy.ask(target, word, done)
       else peers.at(target)(word.is, word as never, (_, result) => done(result))
     }
   }).pipe(Effect.provideService(NodeTransport, nodes.transport))

@@ -1,19 +1,18 @@
 /**
- * Carries requests to the admin API from node to node: by RPC, and to nodes of release 0.5 as they know them.
+ * Carries requests to the admin API from node to node.
  */
 import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
-import * as NodeQuestions from "@effectmq/network/NodeQuestions"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { type NodeTarget, NodeTransport } from "@effectmq/network/NodeTransport"
 import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
-import { type AdminRequest, AdminRpcs, adminChannel, legacyAdminChannel } from "@effectmq/schemas/rpc/AdminRpcs"
+import { type AdminRequest, AdminRpcs, adminChannel } from "@effectmq/schemas/rpc/AdminRpcs"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Runtime from "effect/Runtime"
 import type { AdminCallerService } from "../../callers/AdminCaller.js"
 import { type Answered, asOneReply, fetchedAnswer, HeldAnswers } from "./longAnswers.js"
-import { GatheredBodies, gatheredBytesMax, sendInParts, takesNoParts, wholeBodyBytesMax } from "./longBodies.js"
+import { GatheredBodies, gatheredBytesMax, sendInParts, wholeBodyBytesMax } from "./longBodies.js"
 
 export type Asked = Omit<typeof AdminRequest.payloadSchema.Type, "caller"> & { readonly caller?: AdminCallerService }
 
@@ -67,13 +66,6 @@ export const nodeRequests = (nodes: BrokerNodes, importBytesMax: number, answer:
     })
     yield* Effect.provide(NodeRpc.serve(AdminRpcs, adminChannel), handlers)
     const peers = yield* NodeRpcPeers.peers(AdminRpcs, adminChannel, { callTimeoutMs: importMsMax, backOffMsMax: 0 })
-    const legacy = yield* NodeQuestions.make(nodes.transport, legacyAdminChannel, (asked, _, done) => {
-      run(Effect.map(answer(asked as Asked), (answered) => done(asOneReply(answered))))
-    })
-    const askLegacy = (target: NodeTarget, asked: Asked) =>
-      Effect.async<Answered | undefined>((resume) =>
-        legacy.ask(target, asked, (answered) => resume(Effect.succeed(answered as Answered | undefined)))
-      )
     const call = (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined, unknown> => {
       const peer = peers.at(target)
       const reply =
@@ -87,7 +79,6 @@ export const nodeRequests = (nodes: BrokerNodes, importBytesMax: number, answer:
     return (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined> => {
       const sent = toSent(asked)
       const isLong = sent.body.length > wholeBodyBytesMax || Buffer.byteLength(sent.body) > wholeBodyBytesMax
-      if (nodes.isLegacy?.(target.nodeId) === true) return isLong ? Effect.succeed(takesNoParts) : askLegacy(target, sent)
       const answered = isLong ? sendInParts(sent, (part) => call(target, part)) : call(target, sent)
       return Effect.orElseSucceed(answered, () => undefined)
     }

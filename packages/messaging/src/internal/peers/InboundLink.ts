@@ -58,7 +58,7 @@ export class InboundLink implements NodeLinkHandler {
     private readonly link: NodeLink,
     private readonly group: PeerGroup,
     private readonly peers: PeerGroups,
-    /** `NodeStream.hold`; a link of release 0.5 has none. */
+    /** `NodeStream.hold`, if the link is a stream. */
     private readonly hold?: () => () => void
   ) {}
 

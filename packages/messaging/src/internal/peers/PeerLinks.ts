@@ -17,6 +17,7 @@ import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { groupIdOf, groupPeersOf, type Peer } from "../../BrokerNodes.js"
 import { keepLinks, type WantedLink } from "../../cluster/keepLinks.js"
+import { refuseOldNodes } from "../../legacy/internal/refuseOldNodes.js"
 import type { Time } from "../../Time.js"
 import { ClusterRetained } from "../retained/ClusterRetained.js"
 import { retainedLayoutOf } from "../retained/RetainedLayout.js"
@@ -134,7 +135,7 @@ export const make = (
       })
     )
 
-    const accept = (link: NodeLink, hold?: () => () => void) => {
+    const accept = (link: NodeLink, hold: () => () => void) => {
       const group = peers.group(link.peerNodeId)
       if (group === undefined || group.isOffline) return refused(link)
       group.host?.close("the other group has a newer link")
@@ -146,8 +147,7 @@ export const make = (
       const otherId = groupIdOf(peer)
       const publish = (link: NodeLink) => new OutboundLink(link, peers.group(otherId) as PeerGroup, peers)
       const open = (link: NodeLink) => (peers.group(otherId) === undefined ? refused(link) : publish(link))
-      const messages =
-        peer.isLegacy === true ? { channel: brokerChannel, open } : { channel: brokerStreamChannel, open: streamed(open) }
+      const messages = { channel: brokerStreamChannel, open: streamed(open) }
       const owned = { channel: retainedChannel, open: streamed((link) => retained.called(otherId, link)) }
       const target = { nodeId: otherId, address: peer.address }
       return (retained.calls(otherId) ? [messages, owned] : [messages]).map((link) => ({ ...link, ...target }))
@@ -188,7 +188,10 @@ export const make = (
         brokerStreamChannel,
         streamed((stream) => accept(stream, () => stream.hold()))
       )
-      yield* transport.accept(brokerChannel, accept)
+      yield* transport.accept(
+        brokerChannel,
+        refuseOldNodes(metadata, (message) => void runFork(Effect.logError(message)))
+      )
       yield* transport.accept(
         retainedChannel,
         streamed((stream) => retained.accept(stream))

@@ -1,6 +1,6 @@
 /**
- * How nodes of release 0.5 ask each other: JSON in frames on a channel of their own, answered in any order. The broker uses it only with such
- * nodes, during a rolling upgrade. New code uses `NodeRpc`.
+ * How nodes of release 0.5 asked each other: JSON in frames on a channel of their own, answered in any order. It remains for programs
+ * that import it. The broker uses `NodeRpc`.
  *
  * Invariants
  * - Every question ends in one call of `done`: with an answer, or with undefined where the other node is not reached, has ended the link or
@@ -10,8 +10,8 @@
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
-import { DialedLink, type RunFork } from "./internal/DialedLink.js"
-import type { NodeLink, NodeLinkHandler, NodeTarget, NodeTransportService } from "./NodeTransport.js"
+import { DialedLink, type RunFork } from "../../internal/DialedLink.js"
+import type { NodeLink, NodeLinkHandler, NodeTarget, NodeTransportService } from "../../NodeTransport.js"
 
 /** A value of JSON; undefined is no answer. */
 export type Word = NonNullable<unknown>
