@@ -11,10 +11,9 @@ import type { Message } from "./Message.js"
 import type { SharedGroup } from "./shared/SharedGroup.js"
 import type { LogEntry } from "./Subscriber.js"
 
-/** Told once per publish, when the broker has taken the message over: with what the publisher may be acknowledged. */
-export interface Acknowledger {
-  /** The message is the will of a client: where this node was lost, another has published it. */
-  readonly isWill?: boolean
+/** What a space needs to know about a will. In a cluster, either the client's shard group or the group that keeps the will publishes it. */
+export interface PublishedWill {
+  readonly isWill: boolean
   /** Identifies the connection that set the will, as the timestamp of its `KeptWill` does. */
   readonly willConnection?: number | undefined
   /** How long the will has been due. In a cluster it replaces no retained message that another group has accepted since. */
@@ -23,6 +22,17 @@ export interface Acknowledger {
   readonly isOfOtherGroup?: boolean
   /** Asked for such a will if it was held back: whether the client's group has returned meanwhile, and publishes it itself. */
   isWithdrawn?(): boolean
+}
+
+/** The will that is being published, or undefined for any other message. */
+export const willOf = (acknowledger: Acknowledger | undefined): PublishedWill | undefined =>
+  acknowledger?.isWill === true ? (acknowledger as PublishedWill) : undefined
+
+/**
+ * Is notified once per publish, when the broker has taken the message over and the publisher may be acknowledged.
+ * The acknowledger of a will also implements `PublishedWill`. Read those members through `willOf`.
+ */
+export interface Acknowledger extends Partial<PublishedWill> {
   /**
    * @param token as given to `publish`
    * @param matched subscribers and streams that the message was for; 0 is MQTT's "no matching subscribers"
@@ -88,11 +98,11 @@ export class PendingPublish implements LogEntry {
 
   /** A will has no publisher who could be told of a refusal. */
   get isWill(): boolean {
-    return this.acknowledger?.isWill === true
+    return willOf(this.acknowledger) !== undefined
   }
 
   get waitedMs(): number {
-    return this.acknowledger?.waitedMs?.() ?? 0
+    return willOf(this.acknowledger)?.waitedMs?.() ?? 0
   }
 
   whenOriginDurable(write: () => void): void {

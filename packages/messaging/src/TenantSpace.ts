@@ -31,7 +31,7 @@ import type { MessageLog } from "./log/MessageLog.js"
 import type { Message } from "./Message.js"
 import type { Pipeline } from "./pipeline/Pipeline.js"
 import type { MessageEvent } from "./core/MessageEvent.js"
-import { PendingPublish, type Acknowledger } from "./Publish.js"
+import { PendingPublish, type Acknowledger, willOf } from "./Publish.js"
 import type { Retained } from "./retained/Retained.js"
 import type { SharedGroup, SharedStrategy } from "./shared/SharedGroup.js"
 import { SpaceCounters } from "./SpaceCounters.js"
@@ -143,7 +143,7 @@ export class TenantSpace implements StreamReaders {
    */
   publish(message: Message, acknowledger?: Acknowledger, token = 0): number {
     const { peers } = this
-    if (peers?.isHolding(message, acknowledger?.isWill === true) === true) return peers.hold(message, acknowledger, token)
+    if (peers?.isHolding(message, willOf(acknowledger) !== undefined) === true) return peers.hold(message, acknowledger, token)
     if (message.retain && message.qos > 0 && this.writes.lacksRoomToRetain(message)) {
       acknowledger?.acknowledged(token, reserveReached, 0, -1, -1)
       return 0

@@ -6,7 +6,7 @@
 import { Message } from "@effectmq/messaging/Message"
 import { decideWill, passWill } from "@effectmq/messaging/pipeline/passWill"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
-import type { Acknowledger } from "@effectmq/messaging/Publish"
+import type { Acknowledger, PublishedWill } from "@effectmq/messaging/Publish"
 import type { KeptWill } from "@effectmq/messaging/SpacePeers"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Will } from "./codec/Packets.js"
@@ -22,7 +22,7 @@ export const willMessage = (clientId: string, will: Will, nowMs: number, origin:
   return new Message(topic, payload, 0, payload.length, qos, retain, properties, nowMs, expiresAtMs, clientId, origin)
 }
 
-export class WillPublication implements Acknowledger {
+export class WillPublication implements Acknowledger, PublishedWill {
   readonly isWill = true
   private deliver: (() => void) | undefined
   private isOver = false

@@ -9,7 +9,7 @@ import { Steps } from "@effectmq/schemas/Ticks"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { LargeMap } from "@effectmq/schemas/LargeMap"
 import type { Message } from "../../Message.js"
-import { type Acknowledger, outOfOrder } from "../../Publish.js"
+import { type Acknowledger, outOfOrder, willOf } from "../../Publish.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 import type { Time } from "../../Time.js"
 import { defaultForwardingLimits, type ForwardingLimits } from "../BufferLimits.js"
@@ -78,8 +78,9 @@ export class PublishGate implements OwnershipWaiter {
 
   /** Returns false if the message is refused. */
   hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): boolean {
-    const fault = acknowledger === undefined || acknowledger.isWill === true ? undefined : this.parts.fault?.()
-    const isOwnWill = acknowledger?.isWill === true && acknowledger.isOfOtherGroup !== true
+    const will = willOf(acknowledger)
+    const fault = acknowledger === undefined || will !== undefined ? undefined : this.parts.fault?.()
+    const isOwnWill = will !== undefined && will.isOfOtherGroup !== true
     const { heldBytesMax, heldWillBytesMax } = this.parts.limits?.() ?? defaultForwardingLimits
     // A refused will of QoS 1 or 2 would stay in memory too, and its retry could come after the keeper's report is forgotten.
     const bytesMax = !isOwnWill
@@ -138,12 +139,11 @@ export class PublishGate implements OwnershipWaiter {
 
   private pass({ space, message, acknowledger, token }: Held): void {
     this.heldBytes -= message.sizeBytes
+    const will = willOf(acknowledger)
     const isHandled =
-      acknowledger?.isWill === true &&
-      acknowledger.isOfOtherGroup !== true &&
-      this.skipWill(space.tenant, message.publisher, acknowledger.willConnection)
-    if (isHandled) acknowledger.acknowledged(token, undefined, 0, -1, -1)
-    else if (acknowledger?.isWithdrawn?.() === true) acknowledger.acknowledged(token, withdrawn, 0, -1, -1)
+      will !== undefined && will.isOfOtherGroup !== true && this.skipWill(space.tenant, message.publisher, will.willConnection)
+    if (isHandled) acknowledger?.acknowledged(token, undefined, 0, -1, -1)
+    else if (will?.isWithdrawn?.() === true) acknowledger?.acknowledged(token, withdrawn, 0, -1, -1)
     else if (acknowledger?.wouldOvertake?.(token) === true) this.askForRetry(acknowledger, token)
     else space.publish(message, acknowledger, token)
   }
