@@ -10,7 +10,7 @@ import { dirname, join, relative, sep } from "node:path"
 import { commonOptions, importedOnDemandOnlyModules } from "./bundle.mjs"
 import { root } from "./dependencies.mjs"
 import { checkedEntries, checkOf, entryPointOf } from "./effectCheck.mjs"
-import { libraries } from "./manifests.mjs"
+import { libraries, publicLibraries } from "./manifests.mjs"
 import { fileOf, movedPaths } from "./releasedPaths.mjs"
 
 const require = createRequire(import.meta.url)
@@ -29,12 +29,12 @@ const withSlashes = (path) => path.replaceAll(sep, "/")
 const pathFrom = (file, target) => withSlashes(relative(dirname(file), target)).replace(/^(?!\.\.)/, "./")
 
 /** Folders by the name after `@effectmq/`. */
-const foldersByName = () =>
-  new Map(libraries().map((folder) => [require(join(root, folder, "package.json")).name.slice("@effectmq/".length), folder]))
+const foldersByName = (folders) =>
+  new Map(folders.map((folder) => [require(join(root, folder, "package.json")).name.slice("@effectmq/".length), folder]))
 
 /** Names such as `server/Presets`, with the compiled file without its ending. It reads `src`, because `dist` keeps deleted files. */
 const sourceModules = () =>
-  [...foldersByName()].flatMap(([name, folder]) =>
+  [...foldersByName(publicLibraries())].flatMap(([name, folder]) =>
     readdirSync(join(root, folder, "src"), { recursive: true })
       .map(withSlashes)
       .filter((file) => file.endsWith(".ts") && !file.endsWith(".d.ts") && !file.split("/").includes("internal"))
@@ -127,7 +127,7 @@ const copiedTypes = /^(@effect\/(?:rpc|sql|experimental))\/(.+)$/
 
 /** Writes `dist/types`: the declarations of the public modules and of all that they refer to, with relative imports. Returns the files that it copied. */
 export const copyDeclarations = (dist) => {
-  const folders = foldersByName()
+  const folders = foldersByName(libraries())
   const targetOf = (name) => join(dist, "types", `${name}.d.ts`)
   const { aliases, entries } = publicModules()
   const sourcesByTarget = new Map(entries.map(({ compiled, name }) => [targetOf(name), `${compiled}.d.ts`]))

@@ -57,10 +57,13 @@ const prepackOf = (folder) => {
   return ["tsc -b", ...scripts.map((script) => `node ${posix.relative(folder, ".ci")}/${script}`)].join(" && ")
 }
 
+/** Those that users may import too. A private library is only for our other packages. */
+export const publicLibraries = () => libraries().filter((folder) => read(folder).private !== true)
+
 /** What stands in a library's package.json, and what should. */
 export const manifestOf = (folder) => {
   const found = read(folder)
-  const { private: _private, files: _files, scripts: _scripts, dependencies = {}, peerDependencies = {}, ...rest } = found
+  const { files: _files, scripts: _scripts, dependencies = {}, peerDependencies = {}, ...rest } = found
   const { exports: _exports, devDependencies, ...head } = rest
   const { effect, ...others } = dependencies
   const peers = { ...peerDependencies, ...(effect === undefined ? {} : { effect: `^${effect}` }) }

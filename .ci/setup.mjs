@@ -19,7 +19,7 @@ import {
   say,
   start
 } from "./dependencies.mjs"
-import { libraries } from "./manifests.mjs"
+import { publicLibraries } from "./manifests.mjs"
 import { writeWindowsCommand } from "./windowsCommand.mjs"
 
 const major = Number(process.versions.node.split(".")[0])
@@ -33,7 +33,7 @@ if (major < 20) {
  * so that tests can run the manual's code in a folder that borrows the clone's `node_modules`.
  */
 const linkLibraries = () => {
-  for (const folder of libraries()) {
+  for (const folder of publicLibraries()) {
     const { name } = JSON.parse(readFileSync(join(root, folder, "package.json"), "utf8"))
     const link = join(root, "services", "cli", "dist", name.slice("@effectmq/".length))
     if (!existsSync(link)) linkFolder(join(root, folder, "dist"), link)

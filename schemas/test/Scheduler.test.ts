@@ -1,8 +1,8 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { beforeEach, expect, it, vi } from "vitest"
-import { type JobStep, nodeHost, processScheduler, Scheduler } from "../src/internal/Scheduler.js"
-import * as Ticks from "../src/Ticks.js"
+import { type JobStep, nodeHost, processScheduler, Scheduler } from "@effectmq/runtime/scheduler/Scheduler"
+import * as Ticks from "../src/legacy/internal/Ticks.js"
 
 let nowMs = 0
 let reported: Array<JobStep> = []

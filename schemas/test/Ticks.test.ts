@@ -2,8 +2,8 @@ import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
-import { nodeHost } from "../src/internal/Scheduler.js"
-import { sortInSteps } from "../src/sortInSteps.js"
+import { nodeHost } from "@effectmq/runtime/scheduler/Scheduler"
+import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
 import {
   finishAtOnce,
   finishInSteps,
@@ -18,7 +18,7 @@ import {
   slicesOf,
   Ticker,
   untilShortTurn
-} from "../src/Ticks.js"
+} from "../src/legacy/internal/Ticks.js"
 
 beforeEach(() => {
   const current = vi.spyOn(processScheduler, "current").mockReturnValue(new Scheduler(nodeHost))

@@ -1,7 +1,7 @@
 /**
  * Spans and the packet trace, on a cluster of two processes.
  */
-import { tableOf, text } from "@effectmq/amqp/amqp091/codec/FieldTable"
+import { tableOf, text } from "@effectmq/amqp/codec/FieldTable"
 import type { TraceLine } from "@effectmq/schemas/admin/Trace"
 import { CompressionTypes, Kafka, logLevel } from "kafkajs"
 import { afterAll, afterEach, beforeAll, describe, expect, it } from "vitest"

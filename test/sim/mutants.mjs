@@ -451,7 +451,7 @@ export const mutants = {
   },
   "a node believes its own clock": {
     suite: "server",
-    path: "schemas/src/time/Agreement.ts",
+    path: "packages/runtime/src/clock/Agreement.ts",
     find: "Math.abs(leftMs - rightMs) <= toleranceMs",
     replace: "Number.isFinite(leftMs - rightMs)",
     seed: 20

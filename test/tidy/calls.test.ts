@@ -48,10 +48,7 @@ describe("calls", () => {
   it("no clock, randomness or timer in core/ and codec/", () => {
     const pattern =
       /\bDate\.now\b|\bnew Date\(\s*\)|\bperformance\.now\b|\bMath\.random\b|(?<![.\w$])(setTimeout|setInterval|setImmediate|queueMicrotask)\s*\(|\bhrtime\b/g
-    // The shared timers and the node's clock are in schemas because every package may import it.
-    const among = product.filter(
-      (source) => isPure(source) && !/^schemas\/src\/(Ticks|internal\/(Scheduler|Steps)|time\/NodeClock)\.ts$/.test(source.path)
-    )
+    const among = product.filter(isPure)
     expect(callsOf(among, pattern, "time is a tick and randomness an argument")).toEqual([])
   })
 
@@ -71,7 +68,7 @@ describe("calls", () => {
   it("no endless repetition by a schedule in packages, since its garbage loads an idle node", () => {
     const among = product.filter((source) => source.path.startsWith("packages/"))
     const pattern = /\bEffect\.(repeat|schedule)\(([^{\n]*, )?Schedule\.(spaced|fixed)\(/g
-    expect(callsOf(among, pattern, "use repeatEvery of @effectmq/schemas/Ticks")).toEqual([])
+    expect(callsOf(among, pattern, "use repeatEvery of @effectmq/runtime/clock/Ticks")).toEqual([])
   })
 
   it("no bare setImmediate as a pause", () => {
@@ -79,7 +76,7 @@ describe("calls", () => {
     const allowed = /^packages\/testing\/|\/(ConnectionBudget|Following|makeTestBroker|ReadAhead|ServedStore|SimulatedDisk)\.ts$/
     const among = product.filter(({ path }) => !allowed.test(path))
     const pattern = /\bsetImmediate\((\(\) => )?(resolve|resume)\b|\bawait setImmediate\(/g
-    expect(callsOf(among, pattern, "use nextTurnOf or untilNextTurnOf of @effectmq/schemas/Ticks")).toEqual([])
+    expect(callsOf(among, pattern, "use nextTurnOf or untilNextTurnOf of @effectmq/runtime/scheduler/turns")).toEqual([])
   })
 
   it("no private time limit for a turn", () => {
@@ -87,27 +84,21 @@ describe("calls", () => {
     const allowed = /\/(Scheduler|InputLine|ReadTurns|WorkTurns|RaftDriver|EncryptedEngine)\.ts$/
     const among = product.filter(({ code, path }) => !allowed.test(path) && /\bperformance\.now\b|\buptimeMs\b/.test(code))
     const pattern = /\b((turn|slice)(Ends?)?Ms(Max)?|(step|tick)MsMax|\w+MsPer(Turn|Step|Slice|Tick)\w*) =/g
-    expect(callsOf(among, pattern, "use Steps or makePause of @effectmq/schemas/Ticks")).toEqual([])
+    expect(callsOf(among, pattern, "use Steps or makePause of @effectmq/runtime/scheduler/Steps")).toEqual([])
   })
 
   it("every long job has a name", () => {
-    const drivers =
-      "(visit|forEach|finish)InSteps|inSteps|inTurnWithRoom|make(Pause|RatePause|OnePerTurn|Slices)|new (Shared)?Steps"
-    // With a second argument, runInSteps takes the name from its `Steps`, or is paced by a count.
-    const run = "runInSteps(?!.*(isDue|makeSteps))"
-    const pattern = new RegExp(
-      String.raw`(?<![.*\w])((${drivers}|${run})\((?!\s*("|name\b))|until(Next|Short)Turn\b|nextTurn\b(?!\(|[\w\s,]*\} from ))`,
-      "g"
-    )
-    const among = product.filter(({ imports }) => imports.some(({ specifier }) => /\/(Ticks|makeSlices(\.js)?)$/.test(specifier)))
-    expect(callsOf(among, pattern, 'pass a name such as "kafka.group-lag" first, or use the function that ends in Of')).toEqual(
-      []
-    )
+    // The types of the drivers require it. Only these two, and the released module of schemas, let it be left out.
+    const pattern = /(?<![.*\w])(makeSlices|new Steps)\((?!\s*("|name\b))/g
+    expect([
+      ...callsOf(product, pattern, 'pass a name such as "kafka.group-lag" to Steps or makeSlicesOf'),
+      ...importsOf(/\/legacy\/internal\/Ticks/, /^packages\/admin\/src\/http\/NamePages\.ts$/, "use @effectmq/runtime/scheduler")
+    ]).toEqual([])
   })
 
   it("no timeouts of Effect, which delay an interruption", () => {
-    const among = product.filter((source) => source.path !== "schemas/src/limits/Timeouts.ts")
-    expect(callsOf(among, /\bEffect\.timeout\w*/g, "use the same function of @effectmq/schemas/limits/Timeouts")).toEqual([])
+    const among = product.filter((source) => source.path !== "packages/runtime/src/clock/Timeouts.ts")
+    expect(callsOf(among, /\bEffect\.timeout\w*/g, "use the same function of @effectmq/runtime/clock/Timeouts")).toEqual([])
   })
 
   it("no direct read of an HTTP request's body, which may never end", () => {
@@ -142,7 +133,7 @@ describe("calls", () => {
       "packages/admin/src/access/LoginsResource.ts": "Authenticator Authorizer Bans",
       "packages/admin/src/routing/RoutingResource.ts": "Authorizer Bans",
       "packages/admin/src/callers/internal/principalCallers.ts": "Authenticator Bans",
-      "packages/amqp/src/topics/StreamTopics.ts": "Metadata Controller",
+      "packages/amqp/src/queue/internal/StreamTopics.ts": "Metadata Controller",
       "packages/amqp/src/cluster/internal/NodeHosts.ts": "Metadata Controller",
       "packages/amqp/src/cluster/internal/GroupHosts.ts": "Controller",
       "packages/kafka/src/Login.ts": "Messaging",
@@ -160,7 +151,7 @@ describe("calls", () => {
       "packages/kafka/src/apis/DescribeQuorum.ts": "ClusterControl",
       // There are no keys without encryption, and nobody to offer exchanges to without a publisher.
       "packages/admin/src/backup/internal/prepareEngines.ts": "Keyring",
-      "packages/amqp/src/messages/internal/BrokerExchanges.ts": "BrokerPublisher",
+      "packages/amqp/src/publishing/internal/BrokerExchanges.ts": "BrokerPublisher",
       // Shared code that also runs without a broker around it.
       "packages/admin/src/forwarding/OtherNodes.ts": "Metadata NodeState MetricsExporter Meters",
       "packages/amqp/src/admin/AmqpDeclarations.ts": "ShardEngines",

@@ -15,7 +15,15 @@ const exceptionsByPackage: Readonly<Record<string, ReadonlyArray<readonly [strin
     ["Broker", "groups/GroupSlots"],
     // A source answers the questions of a mirror as configs.
     ["apis/DescribeConfigs", "mirror/"]
-  ]
+  ],
+  messaging: [
+    // `publisher/` has a port and the rights to topics, besides the adapter that needs all the rest.
+    ["pipeline/RecordDraft", "publisher/BrokerPublisher"],
+    ["delayed/HeldRecords", "publisher/TopicRights"],
+    // This runs before a restored node starts, and needs the name of a topic.
+    ["log/forgetLogNames", "Messaging"]
+  ],
+  amqp: []
 }
 
 /** The number of the row for each folder and top-level module that the first column names. */

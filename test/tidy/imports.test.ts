@@ -9,8 +9,9 @@ import { isProduct, packageOf, read, rootDevDependencies, sources, workspaceOf, 
 
 const waist = ["cluster", "bytes", "schemas", "eventsource", "topics", "messaging", "storage", "network", "security", "metrics"]
 
-/** Short names of the workspaces that each may import in what it ships. */
+/** Short names of the workspaces that each may import in what it ships. All may import `runtime`. */
 const mayImport: Record<string, ReadonlyArray<string>> = {
+  runtime: [],
   bytes: [],
   schemas: ["bytes"],
   queues: ["bytes", "schemas", "eventsource", "storage", "network"],
@@ -78,7 +79,7 @@ const circlesOf = (targets: ReadonlyMap<string, ReadonlySet<string>>): ReadonlyA
 describe("imports", () => {
   it("follow the matrix", () => {
     const wrong = imported
-      .filter(({ from, to }) => from !== to && !(mayImport[from.name] ?? []).includes(to.name))
+      .filter(({ from, to }) => from !== to && to.name !== "runtime" && !(mayImport[from.name] ?? []).includes(to.name))
       .map(({ from, to, at }) => `${at}: ${from.name} may not import ${to.name}`)
     expect(wrong).toEqual([])
   })

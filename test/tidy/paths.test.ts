@@ -2,7 +2,9 @@
  * Import paths: every released one stays, and no module is published by accident. The table is .ci/releasedPaths.txt.
  */
 import { describe, expect, it } from "vitest"
+import { publicLibraries } from "../../.ci/manifests.mjs"
 import { fileOf, movedPaths, releasedPaths } from "../../.ci/releasedPaths.mjs"
+import { pages } from "../../.ci/supportedModules.mjs"
 import { paths, sources } from "./Tree.js"
 
 const files = new Set(paths)
@@ -18,6 +20,16 @@ describe("import paths", () => {
         .filter(({ target }) => !hasSource(target) && !moved.has(target))
         .map(({ target }) => `${path} leads to ${target}, which does not exist`)
     })
+    expect(wrong).toEqual([])
+  })
+
+  it("are new only if they are supported", () => {
+    const promised = [...releasedPaths().keys(), ...pages.flatMap(({ modules }) => modules.map(([path]) => path))]
+    const promisedFiles = new Set(promised.map((path) => fileOf(path, "src", ".ts")))
+    const wrong = publicLibraries()
+      .flatMap((folder) => paths.filter((path) => path.startsWith(`${folder}/src/`)))
+      .filter((path) => !path.includes("/internal/") && !promisedFiles.has(path))
+      .map((path) => `${path} would be public for good; move it into internal/ and run node .ci/manifests.mjs, or support it`)
     expect(wrong).toEqual([])
   })
 

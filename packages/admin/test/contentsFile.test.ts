@@ -1,4 +1,4 @@
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import { expect, it } from "vitest"
 import { encodeContents, problemsInContents } from "../src/backup/internal/contentsFile.js"
 

@@ -8,13 +8,13 @@ import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { listenForClients } from "@effectmq/cluster/listenForClients"
 import { tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import { ConnectionChanges } from "./server/internal/ConnectionChanges.js"
-import { DroppedMessages } from "./messages/internal/DroppedMessages.js"
+import { DroppedMessages } from "./publishing/internal/DroppedMessages.js"
 import { stopClients } from "./server/internal/stopClients.js"
 import { scopedTime } from "@effectmq/messaging/groupTime"
 import { NodeHosts } from "./cluster/internal/NodeHosts.js"
 import { randomBytes } from "node:crypto"
 import type { Messaging } from "@effectmq/messaging/Messaging"
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"
@@ -53,14 +53,14 @@ import { Queues } from "./Queues.js"
 import type { VirtualHosts } from "./hosts/VirtualHosts.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { PacketTraces } from "@effectmq/network/PacketTraces"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { Amqp10Connection } from "./amqp10/internal/Amqp10Connection.js"
 import { type RelayedPeer, relayedProtocol } from "./amqp10/internal/Opening.js"
 import type { Amqp10Context } from "./amqp10/internal/Peer.js"
 import { topologyEvents } from "./hosts/internal/events/topologyEvents.js"
 import type { ServedConnection } from "./server/internal/ServedConnection.js"
-import { replyTakerOf } from "./amqp091/replies.js"
+import { replyTakerOf } from "./publishing/internal/replies.js"
 
 /** Where its address cannot be had the server does not start, or starts without it, with a warning in the log or without a word. */
 export type AmqpListener = ListenOptions & { readonly ifUnavailable?: IfUnavailable }
@@ -141,7 +141,7 @@ const make = (given: AmqpServerOptions) =>
     const eventSource =
       hasEvents === true
         ? yield* Effect.flatMap(
-            Effect.promise(() => import("./hosts/internal/events/startEvents.js")),
+            Effect.promise(() => import("./server/internal/startEvents.js")),
             ({ startEvents }) => startEvents({ nodeId, nodeName, blockedBy, waitingMax, tenant: defaultTenant })
           )
         : undefined

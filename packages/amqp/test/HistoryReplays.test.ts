@@ -2,11 +2,11 @@
 import { workUnitsPerTurn } from "@effectmq/network/ConnectionBudget"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { emptyTable } from "../src/amqp091/codec/FieldTable.js"
+import { emptyTable } from "../src/codec/FieldTable.js"
 import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
 import { EventPublisher } from "../src/hosts/internal/events/EventPublisher.js"
 import { eventExchange } from "../src/hosts/internal/events/EventSink.js"
-import { work } from "../src/exchanges/internal/Work.js"
+import { work } from "@effectmq/queues/Work"
 import { idOf, messageOf } from "./QueueWorld.js"
 
 const bindingOf = (source: string, destination: string) =>

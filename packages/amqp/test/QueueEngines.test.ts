@@ -11,7 +11,7 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import { afterEach, beforeEach, expect, it } from "vitest"
-import { emptyTable, type FieldTable } from "../src/amqp091/codec/FieldTable.js"
+import { emptyTable, type FieldTable } from "../src/codec/FieldTable.js"
 import type { Policy } from "../src/hosts/Definitions.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
 

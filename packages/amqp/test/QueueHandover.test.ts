@@ -1,9 +1,9 @@
 import type { Publisher, Queue } from "@effectmq/queues/Queue"
 import { WritePressure } from "@effectmq/queues/WritePressure"
-import { processScheduler, Scheduler } from "@effectmq/schemas/Ticks"
+import { processScheduler, Scheduler } from "@effectmq/runtime/scheduler/Scheduler"
 import { expect, it, vi } from "vitest"
 import type { AmqpMessage } from "../src/messages/AmqpMessage.js"
-import { QueueHandover } from "../src/messages/internal/QueueHandover.js"
+import { QueueHandover } from "../src/topics/internal/QueueHandover.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
 
 const queueOf = (name: string) => {

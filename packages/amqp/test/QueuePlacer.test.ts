@@ -3,7 +3,7 @@
  */
 import type { Queue } from "@effectmq/queues/Queue"
 import { expect, it, vi } from "vitest"
-import { emptyTable } from "../src/amqp091/codec/FieldTable.js"
+import { emptyTable } from "../src/codec/FieldTable.js"
 import type { QueueDefinition } from "../src/hosts/Definitions.js"
 import { Topology } from "../src/exchanges/Topology.js"
 import { QueuePlacer } from "../src/cluster/internal/QueuePlacer.js"

@@ -3,8 +3,8 @@
  */
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { type AmqpMessage, framedMessage } from "../src/messages/AmqpMessage.js"
-import { writeProperties } from "../src/amqp091/codec/ContentHeader.js"
-import type { FieldTable } from "../src/amqp091/codec/FieldTable.js"
+import { writeProperties } from "../src/codec/ContentHeader.js"
+import type { FieldTable } from "../src/codec/FieldTable.js"
 import { MemoryBudget } from "@effectmq/queues/MemoryBudget"
 import { MessageQueue } from "../src/queue/MessageQueue.js"
 import type {

@@ -2,7 +2,7 @@
  * How long the new owner of a shard group goes on asking a node for its consumers.
  */
 import { NodeUnreachable } from "@effectmq/network/NodeTransport"
-import { systemTime } from "@effectmq/queues/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { askPatiently } from "../src/cluster/internal/askNode.js"

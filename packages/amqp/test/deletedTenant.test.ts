@@ -1,7 +1,7 @@
 /**
  * The deletion of a tenant whose AMQP objects all go with one event.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import { apply } from "@effectmq/metadata/core/apply"
 import { deltaOf } from "@effectmq/metadata/core/Delta"
 import { emptyImage } from "@effectmq/metadata/core/Image"
@@ -9,10 +9,10 @@ import { touchedKeys } from "@effectmq/metadata/core/touchedKeys"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { emptyTable } from "../src/amqp091/codec/FieldTable.js"
+import { emptyTable } from "../src/codec/FieldTable.js"
 import type { Definition } from "../src/hosts/Definitions.js"
 import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
-import { publishMetadataEvents } from "../src/hosts/internal/events/metadataEvents.js"
+import { publishMetadataEvents } from "../src/server/internal/metadataEvents.js"
 import { largeChangeOf } from "../src/hosts/internal/largeChange.js"
 import { fromStored, toStored } from "../src/MetadataDefinitions.js"
 

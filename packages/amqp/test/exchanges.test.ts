@@ -2,7 +2,7 @@
 import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { bool, emptyTable, type Field, type FieldTable, tableOf, text } from "../src/amqp091/codec/FieldTable.js"
+import { bool, emptyTable, type Field, type FieldTable, tableOf, text } from "../src/codec/FieldTable.js"
 import type { Binding } from "../src/exchanges/Binding.js"
 import type { Policy } from "../src/hosts/Definitions.js"
 import { HashMatcher } from "../src/exchanges/HashMatcher.js"

@@ -1,7 +1,7 @@
-import { emptyCaches } from "@effectmq/schemas/limits/ProcessCaches"
+import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { expect, it } from "vitest"
 import type { AmqpMessage } from "../src/messages/AmqpMessage.js"
-import { emptyTable } from "../src/amqp091/codec/FieldTable.js"
+import { emptyTable } from "../src/codec/FieldTable.js"
 import { Router, type RouterPorts } from "../src/exchanges/Router.js"
 import { type HostedQueue, Topology } from "../src/exchanges/Topology.js"
 

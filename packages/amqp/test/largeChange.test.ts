@@ -1,20 +1,20 @@
 /**
  * A node that catches up with very many changes of definitions at once.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import { RouteTable } from "@effectmq/messaging/core/RouteTable"
 import { Message } from "@effectmq/messaging/Message"
 import { Controller } from "@effectmq/metadata/Controller"
 import { type Delta, snapshotDeltaInSteps } from "@effectmq/metadata/core/Delta"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { emptyTable } from "../src/amqp091/codec/FieldTable.js"
+import { emptyTable } from "../src/codec/FieldTable.js"
 import { Definitions } from "../src/Definitions.js"
 import type { Definition, DefinitionChange } from "../src/hosts/Definitions.js"
 import type { VirtualHost } from "../src/hosts/VirtualHost.js"

@@ -2,7 +2,7 @@
  * A mirror outlives its link and its home, and no change is confirmed that a routing mirror lacks.
  */
 import { expect, it, vi } from "vitest"
-import { emptyTable } from "../src/amqp091/codec/FieldTable.js"
+import { emptyTable } from "../src/codec/FieldTable.js"
 import type { HostedQueue } from "../src/exchanges/Topology.js"
 import type { VirtualHost } from "../src/hosts/VirtualHost.js"
 import type { MirrorHost } from "../src/cluster/internal/MirrorHost.js"

@@ -1,9 +1,9 @@
 /**
  * A home removes very many bindings and queues in steps, and its mirrors follow it.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import { expect, it, vi } from "vitest"
-import { emptyTable, text, tableOf } from "../src/amqp091/codec/FieldTable.js"
+import { emptyTable, text, tableOf } from "../src/codec/FieldTable.js"
 import type { Routed } from "../src/exchanges/Matcher.js"
 import { findRoute } from "../src/exchanges/Route.js"
 import { Topology } from "../src/exchanges/Topology.js"

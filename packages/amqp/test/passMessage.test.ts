@@ -4,10 +4,10 @@ import type { SpansService } from "@effectmq/metrics/Spans"
 import { noProgress } from "@effectmq/queues/Progress"
 import { expect, it } from "vitest"
 import { framedMessage } from "../src/messages/AmqpMessage.js"
-import { writeProperties } from "../src/amqp091/codec/ContentHeader.js"
-import { type Field, text } from "../src/amqp091/codec/FieldTable.js"
-import { passDeadLetter, passMessage } from "../src/messages/internal/passMessage.js"
-import { work } from "../src/exchanges/internal/Work.js"
+import { writeProperties } from "../src/codec/ContentHeader.js"
+import { type Field, text } from "../src/codec/FieldTable.js"
+import { passDeadLetter, passMessage } from "../src/publishing/internal/passMessage.js"
+import { work } from "@effectmq/queues/Work"
 
 const keys = Array.from({ length: 100 }, (_, at) => text(`key${at}`))
 

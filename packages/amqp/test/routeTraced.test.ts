@@ -2,7 +2,7 @@
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import { Gathering } from "@effectmq/queues/Gathering"
 import { expect, it, vi } from "vitest"
-import { routeTraced } from "../src/messages/internal/passMessage.js"
+import { routeTraced } from "../src/publishing/internal/passMessage.js"
 
 it("passes on that one of two queues has refused the message by a rule", () => {
   const trace = { routing: () => {}, routed: () => {}, end: () => {} } as unknown as PublishTrace

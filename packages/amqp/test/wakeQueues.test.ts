@@ -4,7 +4,7 @@
 import type { Queue } from "@effectmq/queues/Queue"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { emptyTable } from "../src/amqp091/codec/FieldTable.js"
+import { emptyTable } from "../src/codec/FieldTable.js"
 import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
 import { wakeInSteps } from "../src/hosts/internal/wakeQueues.js"
 import { QueueWorld } from "./QueueWorld.js"

@@ -29,7 +29,7 @@ import {
   NodeUnreachable
 } from "@effectmq/network/NodeTransport"
 import { type GenerationReport, generationsChannel } from "@effectmq/schemas/rpc/Generations"
-import { Ticker } from "@effectmq/schemas/Ticks"
+import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import { Disk, type DiskCall } from "@effectmq/storage/disk/Disk"
 import { DiskWatchdog, watchdogTickMs } from "@effectmq/storage/disk/internal/DiskWatchdog"
 import * as Deferred from "effect/Deferred"

@@ -9,7 +9,7 @@
  * - A failed append that is not plainly without effect (`full`, `locked`) fences the coordinator: it takes no more commands.
  * - What waits is bounded; beyond that a command is refused at once.
  */
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"

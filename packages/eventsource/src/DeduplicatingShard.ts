@@ -9,7 +9,7 @@ import { batchEndOffset, batchLayout, readBatchHeader } from "@effectmq/schemas/
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
-import { compressBatch } from "@effectmq/storage/topics/TopicCompression"
+import { compressBatch } from "@effectmq/storage/topics/internal/TopicCompression"
 import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"

@@ -9,7 +9,7 @@ import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
-import { compressBatch } from "@effectmq/storage/topics/TopicCompression"
+import { compressBatch } from "@effectmq/storage/topics/internal/TopicCompression"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, vi } from "vitest"
 import { DeduplicatingShard } from "../src/DeduplicatingShard.js"

@@ -6,7 +6,7 @@
  * - An operation succeeds when a majority of every set in `voters` has synced it, and it is applied here.
  * - An operation that fails after it has entered the log has an unknown outcome. Nothing is taken after it in this epoch, so no offset is given twice.
  */
-import { Ticker } from "@effectmq/schemas/Ticks"
+import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import { inFlightBytesFor } from "@effectmq/storage/disk/DiskReserve"

@@ -16,7 +16,7 @@ import {
   type RemoteOwnerMessage,
   type RemoteShardState
 } from "@effectmq/schemas/journal/RemoteShards"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { inFlightBytesFor } from "@effectmq/storage/disk/DiskReserve"
 import { compacts, type ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"

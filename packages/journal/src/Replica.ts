@@ -8,12 +8,12 @@
  * - A damaged journal may have the only copy of some entries. It is kept until the group has opened without it, or the operator gives it up.
  * - A write that fails is tried again: an entry is never skipped.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Checkpoint } from "@effectmq/schemas/journal/JournalState"
 import { entryIndex } from "@effectmq/schemas/journal/JournalEntry"
 import type { LogEnd, Position, ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { refusalToDiscard } from "@effectmq/storage/recovery/DamagedFiles"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardIncarnation } from "@effectmq/storage/tier/SharedTier"

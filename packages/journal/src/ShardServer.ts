@@ -4,7 +4,8 @@
  * Invariant: the owner gives the offsets, and an append is stored only at the offset that it was given. So after one has failed, all that were sent
  * behind it fail too.
  */
-import { Steps, Ticker } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
+import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import type { NodeLink, NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { encodeEntry, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"

@@ -3,7 +3,7 @@
  */
 import type { Coordinators } from "./groups/internal/Coordinators.js"
 import type { PublishRules } from "@effectmq/messaging/core/PublishRules"
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { RateLimiter } from "@effectmq/security/core/RateLimiter"
 import type { LoginExchange } from "@effectmq/security/Login"
 import type { Principal } from "@effectmq/security/Authenticator"

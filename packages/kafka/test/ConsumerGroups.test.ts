@@ -1,7 +1,7 @@
 /**
  * Consumer groups of KIP-848 through the server: patterns and rights.
  */
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import { afterEach, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { decodeEvent, encodeEvent } from "../src/groups/internal/core/eventRecords.js"

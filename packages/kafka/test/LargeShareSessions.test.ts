@@ -1,7 +1,7 @@
 /**
  * A share session with more partitions than may have calls to the coordinator at once.
  */
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Leases } from "@effectmq/queues/core/Leases"
 import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"

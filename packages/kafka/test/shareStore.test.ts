@@ -1,4 +1,4 @@
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import type { OffsetCommit } from "../src/groups/GroupCoordinator.js"

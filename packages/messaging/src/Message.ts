@@ -6,7 +6,7 @@
  */
 import type { SourceId } from "@effectmq/eventsource/SourceId"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Destinations } from "./core/Destinations.js"
 
 export type QoS = 0 | 1 | 2

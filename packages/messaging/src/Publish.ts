@@ -6,7 +6,7 @@ import { type StorageError, withUnknownOutcome } from "@effectmq/storage/Storage
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import type { Destinations } from "./core/Destinations.js"
 import type { Route } from "./core/RouteTable.js"
-import type { PartialRoute } from "./internal/PartialRoute.js"
+import type { PartialRoute } from "./space/internal/PartialRoute.js"
 import type { Message } from "./Message.js"
 import type { SharedGroup } from "./shared/SharedGroup.js"
 import type { LogEntry } from "./Subscriber.js"

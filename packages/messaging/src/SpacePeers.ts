@@ -4,7 +4,7 @@
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { PeerMatches, Route } from "./core/RouteTable.js"
-import type { RemoteMembers } from "./internal/shared/RemoteMembers.js"
+import type { RemoteMembers } from "./shared/internal/RemoteMembers.js"
 import type { Message } from "./Message.js"
 import type { Acknowledger, PendingPublish } from "./Publish.js"
 import type { RemoteCursor } from "./retained/RetainedEntry.js"

@@ -4,7 +4,7 @@
 import { areMoving } from "@effectmq/cluster/ShardGroups"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** The same time, whose timers end with the scope. */
 export const scopedTime = (time: Time): Effect.Effect<Time, never, Scope> =>

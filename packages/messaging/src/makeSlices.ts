@@ -2,9 +2,10 @@
  * Makes `Slices` that share the time of a turn with all other long jobs of the process. Every tenant and shard group has its own `Slices`,
  * so a limit of steps for each would not limit the turn.
  */
-import { inTurnWithRoom, shareNextTurn, unnamedJob } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom, shareNextTurn } from "@effectmq/runtime/scheduler/turns"
+import { unnamedJob } from "@effectmq/runtime/scheduler/Scheduler"
 import { Slices } from "./core/Slices.js"
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 export const makeSlices = (time: Pick<Time, "afterTick">, stepsPerTurn?: number): Slices =>
   makeSlicesOf(unnamedJob, time, stepsPerTurn)

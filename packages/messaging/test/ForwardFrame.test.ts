@@ -2,7 +2,7 @@ import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import * as FastCheck from "effect/FastCheck"
 import { expect, it } from "vitest"
 import { parseChoices } from "../src/core/SharedChoices.js"
-import { ForwardFrameBuilder, readForwardFrame, toRecordBatch } from "../src/internal/peers/ForwardFrame.js"
+import { ForwardFrameBuilder, readForwardFrame, toRecordBatch } from "../src/cluster/internal/ForwardFrame.js"
 import { Message } from "../src/Message.js"
 import { readMessages } from "../src/MessageRecord.js"
 

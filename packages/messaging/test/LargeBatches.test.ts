@@ -7,7 +7,7 @@ import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import { StreamPartition } from "../src/bound/StreamPartition.js"
-import { systemTime } from "../src/Time.js"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { TopicReader } from "@effectmq/topics/TopicReader"
 
 /** A shard with one batch, whose values are their offsets. */

@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest"
-import { LargeMap, partSizeMax } from "@effectmq/schemas/LargeMap"
+import { LargeMap, partSizeMax } from "@effectmq/runtime/collections/LargeMap"
 import { LargeSet } from "../src/core/LargeSet.js"
 
 it.each([

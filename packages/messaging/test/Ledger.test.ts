@@ -1,7 +1,7 @@
 /** Programs written against 0.4 keep working. */
 import { expect, it } from "vitest"
-import { Ledger } from "../src/core/Ledger.js"
-import { SettledOffsets } from "../src/core/SettledOffsets.js"
+import { Ledger } from "../src/legacy/internal/Ledger.js"
+import { SettledOffsets } from "@effectmq/queues/core/SettledOffsets"
 
 it("a Ledger keeps entries, held or given back", () => {
   const ledger = new Ledger<{ offset: number }>()

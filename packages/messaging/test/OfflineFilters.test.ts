@@ -5,9 +5,9 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { Barrier } from "../src/core/Barrier.js"
 import { storedKind } from "../src/core/OwnRoutes.js"
 import { PeerTable, RouteSource } from "../src/core/PeerTable.js"
-import { OfflineFilters } from "../src/internal/peers/OfflineFilters.js"
-import type { PeerGroup } from "../src/internal/peers/PeerGroup.js"
-import { PeerStore } from "../src/internal/peers/PeerStore.js"
+import { OfflineFilters } from "../src/cluster/internal/OfflineFilters.js"
+import type { PeerGroup } from "../src/cluster/internal/PeerGroup.js"
+import { PeerStore } from "../src/cluster/internal/PeerStore.js"
 import { World } from "./support/World.js"
 
 const groupId = 2

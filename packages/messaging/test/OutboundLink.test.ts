@@ -3,8 +3,8 @@
  */
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { expect, it, vi } from "vitest"
-import { OutboundLink } from "../src/internal/peers/OutboundLink.js"
-import { encodeMessage } from "../src/internal/peers/PeerMessages.js"
+import { OutboundLink } from "../src/cluster/internal/OutboundLink.js"
+import { encodeMessage } from "../src/cluster/internal/PeerMessages.js"
 
 const welcomed = (log: string, routes: number | undefined, reusesIndexes?: boolean) => {
   const time = new ManualTime()

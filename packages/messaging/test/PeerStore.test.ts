@@ -3,7 +3,7 @@ import { linesOf, shardOf } from "@effectmq/testing/goldenRecords"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { PeerStore } from "../src/internal/peers/PeerStore.js"
+import { PeerStore } from "../src/cluster/internal/PeerStore.js"
 import { World } from "./support/World.js"
 
 it("a write that was refused does not undo a newer one when it is tried again", () => {

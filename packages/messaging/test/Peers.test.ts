@@ -3,11 +3,11 @@
  */
 import * as Effect from "effect/Effect"
 import { afterEach, describe, expect, it, vi } from "vitest"
-import { unannouncedJoinMsMax } from "../src/internal/peers/makeJoining.js"
-import { OutboundLink } from "../src/internal/peers/OutboundLink.js"
-import { PeerGroups } from "../src/internal/peers/PeerGroups.js"
-import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
-import { systemTime, type Time } from "../src/Time.js"
+import { unannouncedJoinMsMax } from "../src/cluster/internal/makeJoining.js"
+import { OutboundLink } from "../src/cluster/internal/OutboundLink.js"
+import { PeerGroups } from "../src/cluster/internal/PeerGroups.js"
+import type { TenantPeers } from "../src/cluster/internal/TenantPeers.js"
+import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
 

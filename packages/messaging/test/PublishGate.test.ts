@@ -1,7 +1,7 @@
 import { soleOwnership } from "@effectmq/cluster/Ownership"
 import { expect, it } from "vitest"
-import { OwnOutage } from "../src/internal/peers/OwnOutage.js"
-import { PublishGate } from "../src/internal/peers/PublishGate.js"
+import { OwnOutage } from "../src/cluster/internal/OwnOutage.js"
+import { PublishGate } from "../src/cluster/internal/PublishGate.js"
 import { Message } from "../src/Message.js"
 import { World } from "./support/World.js"
 

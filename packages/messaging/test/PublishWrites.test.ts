@@ -4,7 +4,7 @@
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it } from "vitest"
 import type { Route } from "../src/core/RouteTable.js"
-import { PublishWrites } from "../src/internal/PublishWrites.js"
+import { PublishWrites } from "../src/space/internal/PublishWrites.js"
 import { Message } from "../src/Message.js"
 import type { MessageLog } from "../src/log/MessageLog.js"
 import { PendingPublish } from "../src/Publish.js"

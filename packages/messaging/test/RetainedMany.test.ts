@@ -1,5 +1,5 @@
 import { Message } from "@effectmq/messaging/Message"
-import { KeptMessage } from "../src/internal/retained/KeptMessage.js"
+import { KeptMessage } from "../src/retained/internal/KeptMessage.js"
 import { Retained } from "../src/retained/Retained.js"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, vi } from "vitest"

@@ -3,14 +3,14 @@
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { afterEach, expect, it, vi } from "vitest"
-import type { PeerGroups } from "../src/internal/peers/PeerGroups.js"
-import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
-import { RetainedLayout } from "../src/internal/retained/RetainedLayout.js"
-import { RetainedPages } from "../src/internal/retained/RetainedPages.js"
+import type { PeerGroups } from "../src/cluster/internal/PeerGroups.js"
+import type { TenantPeers } from "../src/cluster/internal/TenantPeers.js"
+import { RetainedLayout } from "../src/retained/internal/RetainedLayout.js"
+import { RetainedPages } from "../src/retained/internal/RetainedPages.js"
 import { Message } from "../src/Message.js"
 import { appendRemoval } from "../src/MessageRecord.js"
 import type { RetainedLimits } from "../src/retained/Retained.js"
-import { systemTime, type Time } from "../src/Time.js"
+import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
 let cluster: PeerCluster | undefined

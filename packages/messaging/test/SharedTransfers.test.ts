@@ -4,7 +4,7 @@
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { Message, type QoS } from "@effectmq/messaging/Message"
 import { StorageError } from "@effectmq/storage/StorageError"
-import type { RemoteMembers } from "../src/internal/shared/RemoteMembers.js"
+import type { RemoteMembers } from "../src/shared/internal/RemoteMembers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
 

@@ -18,7 +18,7 @@ import { Delayed } from "../src/delayed/Delayed.js"
 import { HeldRecords } from "../src/delayed/HeldRecords.js"
 import { Message } from "../src/Message.js"
 import { Retained } from "../src/retained/Retained.js"
-import { systemTime } from "../src/Time.js"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 
 const mebibyte = 1024 * 1024
 const limits = { messagesMax: 100, countMax: 100, bytesMax: 100 * mebibyte, payloadBytesMax: 100 * mebibyte }

@@ -2,7 +2,7 @@
  * A will is kept by one other group, which publishes it if the client's group goes offline.
  */
 import { afterEach, beforeEach, expect, it } from "vitest"
-import type { TenantPeers } from "../src/internal/peers/TenantPeers.js"
+import type { TenantPeers } from "../src/cluster/internal/TenantPeers.js"
 import { Message } from "../src/Message.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 

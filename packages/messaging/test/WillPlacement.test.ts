@@ -2,10 +2,10 @@
 import { soleOwnership } from "@effectmq/cluster/Ownership"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import { expect, it } from "vitest"
-import type { KnownGroup } from "../src/internal/peers/KnownGroup.js"
-import { PeerGroups } from "../src/internal/peers/PeerGroups.js"
-import { everyGroup, noGroup } from "../src/internal/peers/PeerWills.js"
-import { Router } from "../src/internal/peers/Router.js"
+import type { KnownGroup } from "../src/cluster/internal/KnownGroup.js"
+import { PeerGroups } from "../src/cluster/internal/PeerGroups.js"
+import { everyGroup, noGroup } from "../src/cluster/internal/PeerWills.js"
+import { Router } from "../src/cluster/internal/Router.js"
 
 /** The keepers of the wills of many clients of group 1. The other groups are numbered from 2. */
 const keepersAmong = (others: ReadonlyArray<Partial<KnownGroup>>, isMixed = false): ReadonlyArray<number> => {

@@ -3,7 +3,7 @@
  */
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataCommand, ReplyOf } from "@effectmq/schemas/metadata/MetadataCommand"
-import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 

@@ -16,7 +16,7 @@ import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/error
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { metadataChannel } from "@effectmq/schemas/rpc/MetadataRpcs"
-import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

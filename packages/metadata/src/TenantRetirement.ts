@@ -6,8 +6,8 @@
  */
 import { clusterHas } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import type { InTurn } from "@effectmq/schemas/limits/FairQueue"
-import { repeatEvery } from "@effectmq/schemas/Ticks"
+import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
+import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Exit from "effect/Exit"

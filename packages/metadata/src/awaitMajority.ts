@@ -3,7 +3,7 @@
  * Until then the damaged files may be the best copy of the metadata that is left.
  */
 import type { Member } from "@effectmq/schemas/raft/Membership"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { ClusterPeers } from "./ClusterPeers.js"

@@ -1,5 +1,5 @@
 import { Hash } from "node:crypto"
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import * as Either from "effect/Either"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { apply } from "../src/core/apply.js"

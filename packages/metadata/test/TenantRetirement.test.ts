@@ -1,5 +1,5 @@
 import { expect, it } from "@effect/vitest"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/TestClock"
 import type { Image } from "../src/core/Image.js"

@@ -1,6 +1,6 @@
 /** Which readings of the voters' clocks the leader believes. */
-import type { AgreedClock } from "@effectmq/schemas/time/AgreedClock"
-import type { TimeBounds } from "@effectmq/schemas/time/Agreement"
+import type { AgreedClock } from "@effectmq/runtime/clock/AgreedClock"
+import type { TimeBounds } from "@effectmq/runtime/clock/Agreement"
 import type * as Clock from "effect/Clock"
 import { afterEach, expect, it, vi } from "vitest"
 import { TimeKeeper } from "../src/internal/TimeKeeper.js"

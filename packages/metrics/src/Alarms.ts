@@ -6,7 +6,7 @@
  *
  * `layer` itself raises `memory-high` while the heap is nearly full, unless a rule of that name is watched.
  */
-import { repeatEvery } from "@effectmq/schemas/Ticks"
+import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"

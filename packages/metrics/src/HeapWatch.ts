@@ -8,8 +8,8 @@ import { constants, type NodeGCPerformanceDetail, PerformanceObserver } from "no
 import process from "node:process"
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8"
 import { measureMemory } from "node:vm"
-import { cachePeriodMs, emptyCaches, expireCaches } from "@effectmq/schemas/limits/ProcessCaches"
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { cachePeriodMs, emptyCaches, expireCaches } from "@effectmq/runtime/caches/ProcessCaches"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Context from "effect/Context"
 
 export interface HeapUse {

@@ -4,7 +4,7 @@
  * Delay and steps are reported over the window that ended last (so that any number of readers see the same).
  * Everything else is read from the runtime at scrape; nothing here runs per message.
  */
-import { type JobStep, jobSteps } from "@effectmq/schemas/Ticks"
+import { type JobStep, jobSteps } from "@effectmq/runtime/scheduler/Scheduler"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { constants, PerformanceObserver } from "node:perf_hooks"

@@ -1,5 +1,5 @@
 import { expect, it } from "@effect/vitest"
-import { jobSteps } from "@effectmq/schemas/Ticks"
+import { jobSteps } from "@effectmq/runtime/scheduler/Scheduler"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/TestClock"

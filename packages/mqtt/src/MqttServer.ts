@@ -5,7 +5,7 @@
  * client (DISCONNECT 0x8B), waits for them, and writes what it knows of their sessions.
  */
 import { listenForClients } from "@effectmq/cluster/listenForClients"
-import { repeatEvery, repeatOnTicks } from "@effectmq/schemas/Ticks"
+import { repeatEvery, repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { type Activations, areMoving, firstOf, register } from "@effectmq/cluster/ShardGroups"
 import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
@@ -15,7 +15,7 @@ import { activateSessions, type SessionGroup } from "./internal/SessionGroup.js"
 import { StalledPublishers, stalledLookMs } from "./internal/StalledPublishers.js"
 import { randomBytes } from "node:crypto"
 import { Messaging } from "@effectmq/messaging/Messaging"
-import { systemTime, type Time } from "@effectmq/messaging/Time"
+import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import { Meters } from "@effectmq/metrics/Meters"
 import type { ConnectionAcceptor } from "@effectmq/network/Connection"
@@ -54,7 +54,7 @@ import type { SessionRegistry } from "./SessionRegistry.js"
 import type { SessionStore } from "./SessionStore.js"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { PacketTraces } from "@effectmq/network/PacketTraces"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { followPacketTrace } from "./internal/followPacketTrace.js"
 
 export interface MqttServerOptions {

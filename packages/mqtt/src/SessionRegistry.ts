@@ -10,7 +10,7 @@
  *   [MQTT-3.1.3-9].
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
-import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs, recheckPostponedMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Will } from "./codec/Packets.js"
 import { ReasonCode } from "./codec/ReasonCode.js"
 import { clearQueue } from "./core/clearQueue.js"

@@ -4,7 +4,7 @@
  * The order matters: sessions and their subscriptions first; then the messages that were in flight; then the log's QoS 2
  * origins since the checkpoint; then shared groups and delayed messages go on, and timers begin.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { Message } from "@effectmq/messaging/Message"
 import { findRetained } from "@effectmq/messaging/retained/findRetained"
 import { delayedPrefix } from "@effectmq/messaging/delayed/Delayed"
@@ -12,7 +12,7 @@ import type { ReadCallback } from "@effectmq/messaging/log/MessageLog"
 import type { SharedGroup } from "@effectmq/messaging/shared/SharedGroup"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import { parseFilter } from "@effectmq/messaging/core/TopicFilter"
-import { inSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import { inSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"

@@ -14,7 +14,7 @@
 import { type ChangedState, StateWriter } from "@effectmq/eventsource/StateWriter"
 import type { Slices } from "@effectmq/messaging/core/Slices"
 import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"

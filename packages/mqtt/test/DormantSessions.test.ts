@@ -1,5 +1,5 @@
 /** A tenant with many stored sessions serves before it has rebuilt them, and none of them misses a message. */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import * as Effect from "effect/Effect"
 import { beforeAll, expect, it, vi } from "vitest"
 import { MqttWorld, type WorldClient } from "./support/MqttWorld.js"

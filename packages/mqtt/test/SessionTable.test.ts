@@ -1,4 +1,4 @@
-import { partSizeMax } from "@effectmq/schemas/LargeMap"
+import { partSizeMax } from "@effectmq/runtime/collections/LargeMap"
 import { expect, it } from "vitest"
 import { SessionTable } from "../src/internal/SessionTable.js"
 

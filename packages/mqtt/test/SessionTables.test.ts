@@ -2,7 +2,7 @@
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { AckQueue } from "../src/core/AckQueue.js"
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { InboundQos2 } from "../src/core/InboundQos2.js"
 import { PacketTable } from "../src/core/PacketTable.js"
 import { type Timed, TimerHeap } from "../src/core/TimerHeap.js"

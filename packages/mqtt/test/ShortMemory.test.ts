@@ -1,7 +1,7 @@
 /**
  * What sessions do while the memory of the process is short.
  */
-import { type MemoryStage, memoryStage, processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { afterEach, expect, it, vi } from "vitest"
 import type { Packet } from "./support/MemoryConnection.js"
 import { MqttWorld } from "./support/MqttWorld.js"

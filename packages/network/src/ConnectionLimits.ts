@@ -4,7 +4,7 @@
  * A place is taken at accept, before any byte of the client is read, and given back when its socket is gone. Refusal reasons
  * are a bounded set, so that they can be labels of `effectmq_connections_refused_total`.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { type Counter, Meters, type MetersService } from "@effectmq/metrics/Meters"
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
 import * as Context from "effect/Context"

@@ -2,7 +2,7 @@
  * Applies a change to all connections of a server in steps, such as a loss of rights. A server calls `catchUp` before it handles a
  * connection's input, so the change takes effect at once for every request. Changes that come during a sweep share one further pass.
  */
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 
 export class ConnectionSweep<C extends object> {
   /** The connections that were visited since the latest change; undefined while no sweep runs. */

@@ -6,7 +6,7 @@
  */
 import { Meters } from "@effectmq/metrics/Meters"
 import { detourChannel } from "@effectmq/schemas/rpc/Detour"
-import { Ticker } from "@effectmq/schemas/Ticks"
+import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"

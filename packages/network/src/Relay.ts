@@ -4,7 +4,7 @@
  *
  * `Relay.layer` asks for `NodeTransport`; a node alone has neither.
  */
-import { repeatOnTicks } from "@effectmq/schemas/Ticks"
+import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import { Meters } from "@effectmq/metrics/Meters"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

@@ -9,7 +9,7 @@
  */
 import { randomBytes } from "node:crypto"
 import { Meters } from "@effectmq/metrics/Meters"
-import { repeatOnTicks } from "@effectmq/schemas/Ticks"
+import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"

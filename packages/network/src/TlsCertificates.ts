@@ -1,7 +1,7 @@
 /**
  * Certificates of a TLS server, read again when their files change. `Listener` uses it for its own; a server of HTTPS takes `follow`.
  */
-import { repeatEvery } from "@effectmq/schemas/Ticks"
+import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { SecureContextOptions } from "node:tls"

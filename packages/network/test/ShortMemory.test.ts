@@ -3,7 +3,7 @@
  */
 import { layerMemory } from "@effectmq/metrics/PrometheusMeters"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
-import { memoryStage, processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { afterEach, expect, it } from "vitest"

@@ -11,7 +11,7 @@ import { HostBehindStandIn } from "./internal/HostBehindStandIn.js"
 import { OpeningQueue, type OpeningQueuePorts } from "./internal/OpeningQueue.js"
 import { makeFailureLines, untilOpen } from "./internal/untilOpen.js"
 import type { Queue, QueueDeclaration, QueueHost } from "./Queue.js"
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { WritePressure } from "./WritePressure.js"
 
 /** A queue does most of its work after the turn in which it begins to open, so a turn is bounded by a count and not by the clock. */

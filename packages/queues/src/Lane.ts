@@ -9,7 +9,7 @@
  */
 import type { QueueMessage } from "./QueueMessage.js"
 import { Entry, entryState } from "./Entry.js"
-import { Fifo } from "./core/Fifo.js"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { Returned } from "./core/Returned.js"
 import type { LaneStore, LaneStoreOwner, StoredMessage } from "./LaneStore.js"
 import type { MemoryBudget } from "./MemoryBudget.js"

@@ -1,9 +1,9 @@
 /**
  * How many bytes of waiting messages all queues of a node keep in memory together. What is over it waits in the store.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { UnstoredLanes } from "./internal/UnstoredLanes.js"
-import { countQueueMemory } from "@effectmq/schemas/limits/HeldMessages"
+import { countQueueMemory } from "@effectmq/runtime/memory/HeldMessages"
 
 export class MemoryBudget {
   /** Absent where the queues cannot move to another node. */

@@ -14,7 +14,7 @@ import { DeadLetters } from "./DeadLetters.js"
 import type { DeathReason } from "./Death.js"
 import type { MessageFormats } from "./MessageFormats.js"
 import { type Entry, entryState } from "./Entry.js"
-import { Fifo } from "./core/Fifo.js"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { MemoryBudget } from "./MemoryBudget.js"
 import type {
   Adopted,

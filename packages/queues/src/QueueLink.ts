@@ -1,11 +1,11 @@
 /**
  * The link from a node or a shard group to the queues of one shard group. It connects when a queue needs it, and again after each outage.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import type { LinkedQueueState, QueueNotice } from "@effectmq/schemas/rpc/QueueLink"
-import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
-import { Fifo } from "./core/Fifo.js"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { FanOut, PublishIds } from "./internal/LinkedPublish.js"
 import { type Answered, LinkSession, type SessionOwner } from "./internal/LinkSession.js"
 import type { Call } from "./internal/LinkTypes.js"

@@ -2,7 +2,7 @@
  * Opens queues that are declared already. One that fails or takes long becomes an `OpeningQueue`, and is tried until it is open or deleted.
  */
 import type { ClientLines } from "@effectmq/network/core/ClientLines"
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

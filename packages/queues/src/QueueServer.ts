@@ -12,7 +12,7 @@ import { type ConsumerNodes, Resumptions } from "./internal/Resumptions.js"
 import { spareMs } from "./internal/ServedLink.js"
 import { ServedSession, type ServerRequest, type SessionServer } from "./internal/ServedSession.js"
 import type { DeadLetter, Progress, Publisher, Queue, QueueDeclaration, QueueHost } from "./Queue.js"
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** How long a queue that is not durable waits for its virtual host, which may have forgotten it. */
 const orphanMs = 60_000

@@ -2,11 +2,11 @@
  * The one timer of a queue: it looks again at the earliest time that somebody asked for. A time that turns out to be needless costs one
  * look; nothing is taken back.
  */
-import { toleranceMs } from "@effectmq/schemas/time/Agreement"
-import { postponedMs, recheckPostponedMs } from "@effectmq/schemas/time/NodeClock"
+import { toleranceMs } from "@effectmq/runtime/clock/Agreement"
+import { postponedMs, recheckPostponedMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Entry } from "./Entry.js"
 import { deadlineOf, hasExpired } from "./internal/messageExpiry.js"
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** How long a client may take between its declaration of a queue and its subscription. */
 const subscribeMsMax = 5000

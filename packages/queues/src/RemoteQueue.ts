@@ -6,7 +6,7 @@
  * - A publish that is in flight when the link ends is sent again before any later one. Its source id makes the queue store it once.
  * - `counts` are those of the last answer, so they are exact in the callback of `whenCurrent`.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { type LinkedQueueState, type QueueNotice, QueueSettlement } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"

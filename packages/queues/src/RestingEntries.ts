@@ -3,9 +3,9 @@
  *
  * Those that rest equally long are due in the order in which they came, so a row for each length needs no sorting.
  */
-import { toleranceMs } from "@effectmq/schemas/time/Agreement"
+import { toleranceMs } from "@effectmq/runtime/clock/Agreement"
 import type { Entry } from "./Entry.js"
-import { Fifo } from "./core/Fifo.js"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { QueueSettings } from "./QueueSettings.js"
 
 interface Resting {

@@ -5,10 +5,11 @@
  * Invariant: changes are written in the tick in which they came, and then at most every 20 ms; all that changed makes one batch. If very many
  * lanes have changed, they are written over several ticks.
  */
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
 

@@ -7,12 +7,12 @@
  * In a group that can move, they go only if their queue is not opened again within a minute.
  * If the queue has an id, the name ends in `_<hash of the id>`, and a queue with another id does not get these shards.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import { SourceTable } from "@effectmq/eventsource/SourceTable"
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { Live } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Cleanup, Durability, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"

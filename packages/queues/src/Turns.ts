@@ -3,7 +3,7 @@
  * large fan-out are spread over a few ticks.
  */
 import { queueChanges } from "./QueueChanges.js"
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { work } from "./Work.js"
 import type { WritePressure } from "./WritePressure.js"
 

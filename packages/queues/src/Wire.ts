@@ -10,7 +10,7 @@ import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { messageFlag, QueueOperation } from "@effectmq/schemas/rpc/QueueLink"
 import * as Schema from "effect/Schema"
 import { frameLeadBytes, frameTailBytes, QueueMessage } from "./QueueMessage.js"
-import type { Time } from "./Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 const batchBytesMax = 128 * 1024
 const keptBytesMax = 4 * batchBytesMax

@@ -5,7 +5,7 @@
  * The node's own disk slows all publishers. Any other store, and each shard group that can move, has a `branch`, which slows only those who write to it.
  */
 import { inFlightBytesFor } from "@effectmq/storage/disk/DiskReserve"
-import { Fifo } from "./core/Fifo.js"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 
 /** Given to an engine at a time. Engines refuse appends once 64 MiB wait. */
 const appendingBytesMax = 24 * 1024 * 1024

@@ -2,7 +2,7 @@
  * Queues on a disk that fails, tears writes, fills up and loses what was not synced: nothing confirmed is lost, and nothing whose settling
  * is durable comes back.
  */
-import { systemTime, type Time } from "../src/Time.js"
+import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 import { liveOf } from "@effectmq/schemas/config/Live"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"

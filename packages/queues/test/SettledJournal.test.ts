@@ -12,7 +12,7 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { SettledJournal } from "../src/SettledJournal.js"
 import { decodeHead, encodeHead, runningKey } from "../src/SettledRecords.js"
 import type { ShardLane } from "../src/ShardLane.js"
-import { systemTime } from "../src/Time.js"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 
 const count = 5000
 

@@ -4,7 +4,7 @@
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { indirectWork } from "@effectmq/metrics/core/IndirectWork"
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import type { Framing, StoredSchema } from "@effectmq/schemas/metadata/Registry"
 import { framed, frameOf } from "./Frame.js"
 import { lengthOf, parsedBytesOf } from "./internal/inspect.js"

@@ -6,7 +6,7 @@
  */
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { JobReport } from "@effectmq/schemas/metadata/SourceJob"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import { type ProtocolAdmin, ServedProtocols } from "@effectmq/admin/Protocol"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"

@@ -1,5 +1,5 @@
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"

@@ -5,15 +5,15 @@
  * change, or a validity begins or ends: a change holds from the next packet on. Superusers may do everything.
  */
 import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { objectIdOf } from "@effectmq/schemas/limits/ObjectIds"
+import { objectIdOf } from "@effectmq/runtime/memory/ObjectIds"
 import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect, Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { aclOf, type Image, userOf } from "@effectmq/metadata/core/Image"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
-import { nodeClock } from "@effectmq/schemas/time/NodeClock"
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit, type AuditService } from "./Audit.js"

@@ -2,12 +2,12 @@
  * Gathers the entries of the `AuditTrail`: the events of `AuditLog`, each change that passes the `Controller`, whichever protocol asked for it,
  * and each login that the `Authenticator` accepts.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import type { AuditChainName } from "@effectmq/schemas/admin/Audit"
 import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
-import { nodeClock } from "@effectmq/schemas/time/NodeClock"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

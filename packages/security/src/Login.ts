@@ -6,7 +6,7 @@
  * 3. `connect` counts the connection against the tenant's quota and reports when its login expires.
  */
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
-import { currentRequester } from "@effectmq/schemas/limits/FairQueue"
+import { currentRequester } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"

@@ -10,7 +10,7 @@
  * Hashes that were taken over from other brokers are cheap to check. They are made anew behind a login (`renew`), as the line of those who
  * wait allows.
  */
-import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { ScramVerifier, User } from "@effectmq/schemas/metadata/User"

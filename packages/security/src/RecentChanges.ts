@@ -4,7 +4,7 @@
  * `note` is synchronous and never fails. Adapters: `RecentChanges.layer`, in memory, and
  * `layerNone`; `RecentChanges.layerAudit` takes note of the changes that an audit records.
  */
-import { ownPrefix } from "@effectmq/schemas/limits/OwnCopies"
+import { ownPrefix } from "@effectmq/runtime/memory/OwnCopies"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,7 +1,7 @@
 /** The timetable reads the existing grants in steps. */
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { roleGrants } from "@effectmq/schemas/metadata/Role"
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { Timetable } from "../src/internal/Timetable.js"

@@ -8,8 +8,8 @@
  */
 import assert from "node:assert"
 import { randomBytes } from "node:crypto"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"

@@ -2,10 +2,10 @@
  * Encryption at rest for any engine: it gets batches as `Envelope` describes them, so its log, segments, indexes, objects, caches, tier and
  * backups hold no key, value or header of a record. See docs/adr/0014-encryption-at-rest.md.
  */
-import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
+import { byShardId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { batchHeaderSizeBytes } from "@effectmq/schemas/record/RecordBatch"
 import { tierTopic } from "@effectmq/schemas/ReservedTopics"
-import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -4,12 +4,12 @@
  * All shards share one write-ahead log with group commit; segments per shard are written behind. What was acknowledged survives a
  * crash of the process and, with durability `fsync`, of the machine. See docs/adr/0004-local-log.md.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Meters } from "@effectmq/metrics/Meters"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { countPartitionMemory } from "@effectmq/schemas/limits/HeldMessages"
+import { countPartitionMemory } from "@effectmq/runtime/memory/HeldMessages"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
-import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { DiskReserve, type Reserve } from "./disk/DiskReserve.js"

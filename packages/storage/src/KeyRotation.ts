@@ -4,7 +4,7 @@
  */
 import type { NodeEncryption } from "@effectmq/schemas/admin/Encryption"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

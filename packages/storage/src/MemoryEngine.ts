@@ -5,13 +5,13 @@
  * `full`, and nothing else is dropped.
  * By default a tenant leaves a part of the free space to the others.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { countPartitionMemory } from "@effectmq/schemas/limits/HeldMessages"
+import { countPartitionMemory } from "@effectmq/runtime/memory/HeldMessages"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import { Steps } from "@effectmq/schemas/Ticks"
-import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
+import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { dueInSteps, passPauseMs } from "./shards/internal/cleaningPasses.js"

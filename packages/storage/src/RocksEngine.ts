@@ -7,7 +7,7 @@
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { markedDamage } from "./recovery/DamagedRocks.js"

@@ -5,9 +5,9 @@
  */
 import assert from "node:assert"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { sharedTierTopic } from "@effectmq/schemas/ReservedTopics"
-import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

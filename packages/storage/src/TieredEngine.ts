@@ -5,12 +5,13 @@
  * Which topics it is for is said by `ShardOptions.tier`. Compacted topics stay on the disk.
  */
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { isReservedTopic, tierTopic } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import { makePause, visitInSteps } from "@effectmq/schemas/Ticks"
-import { nodeClock } from "@effectmq/schemas/time/NodeClock"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,11 +1,11 @@
 /**
  * A master key in Vault's transit engine. The token needs `update` on `<mount>/encrypt/<key>` and `<mount>/decrypt/<key>`.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { readFile } from "node:fs/promises"
 import { setTimeout as delay } from "node:timers/promises"
 import { retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Agent, type Dispatcher, request } from "undici"

@@ -1,7 +1,7 @@
 /**
  * A backup of the file engine lists its files, and removes those that it has kept, in steps.
  */
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { writeFully } from "../src/disk/Disk.js"
 import { prepareCopy } from "../src/internal/file/FileLogCopy.js"

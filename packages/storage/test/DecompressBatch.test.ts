@@ -10,7 +10,7 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { decompressBatch, unpackedBytesMax } from "@effectmq/storage/DecompressBatch"
-import { compressBatch } from "@effectmq/storage/topics/TopicCompression"
+import { compressBatch } from "../src/topics/internal/TopicCompression.js"
 import { describe, expect, it } from "vitest"
 
 const load = createRequire(import.meta.url)

@@ -1,7 +1,7 @@
 /**
  * When batches leave the memory of the file engine.
  */
-import { emptyCaches } from "@effectmq/schemas/limits/ProcessCaches"
+import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { EarlyCheckpoints, ticksBetweenCheckpoints } from "../src/internal/file/EarlyCheckpoints.js"

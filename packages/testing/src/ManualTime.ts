@@ -2,8 +2,8 @@
  * The port `Time` of messaging, as the test says: time stands still until it is moved, and ticks end when they are ended. The calendar
  * can be set; timers go by how much time has passed.
  */
-import { AgreedClock } from "@effectmq/schemas/time/AgreedClock"
-import { processClock } from "@effectmq/schemas/time/NodeClock"
+import { AgreedClock } from "@effectmq/runtime/clock/AgreedClock"
+import { processClock } from "@effectmq/runtime/clock/NodeClock"
 
 interface Timer {
   readonly dueMs: number

@@ -10,9 +10,9 @@
  *   comes first is drawn, where the world draws.
  */
 import { AsyncResource } from "node:async_hooks"
-import { Scheduler } from "@effectmq/schemas/Ticks"
-import { AgreedClock } from "@effectmq/schemas/time/AgreedClock"
-import { hostClocks } from "@effectmq/schemas/time/NodeClock"
+import { Scheduler } from "@effectmq/runtime/scheduler/Scheduler"
+import { AgreedClock } from "@effectmq/runtime/clock/AgreedClock"
+import { hostClocks } from "@effectmq/runtime/clock/NodeClock"
 import * as Cause from "effect/Cause"
 import type * as Context from "effect/Context"
 import * as Data from "effect/Data"

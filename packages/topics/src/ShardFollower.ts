@@ -8,7 +8,7 @@ import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import type { Time } from "@effectmq/queues/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 export interface ShardReader {
   /** Where reading has to stop for now; never past what has committed. */

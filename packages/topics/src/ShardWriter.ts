@@ -11,9 +11,9 @@ import { type BatchLimits, batchLimitsOf } from "@effectmq/storage/batches/batch
 import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import type { AppendCallback } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { compressBatch, type TopicCompression } from "@effectmq/storage/topics/TopicCompression"
+import { compressBatch, type TopicCompression } from "@effectmq/storage/topics/internal/TopicCompression"
 import { type FinishOptions, RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import type { Time } from "@effectmq/queues/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 export class ShardWriter<T> {
   /** Asked for each batch. */

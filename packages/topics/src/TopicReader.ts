@@ -1,7 +1,7 @@
 /**
  * Reads the records of one partition of a stored topic, on whichever node it is, as a `read_committed` consumer sees them.
  */
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"

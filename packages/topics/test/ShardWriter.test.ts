@@ -1,5 +1,5 @@
 import { expect, it } from "@effect/vitest"
-import { systemTime } from "@effectmq/queues/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"

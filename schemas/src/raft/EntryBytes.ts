@@ -10,7 +10,7 @@
 import type { ByteReader } from "@effectmq/bytes/ByteReader"
 import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { ownBytes } from "../limits/OwnCopies.js"
+import { ownBytes } from "@effectmq/runtime/memory/OwnCopies"
 import type { Entry } from "./Entry.js"
 import { readMembership, writeMembership } from "./MembershipBytes.js"
 

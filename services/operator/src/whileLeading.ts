@@ -1,7 +1,7 @@
 /**
  * Leader election: runs an effect while this operator holds the namespace's Lease, and interrupts it before another may take that.
  */
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"

@@ -2,7 +2,7 @@
  * A clock for tests: it runs like the host's, and can be moved forward. What falls due by the move happens at once, in the order in
  * which it was due.
  */
-import { systemTime, type Time } from "@effectmq/messaging/Time"
+import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 
 interface Timer {
   readonly dueMs: number

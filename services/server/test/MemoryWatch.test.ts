@@ -1,5 +1,5 @@
-import { registerCache } from "@effectmq/schemas/limits/ProcessCaches"
-import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
+import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { budgetBytesOf } from "../src/internal/memory/memoryBudget.js"

@@ -1,7 +1,7 @@
 /** The warm-up sends its messages for the protocols that the node serves, and for no others. */
 import process from "node:process"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { processClock } from "@effectmq/schemas/time/NodeClock"
+import { processClock } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import * as LogLevel from "effect/LogLevel"

@@ -2,11 +2,11 @@
  * An AMQP client that sends any frames it is given, and keeps all that it gets.
  */
 import { createConnection, type Socket } from "node:net"
-import { type Properties, readProperties, writeProperties } from "@effectmq/amqp/amqp091/codec/ContentHeader"
-import { bool, emptyTable, table, tableOf } from "@effectmq/amqp/amqp091/codec/FieldTable"
+import { type Properties, readProperties, writeProperties } from "@effectmq/amqp/codec/ContentHeader"
+import { bool, emptyTable, table, tableOf } from "@effectmq/amqp/codec/FieldTable"
 import { FrameSplitter, FrameType } from "@effectmq/amqp/amqp091/codec/Frames"
 import { readMethod, writeMethod } from "@effectmq/amqp/amqp091/codec/MethodCodec"
-import { type FieldsOf, type MethodName, methods } from "@effectmq/amqp/amqp091/codec/Methods"
+import { type FieldsOf, type MethodName, methods } from "@effectmq/amqp/codec/Methods"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 

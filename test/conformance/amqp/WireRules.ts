@@ -2,10 +2,10 @@
  * More rules, as in `Rules`: what a client library hides, frame by frame.
  */
 import { createConnection, type Socket } from "node:net"
-import { emptyTable, tableOf, text, writeTable } from "@effectmq/amqp/amqp091/codec/FieldTable"
+import { emptyTable, tableOf, text, writeTable } from "@effectmq/amqp/codec/FieldTable"
 import { beginFrame, endFrame, FrameSplitter, FrameType } from "@effectmq/amqp/amqp091/codec/Frames"
 import { readMethod, writeMethod } from "@effectmq/amqp/amqp091/codec/MethodCodec"
-import type { FieldsOf, Method, MethodName } from "@effectmq/amqp/amqp091/codec/Methods"
+import type { FieldsOf, Method, MethodName } from "@effectmq/amqp/codec/Methods"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { expect } from "vitest"

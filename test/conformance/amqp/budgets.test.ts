@@ -1,7 +1,7 @@
 /**
  * One client cannot stall or exhaust the broker, or starve its own consumers.
  */
-import { tableOf, text } from "@effectmq/amqp/amqp091/codec/FieldTable"
+import { tableOf, text } from "@effectmq/amqp/codec/FieldTable"
 import { connect } from "amqplib"
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"

@@ -2,9 +2,9 @@
  * Seeded fuzzing of every AMQP method and of content, against a broker with a small heap. Frames are made from the codec's tables, with names that
  * exist and values at their edges; some then have bytes changed.
  */
-import type { Properties } from "@effectmq/amqp/amqp091/codec/ContentHeader"
-import type { Field, FieldTable } from "@effectmq/amqp/amqp091/codec/FieldTable"
-import { type MethodName, methods } from "@effectmq/amqp/amqp091/codec/Methods"
+import type { Properties } from "@effectmq/amqp/codec/ContentHeader"
+import type { Field, FieldTable } from "@effectmq/amqp/codec/FieldTable"
+import { type MethodName, methods } from "@effectmq/amqp/codec/Methods"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"

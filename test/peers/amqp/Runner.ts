@@ -2,7 +2,7 @@
  * Runs operations against one broker, and writes down all that the client sees after each step.
  */
 import { setTimeout as sleep } from "node:timers/promises"
-import type { Field, FieldTable } from "@effectmq/amqp/amqp091/codec/FieldTable"
+import type { Field, FieldTable } from "@effectmq/amqp/codec/FieldTable"
 import { methodFrame, publishFrames, RawAmqpClient, type Received } from "../../conformance/amqp/RawAmqpClient.js"
 import type { Fields, Operation } from "./operations.js"
 

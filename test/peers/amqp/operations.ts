@@ -2,7 +2,7 @@
  * Seeded sequences of what clients do. They leave out what races in any broker: each channel has one consumer, consumers of one queue differ
  * in priority, and each queue has its own queue for dead letters. They also avoid those `knownDifferences` that have no `applies`.
  */
-import type { MethodName } from "@effectmq/amqp/amqp091/codec/Methods"
+import type { MethodName } from "@effectmq/amqp/codec/Methods"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 
 /** Plain data. A text that begins with `~` gets the prefix of the run, and an object is a field table. */

@@ -19,7 +19,8 @@ import {
   roleGrants,
   roles
 } from "@effectmq/schemas/metadata/Role"
-import { nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
 import { ValidityClock } from "@effectmq/security/core/ValidityClock"

@@ -2,7 +2,7 @@
  * What clients of a tenant left on this node goes when the tenant does, whichever node was told to delete it: a new tenant of that name
  * finds nothing. Its sessions end too, at once. What was deleted while a shard group was offline is cleared as it is activated.
  */
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { register } from "@effectmq/cluster/ShardGroups"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import type { RetainedCursor, RetainedEntry } from "@effectmq/messaging/retained/RetainedEntry"

@@ -4,9 +4,9 @@
  * Counted by address, those of one IPv6 network together. A guess that is made again is no new one: a program with an old token does not shut
  * out others behind its address. Addresses that were quiet for long are forgotten; so is the one that was quiet longest where there are too many.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { createHmac, randomBytes } from "node:crypto"
-import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { networkOf } from "@effectmq/security/core/Address"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"

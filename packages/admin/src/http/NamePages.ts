@@ -2,8 +2,9 @@
  * Pages of lists that may be long: a million clients, a hundred thousand topics. However many there are, one turn of the event loop looks at
  * a few thousand of them, and no more are kept than the page has.
  */
-import { sortInSteps } from "@effectmq/schemas/sortInSteps"
-import { inSteps, nextTurnOf } from "@effectmq/schemas/Ticks"
+import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 
 export interface PageWanted {
@@ -22,7 +23,7 @@ export interface Page<A> {
 /** Looked at in one turn: about a millisecond. */
 const turnMax = 4000
 
-export { nextTurn } from "@effectmq/schemas/Ticks"
+export { nextTurn } from "@effectmq/schemas/legacy/internal/Ticks"
 
 /** Whether a page in the order of names is asked for, and not the list as it has always been. */
 export const isPaged = ({ after, contains }: PageWanted): boolean => after !== undefined || contains !== undefined

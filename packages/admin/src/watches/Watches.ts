@@ -5,7 +5,7 @@
  * a fiftieth of the time at most.
  */
 import type { AdminRole } from "@effectmq/schemas/metadata/User"
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

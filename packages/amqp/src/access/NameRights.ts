@@ -6,7 +6,7 @@ import { deniesTopic, judgesNames, mayUseName, type Permissions, type Subject } 
 import type { NameRights } from "../server/ConnectionContext.js"
 import type { Binder } from "../exchanges/Binding.js"
 import { sharedExchange } from "../exchanges/Route.js"
-import { streamTopicOf } from "../topics/StreamTopics.js"
+import { streamTopicOf } from "../queue/internal/StreamTopics.js"
 import { filterOfKey, topicOfKey } from "../topics/TopicMessage.js"
 
 /** Stands for the publisher of a dead letter, who is not stored with it. */

@@ -2,16 +2,16 @@
  * Exchanges, queues and bindings from JSON, for the admin API and the import. They are checked for what the wire format and the channel
  * would refuse a client.
  */
-import type { Field } from "../amqp091/codec/FieldTable.js"
-import { tableFromJson } from "../amqp091/codec/JsonTable.js"
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
+import type { Field } from "../codec/FieldTable.js"
+import { tableFromJson } from "../codec/JsonTable.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import { checkNotDefault, checkReserved } from "../amqp091/names.js"
 import { type Binding, bindingKey } from "../exchanges/Binding.js"
 import type { QueueDefinition } from "../hosts/Definitions.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"
 import { policyKeyProblem } from "../hosts/Policies.js"
 import type { HostedQueue } from "../exchanges/Topology.js"
-import { guarded } from "../server/internal/guarded.js"
+import { guarded } from "../internal/guarded.js"
 import { Gathering } from "@effectmq/queues/Gathering"
 import type { Done, VirtualHost } from "../hosts/VirtualHost.js"
 import { engineArgument } from "../queue/QueueArguments.js"

@@ -2,7 +2,7 @@
  * A virtual host as requests of the admin API use it: its calls as effects, its refusals as theirs.
  */
 import { AmqpServer, type AmqpServerService } from "../AmqpServer.js"
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import type { Done, VirtualHost } from "../hosts/VirtualHost.js"
 import * as Effect from "effect/Effect"
 import { AdminError } from "@effectmq/admin/http/AdminRequest"

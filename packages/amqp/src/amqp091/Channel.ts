@@ -4,8 +4,8 @@
 import type { Queue } from "@effectmq/queues/Queue"
 import { actorOf, whileActing } from "@effectmq/security/AuditActor"
 import { DeliverWriter } from "./codec/DeliverWriter.js"
-import type { FieldsOf, MethodName } from "./codec/Methods.js"
-import { AmqpError } from "./codec/ReplyCode.js"
+import type { FieldsOf, MethodName } from "../codec/Methods.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import type { ChannelConnection } from "./internal/ChannelConnection.js"
 import type { ChannelConsumer } from "./ChannelConsumer.js"
@@ -22,12 +22,12 @@ import {
   streamConsumersMaxOf,
   tooManyUnacknowledged,
   unacknowledgedMaxOf
-} from "../server/internal/limits.js"
+} from "../internal/limits.js"
 import { SharedPrefetch } from "./internal/SharedPrefetch.js"
-import { work, workUnits } from "../exchanges/internal/Work.js"
+import { work, workUnits } from "@effectmq/queues/Work"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { ChannelTraces } from "./internal/ChannelTraces.js"
-import { replyTakerOf } from "./replies.js"
+import { replyTakerOf } from "../publishing/internal/replies.js"
 import { refusalToConsume } from "../access/internal/hostRights.js"
 import { returnMessage } from "./publish.js"
 

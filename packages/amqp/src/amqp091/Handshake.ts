@@ -1,13 +1,13 @@
 /**
  * The methods of channel 0 [AMQP 2.2.4]: start, secure, tune, open, close, and a new secret.
  */
-import { bool, tableOf, text, table, type FieldTable } from "./codec/FieldTable.js"
+import { bool, tableOf, text, table, type FieldTable } from "../codec/FieldTable.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { parsePlain } from "@effectmq/security/core/SaslPlain"
-import { readTable, writeTable } from "./codec/FieldTable.js"
-import type { Method, MethodOf } from "./codec/Methods.js"
-import { AmqpError } from "./codec/ReplyCode.js"
+import { readTable, writeTable } from "../codec/FieldTable.js"
+import type { Method, MethodOf } from "../codec/Methods.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import type { ConnectionHandler } from "@effectmq/network/Connection"
 import type { PacketTap } from "@effectmq/network/PacketTap"
 import type { ChannelConnection } from "./internal/ChannelConnection.js"

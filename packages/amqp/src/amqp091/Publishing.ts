@@ -5,10 +5,10 @@
  * all three lie in one chunk, as most do, they are taken at once where they lie (`whole`).
  */
 import { AmqpMessage, beforeProperties, betweenFrames, framedMessage } from "../messages/AmqpMessage.js"
-import { ScannedHeader } from "./codec/ContentHeader.js"
+import { ScannedHeader } from "../codec/ContentHeader.js"
 import { frameHeadBytes, FrameType } from "./codec/Frames.js"
 import { type PublishHead, PublishReader } from "./codec/PublishReader.js"
-import { AmqpError } from "./codec/ReplyCode.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import { publish, type PublishingChannel } from "./publish.js"
 
 /** Class, weight, body size. */

@@ -1,7 +1,7 @@
 /**
  * Names of queues and exchanges as clients give them.
  */
-import { AmqpError } from "./codec/ReplyCode.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import type { Channel } from "./Channel.js"
 
 /** CR and LF are taken out, as RabbitMQ does: they come from files and terminals. */

@@ -6,16 +6,16 @@ import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import { readProperties, type ScannedHeader, writeProperties } from "./codec/ContentHeader.js"
+import { readProperties, type ScannedHeader, writeProperties } from "../codec/ContentHeader.js"
 import type { PublishHead } from "./codec/PublishReader.js"
-import { AmqpError, ReplyCode } from "./codec/ReplyCode.js"
+import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
-import { divert } from "../messages/internal/passMessage.js"
+import { divert } from "../publishing/internal/passMessage.js"
 import { type PublishingConnection, PublishTarget, type RoutingChannel } from "./internal/ChannelConnection.js"
-import { noteUnroutableOf } from "../exchanges/internal/unroutable.js"
+import { noteUnroutableOf } from "../publishing/internal/unroutable.js"
 import type { Confirms } from "./Confirms.js"
-import { replyAddress } from "./replies.js"
+import { replyAddress } from "../publishing/internal/replies.js"
 import {
   awaitSubscribers,
   checkCopies,
@@ -24,7 +24,7 @@ import {
   give,
   learnToPublish,
   pass
-} from "../messages/internal/hostPublish.js"
+} from "../publishing/internal/hostPublish.js"
 
 export { give, PublishTarget, replyAddress }
 

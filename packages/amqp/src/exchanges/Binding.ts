@@ -3,7 +3,7 @@
  */
 import type { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { type Field, type FieldTable, isInteger, writeTable } from "../amqp091/codec/FieldTable.js"
+import { type Field, type FieldTable, isInteger, writeTable } from "../codec/FieldTable.js"
 
 export type { Binder }
 

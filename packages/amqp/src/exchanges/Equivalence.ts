@@ -1,8 +1,8 @@
 /**
  * A second declaration of an exchange or queue must ask for the same as the first, else 406.
  */
-import { type FieldTable, sameField } from "../amqp091/codec/FieldTable.js"
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
+import { type FieldTable, sameField } from "../codec/FieldTable.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import type { QueueDefinition } from "../hosts/Definitions.js"
 import type { ExchangeDeclaration } from "./Exchange.js"
 

@@ -2,10 +2,10 @@
  * One exchange: what it was declared as, its bindings, and the routes it has found already.
  */
 import type { Queue } from "@effectmq/queues/Queue"
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
-import type { FieldTable } from "../amqp091/codec/FieldTable.js"
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
+import type { FieldTable } from "../codec/FieldTable.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import { type Binding, bindingKey } from "./Binding.js"
 import { DirectMatcher } from "./DirectMatcher.js"
 import { FanoutMatcher } from "./FanoutMatcher.js"

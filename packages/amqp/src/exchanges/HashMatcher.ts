@@ -6,11 +6,11 @@
  * or goes moves only the keys that it gets or had.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
-import type { FieldTable } from "../amqp091/codec/FieldTable.js"
+import { AmqpError } from "../codec/ReplyCode.js"
+import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
 import { BindingSet, type Matcher, type Routed } from "./Matcher.js"
-import { work } from "./internal/Work.js"
+import { work } from "@effectmq/queues/Work"
 
 const properties = ["correlation_id", "message_id", "timestamp"]
 

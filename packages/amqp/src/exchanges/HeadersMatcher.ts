@@ -4,11 +4,11 @@
  * `x-match` is `all` (also where it is missing), `any`, `all-with-x` or `any-with-x`; without `-with-x` the binding's other arguments
  * that begin with `x-` are passed over. An argument without a value (void) asks that the header be there.
  */
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
-import { type Field, type FieldTable, sameField } from "../amqp091/codec/FieldTable.js"
+import { AmqpError } from "../codec/ReplyCode.js"
+import { type Field, type FieldTable, sameField } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
-import { work } from "./internal/Work.js"
+import { work } from "@effectmq/queues/Work"
 
 const kinds = ["all", "any", "all-with-x", "any-with-x"]
 

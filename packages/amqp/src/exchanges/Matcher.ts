@@ -1,12 +1,12 @@
 /**
  * What makes one type of exchange differ from another: which of its bindings a message takes.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import type { FieldTable } from "../amqp091/codec/FieldTable.js"
+import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
 import { eachBinding, withBinding, withoutBinding } from "./internal/FewBindings.js"
-import { work } from "./internal/Work.js"
+import { work } from "@effectmq/queues/Work"
 
 /** What an exchange may look at, beside the routing key. */
 export interface Routed {

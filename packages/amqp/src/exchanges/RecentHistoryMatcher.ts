@@ -3,8 +3,8 @@
  * `x-recent-history-length` says; a message with the header `x-recent-history-no-store` is not kept.
  */
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import type { FieldTable } from "../amqp091/codec/FieldTable.js"
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
+import type { FieldTable } from "../codec/FieldTable.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
 

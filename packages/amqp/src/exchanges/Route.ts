@@ -7,7 +7,7 @@ import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import type { Binding } from "./Binding.js"
 import type { Exchange, Route } from "./Exchange.js"
 import type { Routed } from "./Matcher.js"
-import { work, workUnits } from "./internal/Work.js"
+import { work, workUnits } from "@effectmq/queues/Work"
 
 export type { Route }
 

@@ -2,10 +2,10 @@
  * A message as exchanges look at it: its headers and properties are decoded when the first one asks.
  */
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import { type Properties, readProperties } from "../amqp091/codec/ContentHeader.js"
-import { emptyTable, type Field, type FieldTable } from "../amqp091/codec/FieldTable.js"
+import { type Properties, readProperties } from "../codec/ContentHeader.js"
+import { emptyTable, type Field, type FieldTable } from "../codec/FieldTable.js"
 import type { Routed } from "./Matcher.js"
-import { work, workUnits } from "./internal/Work.js"
+import { work, workUnits } from "@effectmq/queues/Work"
 import { as091, withHeaders } from "../messages/internal/Formats.js"
 
 export class RoutedMessage implements Routed {

@@ -4,11 +4,11 @@
  * Patterns are a tree of words, so that a key is compared with those only that begin as it does. The key is read once, with the set of
  * nodes that its words so far lead to: the time is linear in its length, however many `#` the patterns have.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
 import { eachBinding, type FewBindings, withBinding, withoutBinding } from "./internal/FewBindings.js"
-import { work } from "./internal/Work.js"
+import { work } from "@effectmq/queues/Work"
 
 /** Most nodes have one child or none, and so need no map. */
 class Node {

@@ -6,15 +6,15 @@
  * that may lead a message elsewhere.
  */
 import type { Queue } from "@effectmq/queues/Queue"
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { queueChanges } from "@effectmq/queues/QueueChanges"
 import { type Binding, bindingKey } from "./Binding.js"
 import type { DefinitionChange, QueueDefinition } from "../hosts/Definitions.js"
 import { Exchange, type ExchangeDeclaration } from "./Exchange.js"
 import type { Topology as Routes } from "./Route.js"
-import type { Field, FieldTable } from "../amqp091/codec/FieldTable.js"
+import type { Field, FieldTable } from "../codec/FieldTable.js"
 import type { Suspensions } from "../access/internal/Binders.js"
-import { checkLimit, type HostLimits, limits } from "../server/internal/limits.js"
+import { checkLimit, type HostLimits, limits } from "../internal/limits.js"
 
 /** The handle of one queue. A later queue of its name has another handle, so code that waits keeps the handle instead of the name. */
 export interface HostedQueue {

@@ -2,7 +2,7 @@
  * What a virtual host is made of, as facts: those that are durable are kept in the cluster's metadata, the others live in the memory of
  * their node.
  */
-import type { FieldTable } from "../amqp091/codec/FieldTable.js"
+import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "../exchanges/Binding.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"
 import type { QueuePlacement } from "@effectmq/schemas/rpc/QueueLink"

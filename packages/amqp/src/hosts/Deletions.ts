@@ -11,11 +11,11 @@
  *   only bindings that route nothing, which `OrphanedBindings` removes.
  * - Very many bindings to an object are read from the topology in steps before that write. A queue that leaves earlier must use `storeEnded`.
  */
-import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { groupBy } from "effect/Array"
 import { constVoid } from "effect/Function"
-import type { AmqpError } from "../amqp091/codec/ReplyCode.js"
-import { guarded } from "../server/internal/guarded.js"
+import type { AmqpError } from "../codec/ReplyCode.js"
+import { guarded } from "../internal/guarded.js"
 import type { OpeningQueues } from "./internal/OpeningQueues.js"
 import type { Removals } from "../exchanges/internal/Removals.js"
 import type { Binding } from "../exchanges/Binding.js"

@@ -2,9 +2,9 @@
  * The services that a virtual host needs from its node.
  */
 import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "@effectmq/queues/Queue"
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import type { BinderCatchUp } from "../access/internal/BinderCatchUp.js"
-import type { HostLimits } from "../server/internal/limits.js"
+import type { HostLimits } from "../internal/limits.js"
 import type { Binder, Binding } from "../exchanges/Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"

@@ -3,8 +3,8 @@
  * ones the first by name. Beside it there may be one of who runs the broker: of each number the lower counts then, and what else that one says.
  */
 import { limits } from "@effectmq/metadata/core/limits"
-import type { Field } from "../amqp091/codec/FieldTable.js"
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
+import type { Field } from "../codec/FieldTable.js"
+import { AmqpError } from "../codec/ReplyCode.js"
 import { queuePolicyProblem, stricter } from "../queue/QueueArguments.js"
 import type { Policy, QueueDefinition } from "./Definitions.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"

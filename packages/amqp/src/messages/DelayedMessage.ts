@@ -10,7 +10,7 @@ import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { packedMessage } from "@effectmq/queues/QueueMessage"
 import type { AmqpMessage } from "./AmqpMessage.js"
-import { writeShortText } from "../amqp091/codec/FieldTable.js"
+import { writeShortText } from "../codec/FieldTable.js"
 
 const version = 1
 

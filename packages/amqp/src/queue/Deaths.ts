@@ -9,8 +9,8 @@
  * only where a queue of this broker wrote them (`AmqpMessage.hasDied`).
  */
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import { readProperties } from "../amqp091/codec/ContentHeader.js"
-import { emptyTable, type Field, type FieldTable, long, text } from "../amqp091/codec/FieldTable.js"
+import { readProperties } from "../codec/ContentHeader.js"
+import { emptyTable, type Field, type FieldTable, long, text } from "../codec/FieldTable.js"
 import { type Buried, type Death, type DeathReason, mayEnter } from "@effectmq/queues/Death"
 import { as091, propertiesWith, withHeaders } from "../messages/internal/Formats.js"
 

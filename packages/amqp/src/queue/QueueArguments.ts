@@ -9,9 +9,9 @@ import type { Overflow, QueueKind, QueueSettings } from "@effectmq/queues/QueueS
 import { EngineName } from "@effectmq/schemas/Ids"
 import { rabbitProfile } from "@effectmq/schemas/RabbitProfile"
 import * as Schema from "effect/Schema"
-import { emptyTable, type Field, type FieldTable } from "../amqp091/codec/FieldTable.js"
-import { AmqpError } from "../amqp091/codec/ReplyCode.js"
-import { isSharedTable } from "../hosts/internal/storedTables.js"
+import { emptyTable, type Field, type FieldTable } from "../codec/FieldTable.js"
+import { AmqpError } from "../codec/ReplyCode.js"
+import { isSharedTable } from "../codec/internal/storedTables.js"
 
 /** Ten years: the longest time that RabbitMQ takes. */
 const durationMsMax = 315_360_000_000

@@ -4,7 +4,7 @@
  * Whoever speaks none that is served here is told one that is, and the connection ends.
  */
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/Connection"
-import { amqpHeader, saslHeader } from "../amqp10/internal/codec/Frames.js"
+import { amqpHeader, saslHeader } from "../codec/internal/amqp10/Frames.js"
 
 const headerBytes = 8
 

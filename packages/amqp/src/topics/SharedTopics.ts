@@ -26,12 +26,12 @@ import { decodeDelayed } from "../messages/DelayedMessage.js"
 import type { Binding } from "../exchanges/Binding.js"
 import { type Route, sharedExchange } from "../exchanges/Route.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
-import { type KeepFor, QueueHandover } from "../messages/internal/QueueHandover.js"
+import { type KeepFor, QueueHandover } from "./internal/QueueHandover.js"
 import { filterOfKey, fromTopicMessage, keyOfTopic, toTopicMessage, topicOfKey } from "./TopicMessage.js"
 import type { SharedTopics } from "../hosts/VirtualHosts.js"
-import { DueMessages, type Obstacle } from "../messages/internal/DueMessages.js"
-import type { Destination, KeepDiverted, Origin } from "../access/internal/Forwarding.js"
-import { limits } from "../server/internal/limits.js"
+import { DueMessages, type Obstacle } from "./internal/DueMessages.js"
+import type { Destination, KeepDiverted, Origin } from "../exchanges/internal/Forwarding.js"
+import { limits } from "../internal/limits.js"
 import {
   deniedKey,
   divertedAt,
@@ -41,8 +41,8 @@ import {
   sourceIdOfWaiting,
   toWaiting,
   withKey
-} from "../messages/internal/WaitingMessage.js"
-import { work, workUnits } from "../exchanges/internal/Work.js"
+} from "./internal/WaitingMessage.js"
+import { work, workUnits } from "@effectmq/queues/Work"
 import { indirectWork } from "@effectmq/network/ConnectionBudget"
 import { queuesOfDiverted, routeOfDue, routeOfTopic } from "./internal/topicRoutes.js"
 

@@ -8,7 +8,7 @@ import { headersOfProperties, propertiesOfHeaders } from "@effectmq/messaging/Me
 import { sourceIdOfMessage } from "@effectmq/messaging/sourceIdOfMessage"
 import { filterOfKey, keyOfTopic, patternOfFilter, topicOfKey } from "@effectmq/schemas/RoutingKey"
 import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
-import { readProperties, writeProperties } from "../amqp091/codec/ContentHeader.js"
+import { readProperties, writeProperties } from "../codec/ContentHeader.js"
 import { sharedExchange } from "../exchanges/Route.js"
 import { fromHeaders, toHeaders } from "../messages/internal/PropertyHeaders.js"
 import { as091 } from "../messages/internal/Formats.js"

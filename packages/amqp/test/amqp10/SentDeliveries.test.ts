@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest"
-import { composite, compositeOf } from "../../src/amqp10/internal/codec/Composite.js"
-import { binary, type Value } from "../../src/amqp10/internal/codec/Value.js"
+import { composite, compositeOf } from "../../src/codec/internal/amqp10/Composite.js"
+import { binary, type Value } from "../../src/codec/internal/amqp10/Value.js"
 import { CoordinatorLink } from "../../src/amqp10/internal/links/CoordinatorLink.js"
 import { SentDeliveries } from "../../src/amqp10/internal/SentDeliveries.js"
 

@@ -11,18 +11,18 @@ import { encodeHeaders } from "@effectmq/schemas/record/RecordHeaders"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { AmqpMessage, framedMessage } from "../../src/messages/AmqpMessage.js"
-import { readProperties } from "../../src/amqp091/codec/ContentHeader.js"
-import { composite, compositeOf } from "../../src/amqp10/internal/codec/Composite.js"
-import { readDescriptor } from "../../src/amqp10/internal/codec/FieldCursor.js"
-import { amqpHeader, encodeFrame, FrameSplitter } from "../../src/amqp10/internal/codec/Frames.js"
-import { noSections, readSections, ScannedMessage, withJoinAnnotation } from "../../src/amqp10/internal/codec/Sections.js"
+import { readProperties } from "../../src/codec/ContentHeader.js"
+import { composite, compositeOf } from "../../src/codec/internal/amqp10/Composite.js"
+import { readDescriptor } from "../../src/codec/internal/amqp10/FieldCursor.js"
+import { amqpHeader, encodeFrame, FrameSplitter } from "../../src/codec/internal/amqp10/Frames.js"
+import { noSections, readSections, ScannedMessage, withJoinAnnotation } from "../../src/codec/internal/amqp10/Sections.js"
 import {
   DispositionFields,
   putTransferHead,
   TransferFields,
   transferHeadBytes,
   writeAccepted
-} from "../../src/amqp10/internal/codec/Transfer.js"
+} from "../../src/codec/internal/amqp10/Transfer.js"
 import {
   binary,
   described,
@@ -34,11 +34,11 @@ import {
   string,
   symbol,
   type Value
-} from "../../src/amqp10/internal/codec/Value.js"
-import { checkValue, readValue, skipValue } from "../../src/amqp10/internal/codec/ValueReader.js"
-import { writeValue } from "../../src/amqp10/internal/codec/ValueWriter.js"
+} from "../../src/codec/internal/amqp10/Value.js"
+import { checkValue, readValue, skipValue } from "../../src/codec/internal/amqp10/ValueReader.js"
+import { writeValue } from "../../src/codec/internal/amqp10/ValueWriter.js"
 import { sqlFilter } from "../../src/amqp10/internal/filter/SqlFilter.js"
-import { DeliveryEncoder } from "../../src/amqp10/internal/message/DeliveryEncoder.js"
+import { DeliveryEncoder } from "../../src/messages/internal/amqp10/DeliveryEncoder.js"
 import { as091, changedLike, withHeaders } from "../../src/messages/internal/Formats.js"
 import { streamMessageAt, streamWriter } from "../../src/queue/StreamMessage.js"
 
@@ -110,7 +110,7 @@ it("the table is what the official descriptors generate", () => {
   const generated = execFileSync(process.execPath, [fileURLToPath(new URL("generate.mjs", import.meta.url))], {
     encoding: "utf8"
   })
-  expect(readFileSync(new URL("../../src/amqp10/internal/codec/generated/Composites.ts", import.meta.url), "utf8")).toBe(
+  expect(readFileSync(new URL("../../src/codec/internal/amqp10/generated/Composites.ts", import.meta.url), "utf8")).toBe(
     generated
   )
 })

@@ -4,7 +4,7 @@
  * Timeouts use the global timers and not Effect's `Clock`. They wait for sockets, which a `TestClock` does not drive, and the simulator
  * replaces the global timers.
  */
-import * as Backoff from "@effectmq/schemas/limits/Backoff"
+import * as Backoff from "@effectmq/runtime/clock/Backoff"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as ExecutionStrategy from "effect/ExecutionStrategy"

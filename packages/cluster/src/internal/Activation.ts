@@ -2,7 +2,8 @@
  * The controllers of one group while this node owns it, with the services that they see.
  */
 import { clusterHas } from "@effectmq/schemas/Features"
-import { makePause, nextTurnOf } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { groupOf, isReplicated } from "@effectmq/metadata/core/Groups"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"

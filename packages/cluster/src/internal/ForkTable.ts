@@ -3,7 +3,7 @@
  */
 import { jsonCodec } from "@effectmq/eventsource/StateCodec"
 import type { StateTable } from "@effectmq/eventsource/StateTable"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"

@@ -7,7 +7,7 @@
  */
 import { catchUp, isCutOff } from "@effectmq/metadata/catchUp"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { Ticker } from "@effectmq/schemas/Ticks"
+import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"

@@ -4,8 +4,10 @@
  * An engine learns how a shard is kept when it is opened. So this opens all that are stored: at the start, and when their topic is changed.
  * The pass at the start runs slowly in the background. Clients open the partitions that they use themselves, and never wait for it.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
-import { forEachInSteps, makePause, SpareTime, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
+import { thresholds } from "@effectmq/runtime/Thresholds"
+import { forEachInSteps, slicesOf, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
+import { SpareTime } from "@effectmq/runtime/scheduler/SpareTime"
 import { nameKey } from "@effectmq/metadata/core/Image"
 import { has, isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { topicCountsByEngine } from "@effectmq/metadata/core/topicSummaries"

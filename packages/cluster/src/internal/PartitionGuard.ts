@@ -4,7 +4,7 @@
  * An opening first checks the topic's id (`TopicGuard`), then the partition's history (`PartitionHistories`), and returns a `GuardedShard`.
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
+import { byShardId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"

@@ -1,7 +1,9 @@
 /**
  * Runs on every node and acts on the metadata leader: applies `reconcile`, and gives partitions without a group to one. Its commands end with its term.
  */
-import { makePause, msUntilTick, visitInSteps } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
+import { msUntilTick } from "@effectmq/runtime/clock/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { Controller, type Leadership, stamp } from "@effectmq/metadata/Controller"
 import { type GroupTables, groupsOf, isImplicit, isOffline } from "@effectmq/metadata/core/Groups"
 import { identityOf, type Image } from "@effectmq/metadata/core/Image"

@@ -6,7 +6,7 @@
  */
 import { isCutOff } from "@effectmq/metadata/catchUp"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { repeatOnTicks } from "@effectmq/schemas/Ticks"
+import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"

@@ -4,7 +4,7 @@
  * Invariant: `replicas` changes in the metadata only after a new entry was committed by the old and the new set together. Both sets go on
  * counting until the metadata show a later revision, since a command that timed out may still be applied.
  */
-import { msUntilTick } from "@effectmq/schemas/Ticks"
+import { msUntilTick } from "@effectmq/runtime/clock/Ticks"
 import { Owner } from "@effectmq/journal/Owner"
 import type { Replica } from "@effectmq/journal/Replica"
 import { stamp } from "@effectmq/metadata/Controller"
@@ -17,7 +17,7 @@ import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { GroupTier, TierLead } from "@effectmq/storage/tier/SharedTier"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Scope } from "effect/Scope"

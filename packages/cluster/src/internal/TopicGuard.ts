@@ -7,13 +7,13 @@
  * - Shards are removed only if the metadata prove that their topic was deleted. Shards without a record, or with one of other metadata, go to the
  *   topic that has their name.
  */
-import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { historyOf, includesHistory } from "@effectmq/metadata/core/histories"
 import { type Image, nameKey, topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { byTopicId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
+import { byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"

@@ -1,7 +1,7 @@
 /**
  * Stands between one activation of a group and its engines. Once it is closed, nothing that is left of the activation can change a shard.
  */
-import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
+import { byShardId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { passBorrowing } from "@effectmq/storage/batches/BorrowedRead"
 import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"

@@ -2,7 +2,7 @@
  * Does a group's part in the moves of single partitions, as the metadata name them: takes those that come, removes copies that are left over, and
  * serves a partition again that another group has sealed and not taken.
  */
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Controller } from "@effectmq/metadata/Controller"
 import { has, moveOf, ownerOf } from "@effectmq/metadata/core/Placement"
 import { topicsWithCopies } from "@effectmq/metadata/core/topicSummaries"

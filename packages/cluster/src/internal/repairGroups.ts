@@ -1,8 +1,8 @@
 /**
  * Starts the repair of this node's replicas when its engines report damage, and tries again with growing pauses while no sound copy is online.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
-import { msUntilTick } from "@effectmq/schemas/Ticks"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
+import { msUntilTick } from "@effectmq/runtime/clock/Ticks"
 import { repairReplica } from "@effectmq/journal/repairReplica"
 import { groupOf } from "@effectmq/metadata/core/Groups"
 import { repairChannel } from "@effectmq/schemas/journal/RepairMessage"

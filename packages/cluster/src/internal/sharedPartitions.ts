@@ -4,7 +4,7 @@
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { has, isOnLostNode, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"

@@ -1,7 +1,7 @@
 /**
  * Rebuilds a decider's state from the snapshot and the events after it.
  */
-import { makePause } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { Decider, EventCodec } from "../Decider.js"

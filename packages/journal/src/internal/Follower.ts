@@ -4,7 +4,7 @@
 import type { NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
 import { decodeSynced, encodeCommit } from "@effectmq/schemas/journal/CompactMessage"
 import { type OwnerMessage, type Position, ReplicaMessage } from "@effectmq/schemas/journal/JournalMessage"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import type { TailEntry } from "../core/EntryTail.js"
 import { plentyOfRoom } from "../core/groupRoom.js"
 import { commonIndex, contradicts } from "../core/Quorum.js"

@@ -4,9 +4,11 @@
  *
  * Invariant: a shard is opened before it is changed or removed, so an opening never undoes such a change.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import type { Catalogued } from "@effectmq/schemas/journal/JournalState"
-import { inTurnWithRoom, SpareTime, Steps } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
+import { SpareTime } from "@effectmq/runtime/scheduler/SpareTime"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"

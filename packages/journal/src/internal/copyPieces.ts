@@ -4,7 +4,7 @@
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import type { ShardState } from "@effectmq/schemas/journal/JournalMessage"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { denseBatches } from "@effectmq/storage/batches/denseBatches"
 import { compacts, type Shard, type ShardOptions } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange } from "@effectmq/storage/StorageError"

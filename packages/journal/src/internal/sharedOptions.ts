@@ -1,7 +1,7 @@
 /**
  * A group may have a hundred thousand shards, and nearly all of them have one of a few sets of options. Equal options are therefore one object.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import { toJsonText } from "./calls.js"
 

@@ -9,7 +9,7 @@ import type { Group } from "../groups/GroupCoordinator.js"
 import { overviewOf } from "../groups/internal/GroupOverview.js"
 import type { GroupSummary, GroupView, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import { resetProblem } from "@effectmq/schemas/admin/internal/offsetReset"
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import {
   AdminError,

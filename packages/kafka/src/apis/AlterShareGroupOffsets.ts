@@ -1,7 +1,7 @@
 /**
  * AlterShareGroupOffsets: a share group without members goes on at other offsets, and forgets what it has settled above them.
  */
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { apiWith } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"

@@ -6,7 +6,7 @@
  */
 import { sameUser } from "@effectmq/metadata/core/preconditions"
 import { type Image, userOf } from "@effectmq/metadata/core/Image"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { iterationsMin, keysOf } from "@effectmq/security/core/Scram"
 import { mayHaveAdminRole, tenantRoleOf } from "@effectmq/security/Roles"

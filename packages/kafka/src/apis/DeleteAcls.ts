@@ -3,7 +3,7 @@
  */
 import { aclOf, aclRulesOf } from "@effectmq/metadata/core/Image"
 import { sameRule } from "@effectmq/metadata/core/preconditions"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { apiWith } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"

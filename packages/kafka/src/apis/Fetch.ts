@@ -7,7 +7,7 @@
  * No generator function is made per request, and no function literal is assigned to a field: V8 ties both to its old generation, and the
  * whole request, with its batches, would stay until a full collection.
  */
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
 import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"

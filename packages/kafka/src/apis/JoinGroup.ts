@@ -2,7 +2,7 @@
  * JoinGroup: a member comes, or comes again, and is answered when the group has found together.
  */
 import { randomUUID } from "node:crypto"
-import { ownCopy } from "@effectmq/schemas/limits/OwnCopies"
+import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 import { plainApi } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"

@@ -1,7 +1,7 @@
 /**
  * ListTransactions: the transactional ids that this node coordinates and the client may use. Admin clients ask every broker.
  */
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import type { RE2JS } from "re2js"
 import { apiWith, type Call } from "../Api.js"

@@ -2,7 +2,8 @@
  * OffsetCommit: how far a group has read, answered when it is durable.
  */
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
-import { inSteps, nextTurnOf } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"

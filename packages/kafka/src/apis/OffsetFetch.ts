@@ -2,7 +2,7 @@
  * OffsetFetch: how far groups have read. A group or partition that nothing is known of has offset -1, which is no error.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"

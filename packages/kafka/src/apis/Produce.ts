@@ -1,7 +1,7 @@
 /**
  * Produce: appends record batches to partitions, as they come. One request may begin while others wait for the disk.
  */
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { StorageError } from "@effectmq/storage/StorageError"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"

@@ -1,7 +1,7 @@
 /**
  * SyncGroup: the leader says who gets what, and every member is answered with its part.
  */
-import { ownCopy } from "@effectmq/schemas/limits/OwnCopies"
+import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 import { plainApi } from "../Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"

@@ -5,7 +5,7 @@
  * Invariant: a partition that holds records from its `offset` on is in `ready`.
  */
 import type { MemoryAccount } from "@effectmq/network/MemoryBudget"
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Shard } from "@effectmq/storage/Shard"
 import { elementBytes, limits } from "../internal/limits.js"
 import type { FollowedPartition } from "./internal/replicas/FollowedPartition.js"

@@ -7,9 +7,9 @@
  * - One timer a group, and none for a group that waits for nothing.
  * - Groups are bounded in number. One that nobody is in goes when its offsets are too old, or were deleted.
  */
-import type { Time } from "@effectmq/messaging/Time"
-import { runInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import type { Time } from "@effectmq/runtime/clock/Time"
+import { runInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"

@@ -3,7 +3,7 @@
  * are told.
  */
 import type { Meters } from "@effectmq/metrics/Meters"
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { GroupLags } from "./internal/LagReader.js"
 import { lagSlices } from "./internal/lagSlices.js"

@@ -10,10 +10,11 @@
  */
 import { type ReplayError, replayState } from "@effectmq/eventsource/replayState"
 import { ShardWriter } from "@effectmq/topics/ShardWriter"
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { finishAtOnce, inTurnWithRoom, runInSteps } from "@effectmq/schemas/Ticks"
+import { finishAtOnce, runInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -74,7 +75,7 @@ export class CoordinatorLog {
     if (this.encoding !== undefined) this.waiting.push({ records, done })
     else if (typeof records === "function") {
       const resume = (task: () => void) => inTurnWithRoom("kafka.coordinator-log", task, this.time)
-      runInSteps((this.encoding = this.encodeAndWrite(records, done)), { isDue: () => true, resume })
+      runInSteps({ isDue: () => true, resume }, (this.encoding = this.encodeAndWrite(records, done)))
     } else if (records.length <= recordsAtOnceMax) this.writer.append({ records, done })
     else runInSteps("kafka.coordinator-log", (this.encoding = this.writeInSteps({ records, done })))
   }

@@ -3,7 +3,7 @@
  *
  * Invariant: two effects with the same key never overlap, and no effect overlaps one that was given to `exclusive`.
  */
-import { type InTurn, inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { type InTurn, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 
 export class OpeningTurns {

@@ -18,7 +18,7 @@
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import type { AbortedRange } from "@effectmq/storage/shards/TransactionIndex"
 import { EncodedProducers, type ProducerState, writeProducer } from "./internal/ProducerState.js"
 

@@ -10,7 +10,7 @@
  *   thousandth of the limit at a time, because finding the first entry of a `Map` takes longer after many deletions.
  */
 import { type BatchHeader, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import { ProducerMap } from "./internal/ProducerMap.js"
 import { findCopy, type ProducerState, type SequencedBatch } from "./internal/ProducerState.js"
 

@@ -22,7 +22,8 @@ import { wasRestored } from "@effectmq/metadata/core/recoveredImage"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { readOnlyReasonOf } from "@effectmq/metadata/MirroredTopics"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { forEachInSteps, makePause, visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import {
   endsByLooks,
   type PartitionEnds,

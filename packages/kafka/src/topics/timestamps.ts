@@ -2,7 +2,7 @@
  * Finds records by their timestamps. The shard's index only says where to begin: it does not look into compressed batches, and counts
  * records that were deleted.
  */
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { batchBaseOffset, batchMaxTimestampMs, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"

@@ -19,7 +19,7 @@ import {
   setting,
   settingOf
 } from "./ConfigDefinition.js"
-import { compressionOf, type TopicCompression } from "@effectmq/storage/topics/TopicCompression"
+import { compressionOf, type TopicCompression } from "@effectmq/storage/topics/internal/TopicCompression"
 import { compressionConfigs } from "./internal/compressionConfigs.js"
 import { durabilityFor, flushMessagesName, flushMsName } from "./flushConfigs.js"
 import { passiveConfigs } from "./passiveConfigs.js"

@@ -16,7 +16,7 @@ import { StateTable } from "@effectmq/eventsource/StateTable"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 const version = 1
 

@@ -3,7 +3,7 @@
  *
  * Filters without wildcards are in a map of their own, so that a tree of a million exact filters costs one look-up.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { hasWildcard } from "./TopicFilter.js"
 
 class Node<V> {

@@ -1,7 +1,7 @@
 /**
  * A set that may hold millions of members. See `LargeMap` for its order and for changes during an iteration.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 
 class Members<A> extends LargeMap<A, true> {
   constructor(private readonly nameOf: (member: A) => string) {

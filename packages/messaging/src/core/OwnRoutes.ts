@@ -6,7 +6,7 @@
  */
 import type { RouteChange } from "@effectmq/schemas/rpc/PeerMessages"
 import { groupKey } from "./GroupNodes.js"
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 
 /** Of a filter: 0 nobody wants it, else the sum of these. A shared group adds four times its connected members, and is not live while they are stalled. */
 export const liveKind = 1

@@ -7,7 +7,7 @@
  *
  * Invariant: a change waits for at most `gatherMsMax`.
  */
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 export interface RouteBatchesParts {
   readonly time: Pick<Time, "after">

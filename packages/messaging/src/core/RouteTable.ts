@@ -5,10 +5,10 @@
  * - One subscription per subscriber and filter; one shared group per group name and filter.
  * - A `Route` is immutable. A cached one is used while neither its topic's exact subscriptions nor a wildcard that may match it changed.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { Crowd } from "../internal/Crowd.js"
-import { CrowdedFilter, crowdedAbove, crowdedDownTo } from "../internal/CrowdedFilter.js"
+import { Crowd } from "./internal/Crowd.js"
+import { CrowdedFilter, crowdedAbove, crowdedDownTo } from "./internal/CrowdedFilter.js"
 import type { Message } from "../Message.js"
 import type { LogEntry, Match, OpenPublish, Subscriber, Subscription } from "../Subscriber.js"
 import type { SharedGroup } from "../shared/SharedGroup.js"

@@ -31,7 +31,7 @@ export class Slices {
     private readonly afterTick: (task: () => void) => void,
     /** Steps of all work together within one turn. */
     private readonly stepsPerTurn = 2000,
-    /** Also limits the time of the turns in which work continues. See `shareNextTurn` in Ticks.ts. */
+    /** Also limits the time of the turns in which work continues. See `shareNextTurn` in the package runtime. */
     private readonly shareNextTurn?: () => () => () => boolean
   ) {
     this.stepsLeft = stepsPerTurn

@@ -2,7 +2,7 @@
  * A tree of topic names, one value per name: finds the values of all names that a filter matches, piece by piece. The mirror of
  * `FilterTree`.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 
 class Node<V> {
   /** Most nodes have one child at most, and a map would cost four times as much as the node. */

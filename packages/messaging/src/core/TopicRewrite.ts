@@ -9,7 +9,7 @@
  * - What clients choose (client id, user) never becomes a wildcard, and what a group caught is taken as it stands.
  */
 import type { RewriteRule } from "@effectmq/schemas/config/MqttFeatureKeys"
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import * as Data from "effect/Data"
 import { type RegexShape, shapeOf, stepsMax } from "./RegexCost.js"
 import { filterError, hasWildcard, matchesFilter } from "./TopicFilter.js"

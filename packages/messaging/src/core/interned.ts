@@ -1,7 +1,7 @@
 /**
  * A bounded cache of parsed texts.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 
 const lengthMax = 1024
 

@@ -7,7 +7,7 @@
  * - In a cluster, a due record is appended only after a proof of ownership that began after the record was due. A former owner would
  *   otherwise append the records that the new owner has delivered or recalled.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { type Ownership, requireOwnership, soleOwnership } from "@effectmq/cluster/Ownership"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
@@ -15,7 +15,7 @@ import { topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import type { KeyName } from "@effectmq/schemas/config/Settings"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import {
   type AnswerOf,
@@ -26,7 +26,7 @@ import {
   unavailable
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { HeldTarget } from "@effectmq/schemas/state/DelayedState"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { Actor } from "@effectmq/security/Actor"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -39,7 +39,7 @@ import * as Effect from "effect/Effect"
 import { Delayed, type DelayedEntry, delayedPrefix } from "./Delayed.js"
 import { Message } from "../Message.js"
 import type { Acknowledger } from "../Publish.js"
-import { systemTime } from "../Time.js"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { PublishRules } from "../core/PublishRules.js"
 import { streamTopicOf } from "../core/StreamTopic.js"
 import { streamKeyOf } from "../bound/StreamRecord.js"

@@ -4,7 +4,7 @@
  * Node accepts one connection in a turn of its event loop. If each turn also reads a piece of the log, a fleet gets in by a hundred a second,
  * and the log is read once for every few of them. So reading rests while they come: they get in at full speed, and share their passes.
  */
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** A fleet is so many, each within `gapMsMax` of the one before. */
 const fleetMin = 8

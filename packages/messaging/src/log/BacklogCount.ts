@@ -2,14 +2,14 @@
  * Counts, after a restart, what waits in the log for subscribers that are away: one pass over each source for all of them, a piece at a
  * time, beside other work. Whoever comes back before it is done gets all that waits, and its count is of no use any more.
  */
-import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { isForPublisherItself } from "../core/Match.js"
 import type { RouteTable } from "../core/RouteTable.js"
-import { isTransfer } from "../internal/shared/Transfer.js"
-import { CrowdPass, deliverIfDue } from "../internal/CrowdPass.js"
+import { isTransfer } from "../shared/internal/Transfer.js"
+import { CrowdPass, deliverIfDue } from "../delivery/internal/CrowdPass.js"
 import type { MessageLog, ReadCallback } from "./MessageLog.js"
 import type { LogEntry, Match } from "../Subscriber.js"
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 const pieceBytesMax = 128 * 1024
 /** Between two pieces: clients that are there come first. */

@@ -12,7 +12,7 @@
  *   `crowdedBytes`. What does not fit is read from the log later.
  * - `safePosition(source)` is never past an entry that the reader has not accepted, save for those that `offlineMax` drops.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
 import type { LogEntry, Subscriber } from "../Subscriber.js"

@@ -8,11 +8,11 @@
  * Invariant: a feed is *aboard* a piece if it waited at or behind its beginning when it was asked for. Only then does it get entries of
  * the piece: no other was looked for.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
-import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import type { Arrivals } from "./Arrivals.js"
 import type { LogEntry, Subscriber } from "../Subscriber.js"
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** A feed that is behind. */
 export interface ReplayRider {

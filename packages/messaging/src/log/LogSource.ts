@@ -7,7 +7,7 @@
  * - Everything is given out in offset order, once; `dispatched` is one past the last.
  * - A crowd gets a message in steps, before `dispatched` passes it. A feed whose turn has not come thus never claims to be past the message.
  */
-import { Fifo } from "@effectmq/queues/core/Fifo"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -16,14 +16,14 @@ import type * as Effect from "effect/Effect"
 import { isLogged } from "../core/Match.js"
 import type { Route } from "../core/RouteTable.js"
 import { makeSlicesOf } from "../makeSlices.js"
-import type { Crowd } from "../internal/Crowd.js"
-import { CrowdPass, crowdStepsPerTurn, deliverIfDue } from "../internal/CrowdPass.js"
+import type { Crowd } from "../core/internal/Crowd.js"
+import { CrowdPass, crowdStepsPerTurn, deliverIfDue } from "../delivery/internal/CrowdPass.js"
 import { appendMessage, appendReceived, readMessages } from "../MessageRecord.js"
 import type { PendingPublish } from "../Publish.js"
 import { ShardFollower } from "@effectmq/topics/ShardFollower"
 import { ShardWriter } from "@effectmq/topics/ShardWriter"
 import type { LogEntry, Match } from "../Subscriber.js"
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 export interface LogSourceReader {
   /** A message that was published here. */

@@ -6,7 +6,7 @@
  *   rest. `dispatched(source)` is one past the last offset that was told.
  * - Nothing at or past the lowest offset that a holder needs is trimmed.
  */
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
@@ -14,8 +14,8 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Slices } from "../core/Slices.js"
 import { makeSlicesOf } from "../makeSlices.js"
 import type { Route } from "../core/RouteTable.js"
-import { crowdStepsPerTurn } from "../internal/CrowdPass.js"
-import { SessionHolds } from "../internal/SessionHolds.js"
+import { crowdStepsPerTurn } from "../delivery/internal/CrowdPass.js"
+import { SessionHolds } from "./internal/SessionHolds.js"
 import { Arrivals } from "./Arrivals.js"
 import type { Message } from "../Message.js"
 import { LogReplay } from "./LogReplay.js"
@@ -23,7 +23,7 @@ import { type ForwardedAppends, LogSource } from "./LogSource.js"
 import { keyToTopic, readMessages } from "../MessageRecord.js"
 import type { PendingPublish } from "../Publish.js"
 import type { LogEntry } from "../Subscriber.js"
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** Somebody who still needs messages of the log. */
 export interface LogHolder {

@@ -3,7 +3,7 @@
  * sealed destinations are found this way.
  */
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { FilterTree } from "../core/FilterTree.js"
 import type { MessageSource, MessageView } from "../Interceptor.js"

@@ -25,8 +25,8 @@ import {
   writeFailed
 } from "./BrokerPublisher.js"
 import { PublishRules } from "../core/PublishRules.js"
-import { makeExchangeRoute } from "../internal/ExchangeRoute.js"
-import { TopicWriters } from "../internal/TopicWriters.js"
+import { makeExchangeRoute } from "./internal/ExchangeRoute.js"
+import { TopicWriters } from "./internal/TopicWriters.js"
 import { Message } from "../Message.js"
 import { propertiesOfHeaders } from "../MessageHeaders.js"
 import { borrowSpace, Messaging, type MessagingService } from "../Messaging.js"
@@ -34,7 +34,7 @@ import { makePipeline, type Pipeline } from "../pipeline/Pipeline.js"
 import { TopicDraft } from "../pipeline/TopicDraft.js"
 import type { SpaceHolder } from "../SpaceHolder.js"
 import type { TenantSpace } from "../TenantSpace.js"
-import { systemTime } from "../Time.js"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { TopicPartitions } from "@effectmq/topics/TopicPartitions"
 
 type MqttDestination = Extract<Destination, { readonly to: "mqtt" }>

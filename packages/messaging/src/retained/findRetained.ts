@@ -1,7 +1,7 @@
 /**
  * Reads and removes retained messages wherever they are stored: in this shard group, or in those that own them.
  */
-import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { Message } from "../Message.js"
 import type { TenantSpace } from "../TenantSpace.js"

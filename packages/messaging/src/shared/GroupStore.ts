@@ -30,7 +30,7 @@ import {
   snapshotKey
 } from "../core/GroupRecords.js"
 import type { HandOutJournal, SharedGroup } from "./SharedGroup.js"
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** Hand-outs behind one snapshot: past them another is written. */
 const handOutsMax = 4096

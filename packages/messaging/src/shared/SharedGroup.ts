@@ -16,7 +16,7 @@ import { OffsetLedger } from "@effectmq/queues/core/OffsetLedger"
 import { matchOf } from "../core/Match.js"
 import { Returned } from "@effectmq/queues/core/Returned"
 import { topicHash } from "../core/topicHash.js"
-import { GroupMembers } from "../internal/GroupMembers.js"
+import { GroupMembers } from "./internal/GroupMembers.js"
 
 export type SharedStrategy = "round-robin" | "random" | "sticky" | "hash-client" | "hash-topic" | "local"
 

@@ -7,7 +7,7 @@
  * The chain begins with 32 zero bytes. Two members that applied the same entries have the same hash at the same index.
  */
 import { createHash } from "node:crypto"
-import { ownBytes } from "@effectmq/schemas/limits/OwnCopies"
+import { ownBytes } from "@effectmq/runtime/memory/OwnCopies"
 
 /** Everything applied up to `index` has this hash. */
 export interface ChainPoint {

@@ -2,7 +2,7 @@
  * The entries applied last, with the chain's hash at each: from here followers are fed and hashes are compared. Bounded in number
  * and in bytes; who needs older ones loads a snapshot.
  */
-import { ownBytes } from "@effectmq/schemas/limits/OwnCopies"
+import { ownBytes } from "@effectmq/runtime/memory/OwnCopies"
 import { type ChainPoint, chainStart } from "./EntryChain.js"
 
 export interface AppliedEntry {

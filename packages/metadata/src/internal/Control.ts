@@ -2,13 +2,13 @@
  * `ClusterControl` on any node: passes on to the leader what only the leader can do. A change that is tried again, because the leader
  * was lost or did not answer, is made once: the leader answers at once where it is made already.
  */
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import type { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { Member } from "@effectmq/schemas/raft/Membership"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { ClusterControlService } from "../ClusterControl.js"

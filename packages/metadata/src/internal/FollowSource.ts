@@ -5,9 +5,9 @@
  * Invariant: a follower that keeps up gets a `Position` every second, however often the metadata change. It has no other way to learn
  * whether this node knows a leader.
  */
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { hashOfHex, hashToHex, sameHash } from "../core/EntryChain.js"

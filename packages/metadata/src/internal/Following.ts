@@ -6,7 +6,7 @@
  * - Only what is committed is sent by members, so that whoever is followed, the replica is a prefix of the same log.
  * - An entry that cannot be applied, or a chain that is another than the one followed, stops the replica for good, loudly.
  */
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Effect from "effect/Effect"

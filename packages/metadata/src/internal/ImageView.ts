@@ -7,7 +7,7 @@
  */
 import type { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { type Delta, deltaOf, snapshotDeltaInSteps } from "../core/Delta.js"

@@ -4,11 +4,11 @@
  *
  * Invariant: hashes are compared only at an index that both have applied: a difference there is never a matter of being late.
  */
-import { sleepUntilTick } from "@effectmq/schemas/Ticks"
+import { sleepUntilTick } from "@effectmq/runtime/clock/Ticks"
 import type { Leadership } from "../Controller.js"
 import type { Heartbeat } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "@effect/rpc/Rpc"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

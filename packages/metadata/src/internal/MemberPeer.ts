@@ -8,7 +8,7 @@ import { InvalidField, InvalidMembership, MetadataUnavailable } from "@effectmq/
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
 import type { ChangeOfMembership, SubmitOutcome, SubmittedCommand } from "@effectmq/schemas/rpc/MetadataRpcs"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"

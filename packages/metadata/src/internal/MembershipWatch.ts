@@ -8,12 +8,12 @@
  *
  * Invariant: it gives up its place only where a later membership that is committed is without it, and no other that is as late has it.
  */
-import { sleepUntilTick } from "@effectmq/schemas/Ticks"
+import { sleepUntilTick } from "@effectmq/runtime/clock/Ticks"
 import type { RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { Identify } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "@effect/rpc/Rpc"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { ClusterPeersService } from "../ClusterPeers.js"

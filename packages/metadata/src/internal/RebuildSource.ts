@@ -14,7 +14,7 @@ import { type MetadataError, MetadataUnavailable, NodeIdTaken } from "@effectmq/
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { RebuildItem, RebuildStore } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "@effect/rpc/Rpc"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { ClusterPeersService } from "../ClusterPeers.js"

@@ -3,9 +3,9 @@
  * bring the agreed time back. Only voters count: there is a majority of them whenever there is a leader, and the further processes of a
  * node, which share its clock, are observers.
  */
-import { repeatOnTicks } from "@effectmq/schemas/Ticks"
-import type { AgreedClock } from "@effectmq/schemas/time/AgreedClock"
-import { agreementOf, type TimeBounds, toleranceMs } from "@effectmq/schemas/time/Agreement"
+import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
+import type { AgreedClock } from "@effectmq/runtime/clock/AgreedClock"
+import { agreementOf, type TimeBounds, toleranceMs } from "@effectmq/runtime/clock/Agreement"
 import type * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"

@@ -3,7 +3,7 @@
  */
 import type { ClusterNode, ClusterStatus, NodePart, NodeReport } from "@effectmq/schemas/admin/Cluster"
 import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
 import type { MetadataService } from "../Metadata.js"

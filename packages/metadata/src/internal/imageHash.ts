@@ -4,7 +4,7 @@
  *
  * A large image has no hash, because a node would not answer a request for its report in time. The hash chain still compares the nodes.
  */
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { createHash } from "node:crypto"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import * as Effect from "effect/Effect"

@@ -1,7 +1,7 @@
 /**
  * Writing and reading the image as chunks in slices, so that everything else goes on meanwhile.
  */
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import { type SnapshotContent, SnapshotReader, writeSnapshot } from "../core/SnapshotFormat.js"

@@ -1,7 +1,7 @@
 /**
  * Measures for how long a node's metadata have been stale.
  */
-import { repeatOnTicks } from "@effectmq/schemas/Ticks"
+import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { uptimeMsNow } from "./uptime.js"

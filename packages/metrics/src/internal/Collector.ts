@@ -7,7 +7,7 @@
  *   before `Retry-After`. It is dropped after any other status, or when `timeoutMs` would pass. A partial success is never retried.
  * - No client waits for the collector. After a batch has failed, no span is started for a moment, so a collector that is down costs little.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { setTimeout as delay } from "node:timers/promises"
 import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
 import type { Counter } from "../Meters.js"

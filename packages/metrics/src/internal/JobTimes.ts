@@ -1,7 +1,7 @@
 /**
  * The time that each long job has taken within one window.
  */
-import type { JobStep } from "@effectmq/schemas/Ticks"
+import type { JobStep } from "@effectmq/runtime/scheduler/Scheduler"
 import type { LabelledValue } from "../Meters.js"
 
 /** The broker's names are constants, but a program that embeds it may compute names. Further jobs count as "other". */

@@ -5,7 +5,7 @@
  * This sampler sleeps for a longer time while the loop is mostly idle, and counts the samples that it skips as punctual.
  */
 import { createHistogram, performance } from "node:perf_hooks"
-import { msUntilTick } from "@effectmq/schemas/Ticks"
+import { msUntilTick } from "@effectmq/runtime/clock/Ticks"
 
 export interface DelayWindow {
   readonly p50: number

@@ -6,7 +6,7 @@
  */
 import { type BrokerNodes, groupIdOf } from "@effectmq/messaging/BrokerNodes"
 import { keepLinks } from "@effectmq/messaging/cluster/keepLinks"
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import { streamed } from "@effectmq/network/NodeStream"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"

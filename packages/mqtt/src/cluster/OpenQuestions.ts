@@ -2,7 +2,7 @@
  * Questions to other groups that are not answered yet. A group that hangs keeps its links open, so a question ends at its deadline
  * or when the group is fenced.
  */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 type Done = (answer: unknown) => void
 

@@ -12,7 +12,7 @@
  *     password       binary
  */
 import type { MessageProperties, QoS } from "@effectmq/messaging/Message"
-import { ownCopy } from "@effectmq/schemas/limits/OwnCopies"
+import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 import type { BodyReader } from "./BodyReader.js"
 import { MalformedPacket } from "./MalformedPacket.js"
 import type { ConnectPacket, ProtocolVersion, Will } from "./Packets.js"

@@ -5,7 +5,7 @@
  * comparison, no decoding, and is the same string object each time (with its hash already computed for maps). Direct mapped
  * and bounded: a colliding topic takes the slot over. What is in the cache has passed every check.
  */
-import { registerCache } from "@effectmq/schemas/limits/ProcessCaches"
+import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import { MalformedPacket } from "./MalformedPacket.js"
 import { decodeUtf8 } from "./Utf8.js"
 

@@ -2,7 +2,7 @@
  * Messages that wait in memory for one client, first in first out, with what their payloads come to.
  */
 import type { Delivery } from "./Delivery.js"
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { allowedBytes, type DeliveryOwner, overheadBytesOf } from "./Inflight.js"
 import type { QueueLimit } from "./Receiver.js"
 import type { AllWaiting, DeliveryTotals, SessionOptions } from "./SessionPorts.js"

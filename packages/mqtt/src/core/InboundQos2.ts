@@ -12,7 +12,7 @@
  *
  * Invariant: at most the receive maximum of identifiers; the caller checks `size` before `begin`.
  */
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { WaitingOrder } from "@effectmq/messaging/WaitingOrder"
 
 export interface StoredUse {

@@ -4,7 +4,7 @@
  * Invariant: `AllWaiting.bytes` is the sum over the tables of connected clients, and the live queues of all.
  */
 import type { Message } from "@effectmq/messaging/Message"
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Delivery } from "./Delivery.js"
 import { PacketTable } from "./PacketTable.js"
 import type { AllWaiting, DeliveryContext, DeliveryTotals, SessionOptions } from "./SessionPorts.js"

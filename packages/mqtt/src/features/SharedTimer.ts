@@ -7,7 +7,7 @@
  * - At most one host timer is set, for the first of the waits.
  */
 import { DueQueue } from "@effectmq/messaging/core/DueQueue"
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** Waits end together where they end this near to each other. */
 const granularityMs = 5

@@ -4,12 +4,12 @@
  * Invariant: a group that has a session for an owned id is listed for it, or its list does not count as complete. A list stays complete
  * while its group fails over, because a group gets a persistent session only by a grant, which lists it.
  */
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { type DirectoryGrant, type DirectoryRequest, DirectoryRequests } from "@effectmq/schemas/rpc/ClientDirectory"
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Claim, Granted } from "@effectmq/schemas/rpc/ClientClaims"
 
 export interface DirectoryParts {

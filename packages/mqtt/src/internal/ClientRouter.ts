@@ -5,7 +5,7 @@
  */
 import type { Activations } from "@effectmq/cluster/ShardGroups"
 import type { BrokerGroups } from "@effectmq/messaging/BrokerNodes"
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import * as Effect from "effect/Effect"
 import type { ClientClaims } from "../cluster/ClientClaims.js"
 import type { ClientIds, ClientPlace, PlaceRequest } from "../core/ConnectionContext.js"

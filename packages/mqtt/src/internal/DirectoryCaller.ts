@@ -5,7 +5,7 @@
  */
 import type { Slices } from "@effectmq/messaging/core/Slices"
 import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { DirectoryGrants, type DirectoryRequest } from "@effectmq/schemas/rpc/ClientDirectory"

@@ -3,7 +3,7 @@
  * background. A stand-in keeps their messages in the log meanwhile.
  */
 import { addStandIn } from "@effectmq/messaging/StandIn"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import type { Session } from "../core/Session.js"
 import type { SessionContext } from "../core/SessionPorts.js"
 import type { LoadedSession } from "./LoadedSession.js"

@@ -2,7 +2,7 @@
  * The persistent sessions that have ended, but whose end is not durable yet. A crash would restore them, so a clean start under the same
  * client id waits for the write [MQTT-3.1.2-4].
  */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { Session } from "../core/Session.js"
 
 /** Shorter than the owner of a client id waits for an answer, so that it does not take a group that cannot write for a silent one. */

@@ -4,7 +4,7 @@
  *
  * Invariant: `isWillPublished` and `mustDisconnect` hold from the report of an outage on, also for the sessions that the steps have not reached.
  */
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { ReasonCode } from "../codec/ReasonCode.js"
 import type { Session } from "../core/Session.js"
 

@@ -2,7 +2,7 @@
  * The wills that are on their way to their subscribers. A new connection of the same client waits for them, so that its first publish does
  * not overtake the will of its predecessor [MQTT-3.1.4-3].
  */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { endingMsMax } from "./EndingSessions.js"
 
 interface Pending {

@@ -4,7 +4,7 @@
  * Invariant: a round takes all changes of a client or none. So a will's record is not deleted in an earlier round than the header that
  * still has the will, and a session is not written in an earlier round than the end of the one before it.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import type { Session } from "../core/Session.js"
 import type { StoredWill } from "../core/SessionRecords.js"
 

@@ -4,7 +4,7 @@
  *
  * It may change during an iteration: a session that is there all the time is found once. A small table iterates in the order of insertion.
  */
-import { LargeMap, partSizeMax } from "@effectmq/schemas/LargeMap"
+import { LargeMap, partSizeMax } from "@effectmq/runtime/collections/LargeMap"
 import type { StoredHeader } from "../core/SessionRecords.js"
 
 export interface SessionOwner extends Pick<StoredHeader, "user" | "external"> {

@@ -1,5 +1,5 @@
 /** Shards and a clock for a writer of sessions, whose rounds the test completes. */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { ManualTime } from "@effectmq/testing/ManualTime"

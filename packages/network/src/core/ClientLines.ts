@@ -2,7 +2,7 @@
  * Lines of the log that clients can cause at will: of each kind one a minute and client, and of all clients together no more than a
  * person could look through.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import { LineBudget } from "./LineBudget.js"
 
 const quietMs = 60_000

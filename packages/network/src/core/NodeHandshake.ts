@@ -18,7 +18,7 @@
  */
 import { Buffer } from "node:buffer"
 import { createHmac, timingSafeEqual } from "node:crypto"
-import { ownCopy } from "@effectmq/schemas/limits/OwnCopies"
+import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 import { type Belonging, belongingBytesMax, belongingOfText, strangers, textOfBelonging, unknownBelonging } from "./Belonging.js"
 
 export const nodeProtocolVersion = 1

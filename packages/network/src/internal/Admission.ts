@@ -1,7 +1,7 @@
 /**
  * Whether one more connection may come in: what is asked before anything is read from it.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ConnectionLimitsService, RefusalReason } from "../ConnectionLimits.js"
 import type { ConnectionRate } from "../ListenOptions.js"
 import { TokenBucket } from "../core/TokenBucket.js"

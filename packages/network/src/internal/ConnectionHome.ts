@@ -3,7 +3,7 @@
  *
  * One timer serves all connections: it calls `scan` every `scanIntervalMs`.
  */
-import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Counter, MetersService } from "@effectmq/metrics/Meters"
 import {
   type AnyTransportKind,

@@ -7,7 +7,7 @@
  * - A detour ends only after the direct path has worked for several probes in a row, so an unstable link does not make connections flap.
  */
 import { detourChannel } from "@effectmq/schemas/rpc/Detour"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"

@@ -4,7 +4,7 @@
 import { connect as connectTcp, type Socket } from "node:net"
 import { connect as connectTls, type SecureContextOptions } from "node:tls"
 import type { MetersService } from "@effectmq/metrics/Meters"
-import { Ticker } from "@effectmq/schemas/Ticks"
+import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { ConnectionAcceptor } from "../Connection.js"

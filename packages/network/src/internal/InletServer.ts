@@ -4,7 +4,7 @@
 import type { IncomingMessage } from "node:http"
 import { type AddressInfo, Socket } from "node:net"
 import type { Duplex } from "node:stream"
-import type { Ticker } from "@effectmq/schemas/Ticks"
+import type { Ticker } from "@effectmq/runtime/clock/Ticks"
 import { type Inlet, type InletTarget, requestsByConnection } from "./Inlet.js"
 import { defaultWebSocketOptions } from "../WebSocketOptions.js"
 import { type AcceptGate, type Arrival, ignoreError } from "./AcceptGate.js"

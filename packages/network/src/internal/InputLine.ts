@@ -7,7 +7,7 @@
  * - No socket is paused. A connection that sends more than may wait is handled at once, so lasting overload still backs up in the kernel.
  */
 import { Buffer } from "node:buffer"
-import { chargeTurn } from "@effectmq/schemas/Ticks"
+import { chargeTurn } from "@effectmq/runtime/scheduler/turns"
 
 export interface InputTaker {
   /** The input of a relayed client waits only on the node that has its session, where a takeover can ask for it. */

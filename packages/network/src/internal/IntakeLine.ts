@@ -2,7 +2,7 @@
  * Slows the clients that send much while memory is short, whatever their protocol. The process allows a number of bytes for each tenth of a
  * second. Once those are used up, senders are paused, and they are resumed in the order of their arrival.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { HeldBack } from "./LargeTurns.js"
 
 /** The reason to pause a connection that waits here. */

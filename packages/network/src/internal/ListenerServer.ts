@@ -2,7 +2,7 @@
  * One listening port: accepts, lets each socket pass its gates (limits, PROXY header, TLS, WebSocket request) and gives it to
  * the protocol. Everything here is plain callbacks; `Listener` makes Effects of it.
  */
-import { Ticker } from "@effectmq/schemas/Ticks"
+import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import { createServer, type AddressInfo, type Server, type Socket } from "node:net"
 import type { AnyTransportKind } from "../Connection.js"
 import { clientAddress } from "../core/ClientAddress.js"

@@ -2,7 +2,7 @@
  * Tells of refused connections without letting a flood of them flood the log: per reason one line in `quietMs`, which says
  * how many there were since the last.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ConnectionLimitsService, RefusalReason } from "../ConnectionLimits.js"
 
 export type LogLevel = "debug" | "warning" | "error"

@@ -7,7 +7,7 @@
  * - In a pause whoever wants the link is told at once why there is none.
  * - A problem is logged when it begins and when it is over, not each time that it is met.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

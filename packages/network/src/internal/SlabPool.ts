@@ -5,7 +5,7 @@
  * a big one for each; who writes more is moved to a large one. An idle connection holds none. Free slabs are kept up to a bound.
  */
 import { Buffer } from "node:buffer"
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
 export const smallSlabBytes = 4 * 1024
 export const largeSlabBytes = 64 * 1024

@@ -4,7 +4,7 @@
  * Invariant: input that arrives while the protocol has yielded (chunks, the peer's end) is replayed in order after it has resumed. A client that
  * sends and hangs up loses nothing by a yield.
  */
-import type { MemoryConsumer } from "@effectmq/schemas/limits/ProcessMemory"
+import type { MemoryConsumer } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ConnectionHandler } from "../Connection.js"
 import { type ConnectionBudget, indirectWork } from "../ConnectionBudget.js"
 import { MemoryAccount, type MemoryBudget, type MemoryHolder } from "../MemoryBudget.js"

@@ -2,7 +2,7 @@
  * The queue of connections that have used up their work budget. They continue round-robin, and together get about one budget per turn of the
  * event loop: many busy connections delay a quiet one no longer than one does.
  */
-import { chargeTurn } from "@effectmq/schemas/Ticks"
+import { chargeTurn } from "@effectmq/runtime/scheduler/turns"
 import { workUnitsPerTurn } from "../ConnectionBudget.js"
 
 /** A turn also ends after this time, in case work costs more than was charged for it. */

@@ -1,7 +1,7 @@
 /**
  * Ends many connections in steps. The steps are counted and not timed, because most of the cost comes afterwards, when the sockets close.
  */
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 
 export const endedPerTurn = 256
 
@@ -15,5 +15,5 @@ export const endInSteps = <C>(
   const job = function* () {
     for (const connection of connections) yield end(connection)
   }
-  runInSteps(job(), { isDue: () => ++count % endedPerTurn === 0, resume: later })
+  runInSteps({ isDue: () => ++count % endedPerTurn === 0, resume: later }, job())
 }

@@ -1,7 +1,7 @@
 /**
  * Messages that consumers gave back. Each takes its old place: they are given out again in their first order, whoever gave back first.
  */
-import { Fifo } from "./Fifo.js"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 
 export class Returned<T> extends Fifo<T> {
   constructor(private readonly orderOf: (item: T) => number) {

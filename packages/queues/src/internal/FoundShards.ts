@@ -3,7 +3,7 @@
  */
 import { digestOf } from "@effectmq/schemas/digestOf"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
-import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"

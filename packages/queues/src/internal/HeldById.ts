@@ -2,7 +2,7 @@
  * Values under rising ids, most of which are removed soon and in order. A ring holds the newest ones, which saves three operations of a map
  * for each delivery.
  */
-import { Fifo } from "../core/Fifo.js"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 
 const ringSizeMax = 4096
 

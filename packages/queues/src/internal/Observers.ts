@@ -1,7 +1,7 @@
 /**
  * Those who wait for `Queue.whenCurrent`. Their connections wait with them, so a store that does not answer holds them only for a while.
  */
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 const waitMsMax = 1000
 

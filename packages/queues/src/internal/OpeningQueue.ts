@@ -3,7 +3,7 @@
  *
  * Until then consumers and messages wait. Each failed try refuses the messages whose publishers can be told; the others slow their connections.
  */
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
 import type { QueueMessage } from "../QueueMessage.js"

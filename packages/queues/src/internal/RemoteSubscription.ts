@@ -3,7 +3,7 @@
  * After an outage a resumable link resumes it. Otherwise it subscribes again; in a stream, behind what the consumer has had.
  */
 import { type LinkedConsumeOptions, QueueOperation, type ResumedConsumer } from "@effectmq/schemas/rpc/QueueLink"
-import { Fifo } from "../core/Fifo.js"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { ConsumeOptions, Consumer, Subscription } from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { Turns, TurnTaker } from "../Turns.js"

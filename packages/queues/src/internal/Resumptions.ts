@@ -6,7 +6,7 @@
  * - A link without a session keeps its consumers and deliveries until its node is fenced, or for `absenceMsMax`.
  */
 import type { Queue } from "../Queue.js"
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { DeliveryLease } from "../Turns.js"
 import { adoptConsumers } from "./adoptConsumers.js"
 import type { ConsumerSession } from "./ServedConsumer.js"

@@ -2,7 +2,7 @@
  * Stands for a consumer on another node. It sends deliveries as far as its credit goes, and takes none while its link has no session.
  */
 import { type LinkedConsumeOptions, type QueueNotice, QueueOperation, type QueueRequest } from "@effectmq/schemas/rpc/QueueLink"
-import { Fifo } from "../core/Fifo.js"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { Consumer, Delivery, Queue, Subscription } from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { Wire } from "../Wire.js"

@@ -16,7 +16,7 @@ import {
 } from "@effectmq/schemas/rpc/QueueLink"
 import { type DeadLetter, type Publisher, purgeQueue, type Queue, whenConfirmed } from "../Queue.js"
 import type { QueueMessage } from "../QueueMessage.js"
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { Wire, type WireHandler } from "../Wire.js"
 import { ChangedStates } from "./ChangedStates.js"
 import { placeOf, stateOf } from "./LinkTypes.js"

@@ -1,8 +1,8 @@
 /**
  * When a message in a queue expires.
  */
-import { toleranceMs } from "@effectmq/schemas/time/Agreement"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { toleranceMs } from "@effectmq/runtime/clock/Agreement"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Entry } from "../Entry.js"
 import type { QueueMessage } from "../QueueMessage.js"
 import type { QueueSettings } from "../QueueSettings.js"

@@ -6,7 +6,7 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import type { Queue } from "../Queue.js"
-import type { Time } from "../Time.js"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 const retryMs = 1000
 const failure = "a queue cannot be opened; retrying"

@@ -5,10 +5,10 @@
  * - A write that found no space is tried again until there is some; whoever waits for it is told each time, and at the end (`NoSpace`).
  * - Anything else that the store cannot do is the failure of the effect, and the end of the member.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import type { RaftMessage } from "@effectmq/schemas/raft/RaftMessage"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
-import { makePause } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import type { ChunkRead, ReceivedChunk } from "../core/Ready.js"

@@ -4,7 +4,7 @@
  * Invariant: bounded in time, tried once. Only voters that answered within an election timeout are asked, who has most of the log
  * first; where there is none nothing is waited for.
  */
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { RaftMachine } from "../core/RaftMachine.js"
 import type { RaftUnavailable } from "../RaftUnavailable.js"

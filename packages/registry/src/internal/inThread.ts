@@ -5,7 +5,7 @@
  * Tenants take turns. A call that is interrupted while it waits costs nothing.
  */
 import { Worker } from "node:worker_threads"
-import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { InvalidSchema } from "../ParsedSchema.js"

@@ -2,7 +2,7 @@
  * The costly work on schemas, as calls and answers of plain data, so that `inspectorThread` can do it. Throws `InvalidSchema`.
  */
 import { createHash } from "node:crypto"
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import type { Compatibility } from "@effectmq/schemas/metadata/Registry"
 import { limits } from "../limits.js"
 import { InvalidSchema, type ParsedSchema, type SchemaSource, type SchemaText } from "../ParsedSchema.js"

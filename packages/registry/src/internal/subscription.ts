@@ -4,7 +4,7 @@
  * Invariant: a stored position never passes a record that is not acknowledged. Positions are records of the compacted topic
  * `<name>.positions`, written every second and when the stream ends.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { type ReadLimits, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
@@ -18,7 +18,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { repeatEvery } from "@effectmq/schemas/Ticks"
+import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"

@@ -13,7 +13,7 @@ import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { unavailable } from "./ConsumerPorts.js"
 
 export interface CursorPlace {

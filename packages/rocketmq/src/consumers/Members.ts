@@ -2,7 +2,7 @@
  * The members of consumer groups that are connected to this node. It reports them to their coordinators, and tells them when their group changes.
  */
 import type { ConsumerRefused, Member } from "@effectmq/schemas/rpc/ConsumerRpcs"
-import { repeatEvery } from "@effectmq/schemas/Ticks"
+import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type { Calls } from "./ConsumerPorts.js"

@@ -8,7 +8,7 @@
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** The records of one read. */
 export class RecordRun {

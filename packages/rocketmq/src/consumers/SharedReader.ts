@@ -12,12 +12,12 @@ import type { CallOf, ConsumerRefused, Receipt } from "@effectmq/schemas/rpc/Con
 import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
 import * as Effect from "effect/Effect"
 import { noRoom } from "../internal/noRoom.js"
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { type ConsumerPorts, endsOnly, placeOf, refused, unavailable } from "./ConsumerPorts.js"
 import { deadLetterIdOf } from "../internal/deadLetterIdOf.js"
 import { type Cursor, type Cursors, moveCursor } from "./Cursors.js"
 import { filterTurn, type LogRecord, packRecord, recordAt, visitRecords } from "@effectmq/topics/LogRecord"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 
 export interface Delivery {
   readonly receipt: Receipt

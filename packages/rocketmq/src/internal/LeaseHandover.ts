@@ -4,7 +4,7 @@
 import type { Departure, Handover } from "@effectmq/cluster/ShardGroups"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 
 const recordName = "rocketmq-leases"

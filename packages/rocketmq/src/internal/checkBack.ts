@@ -1,7 +1,7 @@
 /**
  * Asks the producers of this node about their open transactions. One whose producer is not connected anywhere waits.
  */
-import { repeatEvery } from "@effectmq/schemas/Ticks"
+import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import type { Broker } from "./Broker.js"
 import type { Client } from "./Clients.js"

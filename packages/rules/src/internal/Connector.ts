@@ -2,9 +2,9 @@
  * The port of a connector. An adapter only talks to the other system: positions, retries, dead letters, lag and failover are the engine's.
  */
 import type { ExportRecord } from "@effectmq/export/ExportRecord"
-import type { FairQueue, InTurn } from "@effectmq/schemas/limits/FairQueue"
+import type { FairQueue, InTurn } from "@effectmq/runtime/scheduler/FairQueue"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import { messageOf } from "../core/CompiledRule.js"
 import type { Fields } from "../core/Values.js"

@@ -18,7 +18,7 @@ import {
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
 import { type Rule, rules } from "@effectmq/schemas/metadata/Rule"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import * as Either from "effect/Either"
 import { CompiledRule, messageOf } from "../core/CompiledRule.js"

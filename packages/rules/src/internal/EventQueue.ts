@@ -3,9 +3,9 @@
  *
  * Invariant: nothing waits for a rule. Events wait in a bounded queue, and those that do not fit are counted as skipped.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
-import { Fifo } from "@effectmq/messaging/core/Fifo"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import type { Input } from "../core/Frame.js"
 import { filtersOfEvent } from "../core/Source.js"
 import { outageOf } from "./Connector.js"

@@ -1,7 +1,7 @@
 /**
  * What a running rule and a running connector share: who they publish as, their counters, their log lines and their dead letters.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import type {
   BrokerPublisherService,
   Content,
@@ -16,7 +16,7 @@ import { ownDeadLetterTopicOf, ownTopicOf } from "@effectmq/schemas/metadata/Con
 import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
 import type { JobPosition } from "@effectmq/schemas/metadata/SourceJob"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { Actor } from "@effectmq/security/Actor"
 import { mayUseName, type Permissions } from "@effectmq/security/Authorizer"
 import type { RightsPorts } from "@effectmq/security/Rights"

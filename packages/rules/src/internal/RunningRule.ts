@@ -6,11 +6,11 @@
  * - An output that a destination cannot take now is sent again by itself: for a few seconds while a publisher waits, else until the rule changes.
  * - The outputs for a record of a stored topic have source ids, so stored topics and queues store each of them once.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import type { PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
-import { Steps } from "@effectmq/schemas/Ticks"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import { destinationInWords, type Outgoing, sizeOf } from "../core/Action.js"
 import { type Chain, chainHeader, rejectionBy, signChain } from "../core/Chain.js"

@@ -2,7 +2,7 @@
  * Lets a send that is under way finish when its reader is stopped. The target may already have the records, and would otherwise get them again
  * from the reader's successor.
  */
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 

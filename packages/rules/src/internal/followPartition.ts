@@ -4,16 +4,17 @@
  * Invariant: the position passes a record only after the sink has taken it, or its dead letter is stored. It is kept in the partition's
  * own shard group, so the two fail over together. A crash goes back to the last position that was written.
  */
-import { nextTurnOf, repeatEvery } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { streamKeyOf } from "@effectmq/messaging/bound/StreamRecord"
 import { type ReadLimits, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { TopicHandle } from "@effectmq/metadata/TopicHandle"
-import type { InTurn } from "@effectmq/schemas/limits/FairQueue"
+import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"

@@ -2,7 +2,7 @@
  * Gives rules the logins, CONNACKs and checks of rights on this node. Each tenant's events wait in a queue of their own.
  */
 import type { AccessEventFields, AccessEvents } from "@effectmq/messaging/core/AccessEvents"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { eventInput } from "../core/Inputs.js"
 import { accessEventNames } from "../core/Source.js"
 import { type Event, EventQueue } from "./EventQueue.js"

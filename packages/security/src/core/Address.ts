@@ -3,7 +3,7 @@
  *
  * An IPv4 address that came over an IPv6 socket (`::ffff:192.0.2.1`) is the IPv4 address. A zone (`%eth0`) is ignored.
  */
-import type { Requester } from "@effectmq/schemas/limits/FairQueue"
+import type { Requester } from "@effectmq/runtime/scheduler/FairQueue"
 export interface AddressBlock {
   /** 4 or 16 bytes; bits behind the prefix are zero. */
   readonly bytes: Uint8Array

@@ -3,7 +3,7 @@
  * errors of each. What happens again and again is one entry that counts.
  */
 import type { ClientError } from "@effectmq/schemas/admin/Sessions"
-import { ownPrefix } from "@effectmq/schemas/limits/OwnCopies"
+import { ownPrefix } from "@effectmq/runtime/memory/OwnCopies"
 
 export type { ClientError }
 

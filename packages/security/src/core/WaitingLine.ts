@@ -1,7 +1,7 @@
 /**
  * The earlier interface of `FairQueue`, which programs may still import. All places belong to one requester.
  */
-import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 
 export interface Place {
   state: "new" | "working" | "waiting" | "gone"
@@ -9,7 +9,7 @@ export interface Place {
   readonly begin: () => void
 }
 
-/** @deprecated Use `FairQueue` of `@effectmq/schemas/limits/FairQueue`. */
+/** @deprecated Use `FairQueue` of `@effectmq/runtime/scheduler/FairQueue`. */
 export class WaitingLine {
   private readonly queue: FairQueue
   private readonly leaveByPlace = new WeakMap<Place, () => void>()

@@ -4,7 +4,7 @@
  * The cache is keyed by a digest under a key that never leaves the process. It holds no refusal, and nothing beyond the identity's expiry.
  */
 import { createHmac, randomBytes } from "node:crypto"
-import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import { AuthenticationFailed, type Explain } from "../Authenticator.js"
 import type { Identity } from "../IdentityProvider.js"

@@ -5,8 +5,8 @@
  * A frame is free when its request has let go of it (`leaveFrame`) and every batch that was lent has come back. If a batch does not come
  * back, the frame is left to the garbage collector.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
-import { registerCache } from "@effectmq/schemas/limits/ProcessCaches"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import { lend } from "./LentBatch.js"
 import type { Shard } from "../Shard.js"
 

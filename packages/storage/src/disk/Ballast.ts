@@ -7,7 +7,7 @@
  */
 import { randomBytes } from "node:crypto"
 import { dirname } from "node:path"
-import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { DiskError, type DiskFile, type DiskService, writeFully } from "./Disk.js"
 import { makeDirectoryLater, openLater, renameLater, unlinkLater, withBackground } from "./internal/backgroundCalls.js"
 

@@ -7,7 +7,7 @@
  */
 import { join } from "node:path"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import { Ticker } from "@effectmq/schemas/Ticks"
+import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

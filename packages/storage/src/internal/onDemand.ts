@@ -3,7 +3,7 @@
  * loads nothing for it.
  */
 import type { EngineName } from "@effectmq/schemas/Ids"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

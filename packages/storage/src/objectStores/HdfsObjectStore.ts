@@ -7,7 +7,7 @@
  *
  * Who a node is is said by a user name. Kerberos is not spoken.
  */
-import { nodeClock, postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { nodeClock, postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import * as HttpClient from "@effect/platform/HttpClient"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

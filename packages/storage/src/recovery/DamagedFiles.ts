@@ -5,7 +5,7 @@
  * The requests with which an operator lets the node delete data after damage are here too.
  */
 import { basename, dirname, join } from "node:path"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { DiskError, type DiskService, writeFully } from "../disk/Disk.js"
 import { corrupt } from "../internal/file/StorageFailure.js"
 import type { ShardEngineService } from "../ShardEngine.js"

@@ -2,9 +2,10 @@
  * Converts the listing of an engine for the layer above it. A dozen parts of a node list all shards when it starts or takes a shard group
  * over, and there may be a hundred thousand. So the conversion runs in steps, and its result is reused while the source only grows.
  */
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { ShardId } from "@effectmq/schemas/ShardId"
-import { nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 
 interface Converted<A> {

@@ -4,7 +4,7 @@
  * `visit` gets whole batches, and where the read began: a batch may begin before that, and of its records only those from there on are meant.
  */
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { makePause } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import type { ReadOptions, Shard } from "../Shard.js"
 import type { OffsetOutOfRange, StorageError } from "../StorageError.js"

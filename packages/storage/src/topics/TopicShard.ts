@@ -2,7 +2,7 @@
  * How the shards of a topic are kept, as the metadata say it: the fields of the topic, and those of its settings that storage acts on.
  * Every partition of a topic is opened here, because opening a shard also gives it the options of the caller.
  */
-import { byTopicId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
+import { byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { type Topic, type TopicConfig, topicSettingName } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { compacts, type Shard, type ShardOptions } from "../Shard.js"

@@ -1,7 +1,7 @@
 /**
  * The shards of a topic: in its engine, and in those that it is being moved from.
  */
-import { forEachInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { ShardEngineService } from "../ShardEngine.js"

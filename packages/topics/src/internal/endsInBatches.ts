@@ -3,7 +3,7 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { EndsOfMany } from "@effectmq/schemas/rpc/PartitionRpcs"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type { ShardEnds } from "../RemoteShard.js"

@@ -1,7 +1,7 @@
 /**
  * Layers are built without a turn of the event loop until one of them waits for I/O. These pauses keep the turns of a start short.
  */
-import { nextTurnOf, untilShortTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, untilShortTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Machine } from "../Machine.js"

@@ -5,7 +5,7 @@
 import { Meters } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { makeRatePause } from "@effectmq/schemas/Ticks"
+import { makeRatePause } from "@effectmq/runtime/scheduler/makeRatePause"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { AfterScrub } from "./healStores.js"

@@ -12,7 +12,7 @@ import { TicketSeeds } from "@effectmq/network/TicketSeeds"
 import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { TicketRpcs, ticketChannel } from "@effectmq/schemas/rpc/TicketRpcs"
-import { repeatOnTicks } from "@effectmq/schemas/Ticks"
+import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 

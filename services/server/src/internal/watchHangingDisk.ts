@@ -3,7 +3,7 @@
  */
 import { NodeState } from "@effectmq/admin/NodeState"
 import { Alarms } from "@effectmq/metrics/Alarms"
-import { Ticker } from "@effectmq/schemas/Ticks"
+import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import { DiskWatchdog, watchdogTickMs } from "@effectmq/storage/disk/internal/DiskWatchdog"
 import * as Effect from "effect/Effect"

@@ -2,7 +2,7 @@
  * Reports that the process has no file descriptors left. Node then closes each new connection by itself, and tells the listener nothing.
  */
 import { Meters } from "@effectmq/metrics/Meters"
-import { repeatEvery } from "@effectmq/schemas/Ticks"
+import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import { isOutOfFiles, openFilesMax } from "@effectmq/storage/disk/OpenFiles"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

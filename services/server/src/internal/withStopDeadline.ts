@@ -2,7 +2,7 @@
  * Limits how long the stop of a server can take, so that a finalizer that hangs cannot keep the process alive.
  */
 import { defaults } from "@effectmq/schemas/config/Settings"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

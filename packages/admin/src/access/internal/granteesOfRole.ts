@@ -4,7 +4,7 @@
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type RoleGrant, roleGrants } from "@effectmq/schemas/metadata/Role"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 

@@ -4,7 +4,7 @@
  * Invariant: one append at a time, and the head is read anew whenever the shard does not end where this left it.
  */
 import { chained } from "@effectmq/schemas/AuditChain"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import type { Append } from "@effectmq/schemas/rpc/AuditRpcs"

@@ -3,7 +3,7 @@
  * and is never converted as a whole.
  */
 import type { BackupContents } from "@effectmq/schemas/admin/Backup"
-import { slicesOf } from "@effectmq/schemas/Ticks"
+import { slicesOf } from "@effectmq/runtime/scheduler/inSteps"
 
 const filesPerStep = 128
 const listStart = '\n  "files": ['

@@ -9,7 +9,7 @@ import { type AuthenticationFailed, Authenticator, type Credentials, type Princi
 import { Bans } from "@effectmq/security/Bans"
 import { findBan } from "@effectmq/security/Rights"
 import { managementTagOf, tenantRoleOf } from "@effectmq/security/Roles"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { mayAs } from "../AdminCaller.js"

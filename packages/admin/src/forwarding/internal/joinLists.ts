@@ -1,7 +1,7 @@
 /**
  * Joins the JSON arrays that several nodes have answered, without parsing them. Their line breaks stay, so `parseList` reads the result in steps.
  */
-import { makePause } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { bytesOf, type Fragment, firstPortionOf, handOver, type Portion, portionBytes } from "../../watches/internal/Portion.js"

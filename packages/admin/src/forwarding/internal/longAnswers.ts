@@ -9,7 +9,7 @@
  * its client does. So an answer that finds no room gets a spare slot, and is refused only if it turns out to be long.
  */
 import { randomUUID } from "node:crypto"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { AdminAnswerPart, AdminRequest } from "@effectmq/schemas/rpc/AdminRpcs"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"

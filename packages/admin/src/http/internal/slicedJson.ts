@@ -10,7 +10,8 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { hasProperty, isRecord } from "effect/Predicate"
 import * as Stream from "effect/Stream"
-import { makePause, nextTurnOf } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { type Fragment, handOver, joined, type LazyFragment } from "../../watches/internal/Portion.js"
 
 const scannedPerTurn = 256 * 1024

@@ -1,7 +1,7 @@
 /**
  * `GET /diagnostics`: the facts about this node and its machine that `effectmq doctor` checks. `OtherNodes` adds those of the other nodes.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { resolve } from "node:path"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Alarms } from "@effectmq/metrics/Alarms"

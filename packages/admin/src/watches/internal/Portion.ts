@@ -12,7 +12,7 @@
  */
 import type { HttpBody } from "@effect/platform/HttpBody"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"

@@ -2,7 +2,7 @@
  * Handles a watched answer as bytes, one slice at a time. A list of a million objects has over 100 MiB, and to decode it as one string
  * would stop the process for hundreds of milliseconds.
  */
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { portionBytes } from "./Portion.js"
 

@@ -1,15 +1,15 @@
 /**
  * A binding of `amq.topic` is a subscription of those who made it: it routes nothing while none of them may subscribe to its topics.
  */
-import { ownPrefix } from "@effectmq/schemas/limits/OwnCopies"
+import { ownPrefix } from "@effectmq/runtime/memory/OwnCopies"
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { Actor } from "@effectmq/security/Actor"
 import { type AuthorizerService, mayUseName, type Permissions } from "@effectmq/security/Authorizer"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import { filterOfKey } from "@effectmq/schemas/RoutingKey"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Binder, Binding } from "../../exchanges/Binding.js"
-import { work, workUnits } from "../../exchanges/internal/Work.js"
+import { work, workUnits } from "@effectmq/queues/Work"
 
 const bindersMax = 4
 /** No key is longer, so no rule can fill a longer id into one that it allows. */

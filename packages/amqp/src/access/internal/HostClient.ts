@@ -1,7 +1,7 @@
 /**
  * A client in its virtual host, whichever version of AMQP it speaks: what the checks of rights and the way of a publish need of it.
  */
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { ConnectionContext, NameRights, OpenedHost } from "../../server/ConnectionContext.js"
 import type { VirtualHost } from "../../hosts/VirtualHost.js"
 

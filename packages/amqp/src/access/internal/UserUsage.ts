@@ -3,7 +3,7 @@
  * also apply to what the user has in one virtual host on all nodes.
  */
 import type { AmqpLimits } from "@effectmq/schemas/metadata/AmqpLimits"
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { ClientCounts } from "../../cluster/internal/ClientCounts.js"
 
 /** One connection's part of its user's limits. */

@@ -2,7 +2,7 @@
  * Lets a request wait for rights that an outside service has yet to tell. Such a right counts as denied, so the request is refused before it
  * has any effect, and can be repeated once the answer is known.
  */
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { NameRights } from "../../server/ConnectionContext.js"
 
 /** Returns a promise if `act` has failed for want of an answer. The caller must then run it again. Any other error is thrown. */

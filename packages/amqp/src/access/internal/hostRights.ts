@@ -2,8 +2,8 @@
  * The rights that declaring, deleting, binding and consuming need, in both versions of AMQP. A check throws `AmqpError`.
  */
 import type { Queue } from "@effectmq/queues/Queue"
-import type { FieldTable } from "../../amqp091/codec/FieldTable.js"
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import type { FieldTable } from "../../codec/FieldTable.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Binding } from "../../exchanges/Binding.js"
 import type { QueueDefinition } from "../../hosts/Definitions.js"
 import { typeOf } from "../../exchanges/Equivalence.js"

@@ -1,11 +1,12 @@
 /**
  * Policies, exchanges, queues and bindings, in the order in which they need each other.
  */
-import { makePause, slicesOf, visitInSteps } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
+import { slicesOf, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { limits } from "@effectmq/metadata/core/limits"
 import { patternSizeProblem } from "@effectmq/security/Pattern"
 import type { Binding } from "../../exchanges/Binding.js"
-import { tableFromJson } from "../../amqp091/codec/JsonTable.js"
+import { tableFromJson } from "../../codec/JsonTable.js"
 import { isIgnoredPolicyKey } from "../../hosts/Policies.js"
 import type { VirtualHost } from "../../hosts/VirtualHost.js"
 import { AmqpPolicyTarget } from "@effectmq/schemas/admin/Amqp"

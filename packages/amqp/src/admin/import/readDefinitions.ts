@@ -3,7 +3,7 @@
  */
 import { badRequest, decoded } from "@effectmq/admin/http/AdminRequest"
 import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import { isRecord } from "effect/Predicate"
 import { unreadKeys } from "./unreadKeys.js"

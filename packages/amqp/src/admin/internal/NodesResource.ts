@@ -21,7 +21,7 @@ import { diskSpace } from "@effectmq/storage/disk/DiskSpace"
 import * as Effect from "effect/Effect"
 import { AmqpServer } from "../../AmqpServer.js"
 import type { AmqpCounters } from "../../server/ConnectionContext.js"
-import { ownRabbitNodeName } from "../../server/internal/rabbitNodeName.js"
+import { ownRabbitNodeName } from "../../internal/rabbitNodeName.js"
 import { clusterNameOf } from "../../access/internal/storedLimits.js"
 
 const settings = Effect.map(ServerSettings, ({ live }) => live.current)

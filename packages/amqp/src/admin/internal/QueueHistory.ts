@@ -9,7 +9,7 @@
  */
 import { QueuePasses } from "@effectmq/queues/QueueChanges"
 import type { AmqpQueueSample } from "@effectmq/schemas/admin/AmqpDetails"
-import { byName, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
+import { byName, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 
 type Values = Omit<AmqpQueueSample, "atMs">
 

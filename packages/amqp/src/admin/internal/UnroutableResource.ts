@@ -12,7 +12,7 @@ import type { Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
 import { AmqpServer } from "../../AmqpServer.js"
 import { nameRights } from "../../access/NameRights.js"
-import { routesPerTenantMax, unroutableIn } from "../../exchanges/internal/unroutable.js"
+import { routesPerTenantMax, unroutableIn } from "../../publishing/internal/unroutable.js"
 
 /** Adds up the entries with the same exchange and routing key, and puts the newest first. */
 const combined = (entries: ReadonlyArray<AmqpUnroutable>): ReadonlyArray<AmqpUnroutable> => {

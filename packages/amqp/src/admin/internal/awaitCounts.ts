@@ -1,5 +1,5 @@
 /** Lets an answer of the admin API wait for the counts of its queues, and opens those that open on demand. */
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { HostedQueue } from "../../exchanges/Topology.js"
 import { hasCounts } from "../../cluster/internal/knownCounts.js"

@@ -3,7 +3,8 @@
  */
 import { tenant } from "@effectmq/admin/http/AdminRequest"
 import { checkNotDenied } from "@effectmq/admin/callers/CallerRights"
-import { inSteps, makePause } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import { deniesDiscarding } from "../AmqpRouteRights.js"
 import type { Policy, QueueDefinition } from "../../hosts/Definitions.js"

@@ -11,7 +11,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import { attempt } from "../AmqpHost.js"
 import { accessTo } from "../AmqpMessagesResource.js"
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { RightsClient } from "../../access/internal/hostRights.js"
 import { rightsReader } from "./userRights.js"
 

@@ -8,7 +8,7 @@ import { copyBytes } from "@effectmq/bytes/CopyBytes"
 import { utf8SizeBytes, writeUtf8 } from "@effectmq/bytes/Utf8"
 import { frameEnd } from "../../messages/AmqpMessage.js"
 import { frameHeadBytes, FrameType } from "./Frames.js"
-import { shortened } from "./FieldTable.js"
+import { shortened } from "../../codec/FieldTable.js"
 
 /** Where bytes go: a connection's output. */
 export interface Output {

@@ -5,8 +5,16 @@
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { ByteReader } from "@effectmq/bytes/ByteReader"
 import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { type FieldTable, readTable, shortened, writeShortText, writeTable } from "./FieldTable.js"
-import { type FieldsOf, type FieldTypes, type Method, type MethodName, methodKey, methods, nameByKey } from "./Methods.js"
+import { type FieldTable, readTable, shortened, writeShortText, writeTable } from "../../codec/FieldTable.js"
+import {
+  type FieldsOf,
+  type FieldTypes,
+  type Method,
+  type MethodName,
+  methodKey,
+  methods,
+  nameByKey
+} from "../../codec/Methods.js"
 
 /** A class and method that nobody knows. */
 export class UnknownMethod extends Error {

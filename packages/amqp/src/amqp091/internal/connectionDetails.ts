@@ -2,10 +2,10 @@
  * A connection of 0.9.1 with its channels and consumers, for the admin API.
  */
 import type { AmqpChannelSummary, AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
-import { tableToJson } from "../codec/JsonTable.js"
+import { tableToJson } from "../../codec/JsonTable.js"
 import type { Channel } from "../Channel.js"
 import type { OpenedHost } from "../../server/ConnectionContext.js"
-import type { FieldTable } from "../codec/FieldTable.js"
+import type { FieldTable } from "../../codec/FieldTable.js"
 import type { Connection } from "@effectmq/network/Connection"
 
 const channelSummary = (channel: Channel): AmqpChannelSummary => ({

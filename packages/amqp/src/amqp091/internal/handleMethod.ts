@@ -3,8 +3,8 @@
  */
 import { awaitRights } from "../../access/internal/awaitRights.js"
 import type { Channel } from "../Channel.js"
-import type { Method, MethodName } from "../codec/Methods.js"
-import { AmqpError } from "../codec/ReplyCode.js"
+import type { Method, MethodName } from "../../codec/Methods.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import { methodHandlers } from "../methodHandlers.js"
 
 interface MethodConnection {

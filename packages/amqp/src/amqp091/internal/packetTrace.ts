@@ -6,8 +6,8 @@ import { type PacketFormat, PacketTap, payloadPreview } from "@effectmq/network/
 import type { Connection } from "@effectmq/network/Connection"
 import type { DecodedPacket, PacketWatches } from "@effectmq/network/PacketTraces"
 import { beforeProperties } from "../../messages/AmqpMessage.js"
-import { readProperties } from "../codec/ContentHeader.js"
-import type { Field } from "../codec/FieldTable.js"
+import { readProperties } from "../../codec/ContentHeader.js"
+import type { Field } from "../../codec/FieldTable.js"
 import { frameExtraBytes, frameHeadBytes, FrameType } from "../codec/Frames.js"
 import { readMethod } from "../codec/MethodCodec.js"
 

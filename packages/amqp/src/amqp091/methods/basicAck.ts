@@ -5,7 +5,7 @@
  * Tags are the channel's, from 1; `multiple` takes all up to the tag, and with tag 0 all there are. A tag that is not open is 406.
  */
 import type { Delivery } from "@effectmq/queues/Queue"
-import { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../internal/Handler.js"
 import { countsRequeue } from "../../queue/internal/returnCounts.js"

@@ -5,14 +5,14 @@
  * From `amq.rabbitmq.reply-to` a channel gets the answers to what it asks, without a queue.
  */
 import type { StreamFilter, StreamStart } from "@effectmq/queues/Queue"
-import type { FieldTable } from "../codec/FieldTable.js"
-import type { MethodOf } from "../codec/Methods.js"
-import { AmqpError } from "../codec/ReplyCode.js"
+import type { FieldTable } from "../../codec/FieldTable.js"
+import type { MethodOf } from "../../codec/Methods.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
 import { ChannelConsumer } from "../ChannelConsumer.js"
 import type { Handler } from "../internal/Handler.js"
 import { queueNameOf } from "../names.js"
-import { newReplyName, replyAddress } from "../replies.js"
+import { newReplyName, replyAddress } from "../../publishing/internal/replies.js"
 import { streamStartOf } from "../../queue/internal/streamStartOf.js"
 
 export const basicConsume: Handler<"basic.consume"> = (channel, method) => {

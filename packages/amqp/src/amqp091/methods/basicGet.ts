@@ -1,6 +1,6 @@
 /** basic.get: one message, without a consumer; get-ok says how many are left. It counts towards no prefetch. */
 import type { Queue } from "@effectmq/queues/Queue"
-import { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Handler } from "../internal/Handler.js"
 import { queueNameOf } from "../names.js"
 import type { Channel } from "../Channel.js"

@@ -3,7 +3,7 @@
  *
  * Without `global` it holds for each consumer that comes after it, with `global` for the channel as a whole; both may stand at once.
  */
-import { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Handler } from "../internal/Handler.js"
 
 export const basicQos: Handler<"basic.qos"> = (channel, { global, prefetchCount, prefetchSize }) => {

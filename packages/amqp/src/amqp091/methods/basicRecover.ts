@@ -1,5 +1,5 @@
 /** basic.recover: everything that the channel holds goes back to its queues. Without `requeue`: 540. */
-import { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../internal/Handler.js"
 import { countsRequeue } from "../../queue/internal/returnCounts.js"

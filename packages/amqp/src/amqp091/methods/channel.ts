@@ -1,5 +1,5 @@
 /** channel.open, flow and close. */
-import { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import { afterCancels, remoteAutoDeleteQueuesOf } from "../../cluster/internal/afterCancels.js"
 import type { Handler } from "../internal/Handler.js"
 

@@ -1,5 +1,5 @@
 /** confirm.select: publishes are numbered from 1 and each is confirmed. Not together with transactions. */
-import { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Handler } from "../internal/Handler.js"
 
 export const confirmSelect: Handler<"confirm.select"> = (channel, { nowait }) => {

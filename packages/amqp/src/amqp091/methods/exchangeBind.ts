@@ -1,7 +1,7 @@
 /**
  * exchange.bind and exchange.unbind: from exchange to exchange. Rights: write on the destination, read on the source.
  */
-import type { MethodOf } from "../codec/Methods.js"
+import type { MethodOf } from "../../codec/Methods.js"
 import type { Binding } from "../../exchanges/Binding.js"
 import type { Handler } from "../internal/Handler.js"
 import { cleanName } from "../names.js"

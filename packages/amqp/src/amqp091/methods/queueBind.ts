@@ -4,7 +4,7 @@
  * Binding twice is binding once, and unbinding what is not bound is done already, also where one end is missing.
  * Where queue and key are both empty, the key is the name of the queue as well.
  */
-import type { MethodOf } from "../codec/Methods.js"
+import type { MethodOf } from "../../codec/Methods.js"
 import type { Binding } from "../../exchanges/Binding.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../internal/Handler.js"

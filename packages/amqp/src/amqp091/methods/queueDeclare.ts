@@ -5,7 +5,7 @@
  * whether it is there, else 404. The message count is that of the ready ones. A queue that stays unavailable has no count, and gives 404 too.
  */
 import type { Queue } from "@effectmq/queues/Queue"
-import { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../internal/Handler.js"
 import { cleanName, queueNameOf } from "../names.js"

@@ -1,5 +1,5 @@
 /** queue.purge: drops what is ready and answers how many there were. Rights: read. */
-import { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import { auditPurge } from "../../access/internal/auditPurge.js"
 import type { Handler } from "../internal/Handler.js"
 import { queueNameOf } from "../names.js"

@@ -1,5 +1,5 @@
 /** tx.select, commit and rollback. Not together with confirms. */
-import { AmqpError } from "../codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../internal/Handler.js"
 import { Transaction } from "../Transaction.js"

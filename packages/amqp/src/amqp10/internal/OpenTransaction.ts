@@ -4,12 +4,12 @@
 import type { Delivery } from "@effectmq/queues/Queue"
 import { type Settled, type Settling, settle, Transaction, type TransactionConnection } from "../../amqp091/Transaction.js"
 import type { Holder } from "../../amqp091/Unacked.js"
-import type { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import type { AmqpError } from "../../codec/ReplyCode.js"
 import type { ChannelTraces } from "../../amqp091/internal/ChannelTraces.js"
 import type { HostClient } from "../../access/internal/HostClient.js"
-import { Amqp10Error } from "./codec/Amqp10Error.js"
-import type { Composite } from "./codec/Composite.js"
-import type { Value } from "./codec/Value.js"
+import { Amqp10Error } from "../../codec/internal/amqp10/Amqp10Error.js"
+import type { Composite } from "../../codec/internal/amqp10/Composite.js"
+import type { Value } from "../../codec/internal/amqp10/Value.js"
 
 /** A link on which a queue's messages leave. */
 export interface Sender extends Holder {

@@ -9,12 +9,20 @@ import type { Connection, ConnectionHandler } from "@effectmq/network/Connection
 import { parsePlain } from "@effectmq/security/core/SaslPlain"
 import type { HostElsewhere, LoggedIn, LoginRequest, OpenedHost, RelayedClient } from "../../server/ConnectionContext.js"
 import { loginRefused } from "../../hosts/internal/events/clientLifecycle.js"
-import { Amqp10Error } from "./codec/Amqp10Error.js"
-import { type Composite, composite, compositeOf } from "./codec/Composite.js"
-import { amqpHeader, encodeFrame, frameHeadBytes, frameMin, frameSizeAt, FrameType, saslHeader } from "./codec/Frames.js"
-import { boolean, lookUp, pairsOf, string, symbol, textOf } from "./codec/Value.js"
-import { readValue } from "./codec/ValueReader.js"
-import { limits } from "./limits.js"
+import { Amqp10Error } from "../../codec/internal/amqp10/Amqp10Error.js"
+import { type Composite, composite, compositeOf } from "../../codec/internal/amqp10/Composite.js"
+import {
+  amqpHeader,
+  encodeFrame,
+  frameHeadBytes,
+  frameMin,
+  frameSizeAt,
+  FrameType,
+  saslHeader
+} from "../../codec/internal/amqp10/Frames.js"
+import { boolean, lookUp, pairsOf, string, symbol, textOf } from "../../codec/internal/amqp10/Value.js"
+import { readValue } from "../../codec/internal/amqp10/ValueReader.js"
+import { limits } from "../../codec/internal/amqp10/limits.js"
 import { type Amqp10Context, nodeNameOf } from "./Peer.js"
 
 /** The name under which connections are relayed between nodes. */

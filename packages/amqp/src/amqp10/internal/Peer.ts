@@ -8,9 +8,9 @@ import type { ConnectionContext } from "../../server/ConnectionContext.js"
 import type { TransactionConnection } from "../../amqp091/Transaction.js"
 import type { HostClient } from "../../access/internal/HostClient.js"
 import type { Intake } from "../../server/internal/Intake.js"
-import type { Amqp10Error } from "./codec/Amqp10Error.js"
-import type { Composite, FieldsOf } from "./codec/Composite.js"
-import type { Value } from "./codec/Value.js"
+import type { Amqp10Error } from "../../codec/internal/amqp10/Amqp10Error.js"
+import type { Composite, FieldsOf } from "../../codec/internal/amqp10/Composite.js"
+import type { Value } from "../../codec/internal/amqp10/Value.js"
 import type { OpenTransaction, Sender, Sent } from "./OpenTransaction.js"
 
 export interface Amqp10Context extends ConnectionContext {

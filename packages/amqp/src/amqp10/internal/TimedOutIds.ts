@@ -4,7 +4,7 @@
  * The latest ids are listed. Of earlier ones only the span is kept, in which every id that is no longer open counts as timed out. So a
  * transaction may be rolled back needlessly, but is never committed with such an outcome. Ids wrap at 2^32 [AMQP-1.0 2.8.10].
  */
-import { work } from "../../exchanges/internal/Work.js"
+import { work } from "@effectmq/queues/Work"
 
 const listedMax = 1024
 const idCount = 2 ** 32

@@ -5,7 +5,7 @@
  */
 import type { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { copyBytes } from "@effectmq/bytes/CopyBytes"
-import { putTransferHead, transferHeadBytes } from "./codec/Transfer.js"
+import { putTransferHead, transferHeadBytes } from "../../codec/internal/amqp10/Transfer.js"
 import type { Link, Peer } from "./Peer.js"
 
 /** Payloads from this size on are not copied. */

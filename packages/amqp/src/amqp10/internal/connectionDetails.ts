@@ -2,13 +2,13 @@
  * A connection of AMQP 1.0 for the admin API, which shows sessions as channels and links from queues as consumers.
  */
 import type { AmqpChannelSummary, AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
-import { tableToJson } from "../../amqp091/codec/JsonTable.js"
+import { tableToJson } from "../../codec/JsonTable.js"
 import { socketDetails } from "../../amqp091/internal/connectionDetails.js"
-import type { Composite } from "./codec/Composite.js"
+import type { Composite } from "../../codec/internal/amqp10/Composite.js"
 import { ConsumerLink } from "./links/ConsumerLink.js"
 import { CoordinatorLink } from "./links/CoordinatorLink.js"
 import { PublisherLink } from "./links/PublisherLink.js"
-import { tableOfPairs } from "./message/FieldValues.js"
+import { tableOfPairs } from "../../messages/internal/amqp10/FieldValues.js"
 import type { Peer } from "./Peer.js"
 import type { Session } from "./Session.js"
 

@@ -4,10 +4,10 @@
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { type PacketFormat, payloadPreview } from "@effectmq/network/PacketTap"
 import type { DecodedPacket } from "@effectmq/network/PacketTraces"
-import { compositeOf } from "./codec/Composite.js"
-import { frameSizeAt } from "./codec/Frames.js"
-import type { Pairs, Value } from "./codec/Value.js"
-import { readValue } from "./codec/ValueReader.js"
+import { compositeOf } from "../../codec/internal/amqp10/Composite.js"
+import { frameSizeAt } from "../../codec/internal/amqp10/Frames.js"
+import type { Pairs, Value } from "../../codec/internal/amqp10/Value.js"
+import { readValue } from "../../codec/internal/amqp10/ValueReader.js"
 
 const plainPairs = (pairs: Pairs) => new Map(pairs.map(([key, value]) => [String(plain(key)), plain(value)]))
 

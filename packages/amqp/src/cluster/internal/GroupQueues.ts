@@ -3,12 +3,12 @@
  */
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { groupTime } from "@effectmq/messaging/groupTime"
-import { systemTime, type Time } from "@effectmq/messaging/Time"
+import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { NodeTransportService } from "@effectmq/network/NodeTransport"
 import { type ConsumerNodes, QueueServer, type QueueServerPorts } from "@effectmq/queues/QueueServer"
 import { queueLinkChannel } from "@effectmq/schemas/rpc/QueueLink"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { DefinitionChange } from "../../hosts/Definitions.js"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -16,7 +16,7 @@ import { Definitions } from "../../Definitions.js"
 import { Queues, type QueuesService } from "../../Queues.js"
 import { consumerNodes, type NodeLinks } from "./consumerNodes.js"
 import { loggedStream } from "./loggedStream.js"
-import type { ReportDrop } from "../../messages/internal/DroppedMessages.js"
+import type { ReportDrop } from "../../publishing/internal/DroppedMessages.js"
 import { QueueLinks, type QueueLinksParts, type Run } from "./QueueLinks.js"
 
 /** Before a queue that could not be opened is tried again. */

@@ -2,12 +2,12 @@
  * How a new home learns the transient objects of its virtual hosts: before it opens any, it asks every live broker what its mirrors hold.
  */
 import type { NodeLinkAcceptor, NodeTransportService } from "@effectmq/network/NodeTransport"
-import type { Time } from "@effectmq/queues/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { Wire } from "@effectmq/queues/Wire"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import { endpointOfNode } from "@effectmq/schemas/rpc/GroupLink"
 import { Holding, HoldingsRequest, holdingsChannel } from "@effectmq/schemas/rpc/HostLink"
-import { runInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { Binding } from "../../exchanges/Binding.js"
 import { type HostedQueue, isKept } from "../../exchanges/Topology.js"

@@ -1,11 +1,11 @@
 /**
  * A mirror's requests to its home. They wait while the home is away, and a call without an answer is repeated at the next home.
  */
-import type { Time } from "@effectmq/queues/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { Wire } from "@effectmq/queues/Wire"
 import type { FromHome, FromMirror, MirrorCall } from "@effectmq/schemas/rpc/HostLink"
 import type { AmqpMessage } from "../../messages/AmqpMessage.js"
-import type { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import type { AmqpError } from "../../codec/ReplyCode.js"
 import type { Done } from "../../hosts/VirtualHost.js"
 
 /** Calls fail once the home has been away for this long. */

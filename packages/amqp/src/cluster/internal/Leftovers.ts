@@ -3,7 +3,7 @@
  *
  * A group cannot tell by itself: a queue that is missing from restored metadata looks the same. So the home records such a deletion.
  */
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/Image"
 import { queueGroupOf } from "@effectmq/metadata/core/withStreams"
@@ -15,7 +15,7 @@ import type { QueuePlacement } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type { QueuesService } from "../../Queues.js"
-import { deleteTopicOfStream, streamTopicOf } from "../../topics/StreamTopics.js"
+import { deleteTopicOfStream, streamTopicOf } from "../../queue/internal/StreamTopics.js"
 
 const change = (controller: ControllerService, tenant: string, step: Definitions.Step) =>
   Effect.provideService(Definitions.change(tenant, [step]), Controller, controller)

@@ -3,14 +3,14 @@
  *
  * Invariant: all messages in flight take the same way, so a change of the way keeps their order.
  */
-import { Fifo } from "@effectmq/queues/core/Fifo"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { Publisher } from "@effectmq/queues/Queue"
-import type { Time } from "@effectmq/queues/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { WritePressure } from "@effectmq/queues/WritePressure"
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { AmqpMessage } from "../../messages/AmqpMessage.js"
 import type { SharedTopics } from "../../hosts/VirtualHosts.js"
-import type { ReportDrop } from "../../messages/internal/DroppedMessages.js"
+import type { ReportDrop } from "../../publishing/internal/DroppedMessages.js"
 import { waitingBytesOf } from "./HomeCalls.js"
 
 export type TopicsWay = Pick<SharedTopics, "share" | "load">

@@ -10,7 +10,7 @@ import { type Holding, type HoldingsRequest, hostLinkChannel } from "@effectmq/s
 import * as Effect from "effect/Effect"
 import type { AmqpMessage } from "../../messages/AmqpMessage.js"
 import type { HostPorts, VirtualHost } from "../../hosts/VirtualHost.js"
-import { waitUntil } from "../../server/internal/waitUntil.js"
+import { waitUntil } from "../../internal/waitUntil.js"
 import { objectsOf } from "./Holdings.js"
 import { MirrorHost, type MirrorPorts } from "./MirrorHost.js"
 import { MirrorTopics, type TopicsWay } from "./MirrorTopics.js"

@@ -5,13 +5,13 @@ import { randomUUID } from "node:crypto"
 import { groupOf, isOffline } from "@effectmq/metadata/core/Groups"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
 import * as Effect from "effect/Effect"
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { QueueDefinition } from "../../hosts/Definitions.js"
 import type { HostedQueue } from "../../exchanges/Topology.js"
 import { type Done, type HostPorts, VirtualHost } from "../../hosts/VirtualHost.js"
-import { canSpread } from "./canSpread.js"
+import { canSpread } from "../../internal/canSpread.js"
 import { type Choice, type PlacerPorts, QueuePlacer } from "./QueuePlacer.js"
-import { guarded } from "../../server/internal/guarded.js"
+import { guarded } from "../../internal/guarded.js"
 
 export interface PlacingPorts extends PlacerPorts {
   readonly run: (effect: Effect.Effect<void>) => void

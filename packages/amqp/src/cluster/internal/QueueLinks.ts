@@ -2,7 +2,7 @@
  * The links from a node, or from one shard group, to the queues of all groups.
  */
 import { randomUUID } from "node:crypto"
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { groupOf, isAlive, isOffline, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
@@ -16,7 +16,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
 import { type ConsumersRequest, queueLinkChannel } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"
-import type { ReportDrop } from "../../messages/internal/DroppedMessages.js"
+import type { ReportDrop } from "../../publishing/internal/DroppedMessages.js"
 import { loggedStream } from "./loggedStream.js"
 
 export type Run = (effect: Effect.Effect<void>) => void

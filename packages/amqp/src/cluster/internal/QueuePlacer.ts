@@ -11,11 +11,11 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { nodeOfEndpoint } from "@effectmq/schemas/rpc/GroupLink"
 import * as Effect from "effect/Effect"
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { QueueDefinition } from "../../hosts/Definitions.js"
 import { typeOf } from "../../exchanges/Equivalence.js"
 import type { Topology } from "../../exchanges/Topology.js"
-import { streamTopicOf } from "../../topics/StreamTopics.js"
+import { streamTopicOf } from "../../queue/internal/StreamTopics.js"
 
 export interface PlacerPorts {
   readonly metadata: MetadataService

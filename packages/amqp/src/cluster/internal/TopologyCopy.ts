@@ -4,9 +4,9 @@
  * A new home sends all definitions again. Objects that are unchanged keep their identity, so routes and consumers are not disturbed. Objects
  * that it has not sent are removed afterwards.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { SentQueue } from "@effectmq/schemas/rpc/HostLink"
 import type { AmqpMessage } from "../../messages/AmqpMessage.js"

@@ -4,7 +4,7 @@
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
 import { amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { SentDefinition } from "@effectmq/schemas/rpc/HostLink"
-import { AmqpError, type ReplyCodeName } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError, type ReplyCodeName } from "../../codec/ReplyCode.js"
 import type { Definition } from "../../hosts/Definitions.js"
 import type { Exchange } from "../../exchanges/Exchange.js"
 import { type HostedQueue, isKept, type Topology } from "../../exchanges/Topology.js"

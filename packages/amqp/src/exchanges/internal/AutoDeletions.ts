@@ -4,7 +4,7 @@
 import type { Binding } from "../Binding.js"
 import type { Exchange } from "../Exchange.js"
 import type { Topology } from "../Topology.js"
-import type { RoutingGate } from "../../hosts/internal/RoutingGate.js"
+import type { RoutingGate } from "./RoutingGate.js"
 
 interface AutoDeletionsHost {
   isUsed(exchange: Exchange): boolean

@@ -6,9 +6,9 @@
  * - A replay adds no persistent message to a full queue of broadcasts, which would accept it. The replay waits there, and so does its binder.
  * - A waiting replay ends when its binding is removed, so each binding has at most one.
  */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import type { AmqpMessage } from "../../messages/AmqpMessage.js"
-import type { PacedTasks } from "../../messages/internal/PacedTasks.js"
+import type { PacedTasks } from "../../internal/PacedTasks.js"
 
 export interface HistoryReplay {
   readonly messages: Iterator<AmqpMessage>

@@ -7,12 +7,13 @@
  * - If a deleted tenant has very many transient exchanges or bindings, those exchanges are abandoned at once, and their names are reserved. Until
  *   the steps have ended, no object takes its bindings with it, because thousands of durable objects may be removed in one turn.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
-import { finishAtOnce, inTurnWithRoom } from "@effectmq/schemas/Ticks"
-import type { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { thresholds } from "@effectmq/runtime/Thresholds"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
+import type { AmqpError } from "../../codec/ReplyCode.js"
 import type { Binding } from "../Binding.js"
 import type { HostedQueue, Topology } from "../Topology.js"
-import { guarded } from "../../server/internal/guarded.js"
+import { guarded } from "../../internal/guarded.js"
 
 type Kind = Binding["destinationKind"]
 

@@ -2,7 +2,9 @@
  * The committed changes that open virtual hosts have yet to apply. A host is behind from a large change until it has applied that change
  * and all later ones, in their order. A small change counts as large if the host has long work to do before it.
  */
-import { inSteps, makePause, nextTurnOf, visitInSteps } from "@effectmq/schemas/Ticks"
+import { inSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import type { DefinitionsService } from "../../Definitions.js"
 import type { Binding } from "../../exchanges/Binding.js"

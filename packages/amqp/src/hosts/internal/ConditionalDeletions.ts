@@ -5,7 +5,7 @@
  */
 import type { Queue } from "@effectmq/queues/Queue"
 import type { QueueSettings } from "@effectmq/queues/QueueSettings"
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Done, UnknownOutcome } from "../HostPorts.js"
 import type { HostedQueue } from "../../exchanges/Topology.js"
 

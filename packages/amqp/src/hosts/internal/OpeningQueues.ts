@@ -9,9 +9,9 @@
  *   ended and its bindings are gone. An earlier attempt would have to remove them all in one turn. The steps of that removal can
  *   outlast the virtual host, which then makes no attempt.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
-import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import { finishAtOnce, runInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { AmqpError } from "../../codec/ReplyCode.js"
 import { type Binding, bindingKey } from "../../exchanges/Binding.js"
 import type { QueueDefinition } from "../Definitions.js"
 import type { Done, HostPorts } from "../HostPorts.js"

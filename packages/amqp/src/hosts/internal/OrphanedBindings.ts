@@ -2,9 +2,9 @@
  * Removes the stored bindings whose exchange or queue is no longer stored: when a virtual host opens, and before any node declares the name again.
  * A home that fails during a deletion can leave such bindings (see `Deletions`), and a successor of the name would inherit them.
  */
-import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
-import { emptyTable } from "../../amqp091/codec/FieldTable.js"
+import { emptyTable } from "../../codec/FieldTable.js"
 import { type DefinitionsError, type DefinitionsService, definitionKey } from "../../Definitions.js"
 import type { Binding } from "../../exchanges/Binding.js"
 import type { Definition, DefinitionChange } from "../Definitions.js"

@@ -1,7 +1,7 @@
 /**
  * Applies changed policies to the queues and exchanges of a virtual host. With many of them this takes several turns of the event loop.
  */
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Policy } from "../Definitions.js"
 import type { Exchange } from "../../exchanges/Exchange.js"
 import type { HostPorts } from "../HostPorts.js"

@@ -1,7 +1,7 @@
 /**
  * The limit `max-queues` of one virtual host. Queues that are still being stored or opened count, so concurrent declarations cannot pass it.
  */
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 
 interface CountedHost {
   readonly name: string

@@ -2,7 +2,8 @@
  * Gives a virtual host its stored definitions in order, with pauses. Each is applied completely before the next begins.
  * Nearly all are applied at once, and those run no effect, because the effects would cost more than the definition.
  */
-import { nextTurnOf, pauseOf, Steps, untilShortTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf, untilShortTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { pauseOf, Steps } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import type { Definition, Policy } from "../Definitions.js"
 import { patternOf } from "../Policies.js"

@@ -5,12 +5,12 @@
  * - The bindings of a deleted queue or exchange go before it, or one step would remove them all.
  * - Other bindings go after the new ones have come, so that a message finds a route while one binding replaces another.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import type { Delta } from "@effectmq/metadata/core/Delta"
 import { nameKey } from "@effectmq/metadata/core/Image"
 import { type AmqpDefinition, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { finishInSteps } from "@effectmq/schemas/Ticks"
+import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { definitionKey, type LargeChange } from "../../Definitions.js"
 import type { Definition, DefinitionChange } from "../Definitions.js"

@@ -2,9 +2,9 @@
  * A stored queue or exchange can arrive while an earlier object of its name still has very many bindings. That object is either being
  * removed, or is a transient exchange that has to be replaced. Those bindings are handled in steps before the change is applied.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import type { DefinitionChange } from "../Definitions.js"
-import { type ExchangeHost, type ExchangePorts, replacedBy, replaceExchange } from "../../exchanges/internal/putExchange.js"
+import { type ExchangeHost, type ExchangePorts, replacedBy, replaceExchange } from "./putExchange.js"
 import type { Removals } from "../../exchanges/internal/Removals.js"
 
 /** Returns a job that has not begun, or undefined if the change can be applied at once. The caller asks again when the job has ended. */

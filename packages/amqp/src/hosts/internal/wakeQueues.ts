@@ -4,7 +4,8 @@
  */
 import type { Queue } from "@effectmq/queues/Queue"
 import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
-import { makePause, nextTurnOf } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import type { Topology } from "../../exchanges/Topology.js"
 

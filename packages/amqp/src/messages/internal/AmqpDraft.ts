@@ -1,14 +1,14 @@
 /**
  * An AMQP message in the pipeline. Headers that are not changed keep their types.
  */
+import { topicOfKey } from "@effectmq/schemas/RoutingKey"
 import { isUtf8 } from "node:buffer"
 import type { MessageReach } from "@effectmq/messaging/Interceptor"
 import { Draft, type HeaderChanges, type Refusal } from "@effectmq/messaging/pipeline/Draft"
 import { parseTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { type AmqpMessage, framedMessage } from "../AmqpMessage.js"
-import { type Properties, readProperties, writeProperties } from "../../amqp091/codec/ContentHeader.js"
-import { topicOfKey } from "../../topics/TopicMessage.js"
+import { type Properties, readProperties, writeProperties } from "../../codec/ContentHeader.js"
 import { fromHeaders, toHeaders } from "./PropertyHeaders.js"
 import { as091, changedLike } from "./Formats.js"
 

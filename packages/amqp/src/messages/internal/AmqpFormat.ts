@@ -2,7 +2,7 @@
  * What exchanges and queues need of a format of messages. They route by the properties of AMQP 0.9.1, so every format converts to that one.
  */
 import type { AmqpMessage } from "../AmqpMessage.js"
-import type { Field } from "../../amqp091/codec/FieldTable.js"
+import type { Field } from "../../codec/FieldTable.js"
 
 /** By name; undefined removes the header. */
 export type HeaderFields = ReadonlyMap<string, Field | undefined>

@@ -4,9 +4,9 @@
 import { work, workUnits } from "@effectmq/queues/Work"
 import { messageFormat } from "@effectmq/schemas/record/MessageFormat"
 import type { AmqpMessage } from "../AmqpMessage.js"
-import { readProperties, writeProperties } from "../../amqp091/codec/ContentHeader.js"
+import { readProperties, writeProperties } from "../../codec/ContentHeader.js"
 import type { AmqpFormat, HeaderFields } from "./AmqpFormat.js"
-import { amqp10Format } from "../../amqp10/internal/message/amqp10Format.js"
+import { amqp10Format } from "./amqp10/amqp10Format.js"
 
 const amqp091: AmqpFormat = {
   to091: (message) => message,

@@ -3,8 +3,8 @@
  */
 import type { AmqpProperties } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { headerBytes } from "@effectmq/messaging/MessageHeaders"
-import type { Properties } from "../../amqp091/codec/ContentHeader.js"
-import type { Field, FieldTable } from "../../amqp091/codec/FieldTable.js"
+import type { Properties } from "../../codec/ContentHeader.js"
+import type { Field, FieldTable } from "../../codec/FieldTable.js"
 
 const plainField = (field: Field): unknown => {
   switch (field.type) {

@@ -4,8 +4,8 @@
 import { headerBytes, headerText } from "@effectmq/messaging/MessageHeaders"
 import { headerName, userHeaderFromStored, userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
-import type { Properties } from "../../amqp091/codec/ContentHeader.js"
-import { type Field, text } from "../../amqp091/codec/FieldTable.js"
+import type { Properties } from "../../codec/ContentHeader.js"
+import { type Field, text } from "../../codec/FieldTable.js"
 
 const propertyByHeader = new Map<string, "contentType" | "correlationId" | "messageId" | "replyTo">([
   [headerName.contentType, "contentType"],

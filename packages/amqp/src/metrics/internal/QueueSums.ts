@@ -6,7 +6,8 @@
  */
 import type { Queue } from "@effectmq/queues/Queue"
 import { QueuePasses, queueChanges } from "@effectmq/queues/QueueChanges"
-import { runInSteps, Steps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { knownCounts, unknownCounts } from "../../cluster/internal/knownCounts.js"
 
 type CountedQueue = Pick<Queue, "counts" | "fault">
@@ -29,7 +30,7 @@ export class QueueSums {
   ) {}
 
   read(): Readonly<ReturnType<typeof noSums>> {
-    if (!this.isPassing && this.passes.isNeeded) runInSteps(this.pass(), this.makeSteps())
+    if (!this.isPassing && this.passes.isNeeded) runInSteps(this.makeSteps(), this.pass())
     return this.sums
   }
 

@@ -2,7 +2,7 @@
  * What AMQP's queues write into their messages, in RabbitMQ's words.
  */
 import type { MessageFormats } from "@effectmq/queues/MessageFormats"
-import { long } from "../../amqp091/codec/FieldTable.js"
+import { long } from "../../codec/FieldTable.js"
 import { bury } from "../Deaths.js"
 import { streamMessageAt, streamWriter } from "../StreamMessage.js"
 import { withHeaders } from "../../messages/internal/Formats.js"

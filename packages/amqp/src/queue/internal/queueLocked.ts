@@ -1,7 +1,7 @@
 /**
  * The refusal for a connection that asks for the exclusive queue of another one.
  */
-import { AmqpError } from "../../amqp091/codec/ReplyCode.js"
+import { AmqpError } from "../../codec/ReplyCode.js"
 
 export const queueLocked = (hostName: string, name: string): AmqpError =>
   new AmqpError(

@@ -3,7 +3,7 @@
  * other way in which a client gives a message back, or a consumer that closes cleanly would get a poison message for ever.
  */
 import type { Queue } from "@effectmq/queues/Queue"
-import type { FieldTable } from "../../amqp091/codec/FieldTable.js"
+import type { FieldTable } from "../../codec/FieldTable.js"
 import type { AmqpOptions } from "../../server/AmqpOptions.js"
 
 export interface ReturningConnection {

@@ -2,7 +2,7 @@
  * Where a consumer wants to begin in a stream: first, last, next, an offset, a timestamp, or how long ago as in `2h`.
  */
 import type { StreamStart } from "@effectmq/queues/Queue"
-import type { Field } from "../../amqp091/codec/FieldTable.js"
+import type { Field } from "../../codec/FieldTable.js"
 
 const unitMs: Readonly<Record<string, number>> = {
   Y: 365 * 86_400_000,

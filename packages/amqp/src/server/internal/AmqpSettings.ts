@@ -4,7 +4,7 @@
 import type { AmqpOptions } from "../AmqpOptions.js"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { version } from "@effectmq/schemas/Version"
-import { ownRabbitNodeName } from "./rabbitNodeName.js"
+import { ownRabbitNodeName } from "../../internal/rabbitNodeName.js"
 
 export const amqpOptions = (settings: Settings): AmqpOptions => ({
   product: settings["amqp.product"],

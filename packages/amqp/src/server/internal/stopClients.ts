@@ -1,11 +1,11 @@
 /**
  * Closes a server's connections in an orderly stop, without dropping a message that it has read.
  */
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { waitsFor } from "./Intake.js"
 import type { ServedConnection } from "./ServedConnection.js"
-import { waitUntil } from "./waitUntil.js"
+import { waitUntil } from "../../internal/waitUntil.js"
 
 const answeredMsMax = 3000
 const closedMsMax = 2000

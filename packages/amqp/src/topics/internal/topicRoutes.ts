@@ -12,7 +12,7 @@ import { type Admission, admitsQueue, findRoute, type Route, sharedExchange } fr
 import { RoutedMessage } from "../../exchanges/RoutedMessage.js"
 import type { VirtualHost } from "../../hosts/VirtualHost.js"
 import { filterOfKey } from "../TopicMessage.js"
-import { deniedKey, fullQueue, valuesOf } from "../../messages/internal/WaitingMessage.js"
+import { deniedKey, fullQueue, valuesOf } from "./WaitingMessage.js"
 
 /** Where a message that has waited goes, and what its readers see. */
 export const routeOfDue = (

@@ -12,7 +12,7 @@
  */
 import { createHash } from "node:crypto"
 import type { AclAction, AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type * as Effect from "effect/Effect"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { int8, nullable, optional, type Received, since, string } from "../../codec/Field.js"

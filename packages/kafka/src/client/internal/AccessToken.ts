@@ -4,7 +4,7 @@
  *
  * Invariant: at most one request is in flight, and neither a failing server nor a broker that refuses the token causes a request without a pause.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { basicLogin, Overloaded, requestJson } from "./http.js"
 
 export interface OAuthClient {

@@ -4,7 +4,7 @@
  * Invariant: after any failure the connection is closed, and all its requests are rejected.
  */
 import type { Dial, DialTarget, OutboundStream } from "@effectmq/network/Dial"
-import { finishInSteps } from "@effectmq/schemas/Ticks"
+import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { table as apiVersions } from "../../apis/ApiVersions.js"
 import type { ApiTable } from "../../codec/ApiTable.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"

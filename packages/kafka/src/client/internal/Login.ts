@@ -1,7 +1,7 @@
 /**
  * The login of one mirror or connector at another cluster. It outlives the connections, so that they share its token and its back-off.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import type { KafkaLogin } from "@effectmq/schemas/metadata/internal/KafkaLogin"
 import type { DialTarget } from "@effectmq/network/Dial"
 import { AccessToken } from "./AccessToken.js"

@@ -3,10 +3,10 @@
  * compressed, so they can begin at the wanted offset and end at the fetch's limit, however large the stored batch is.
  */
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { batchEndOffset, batchHasAppendTime, batchIsControl } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"

@@ -4,7 +4,7 @@
  * Invariant: the coordinator calls `finish` before any later write of the group ends, and before it deletes the group. So offsets change, and
  * writes are answered, in the order of the log.
  */
-import { finishAtOnce, runInSteps } from "@effectmq/schemas/Ticks"
+import { finishAtOnce, runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { OffsetPlace } from "../core/GroupOffsets.js"
 import type { CommittedOffset } from "../core/GroupRecords.js"
 import type { Written } from "../../internal/CoordinatorLog.js"

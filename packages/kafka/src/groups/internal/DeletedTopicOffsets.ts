@@ -4,8 +4,8 @@
  *
  * Invariant: the coordinator calls `removeFrom` whenever it looks a group up, so no request sees an offset of a deleted topic.
  */
-import type { Time } from "@effectmq/messaging/Time"
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import type { Time } from "@effectmq/runtime/clock/Time"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { OffsetPlace } from "../core/GroupOffsets.js"
 import type { CoordinatorLog } from "../../internal/CoordinatorLog.js"
 import type { CountedGroup, GroupMemory } from "./GroupMemory.js"

@@ -3,8 +3,8 @@
  *
  * Only growth is refused: at the limit, members still rejoin and commit the partitions that they have committed before.
  */
-import { countGroupMemory } from "@effectmq/schemas/limits/HeldMessages"
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { countGroupMemory } from "@effectmq/runtime/memory/HeldMessages"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ClassicGroup } from "../core/ClassicGroup.js"
 import { memberBytes } from "../core/groupBytes.js"
 import type { JoinRequest, SyncRequest } from "../core/GroupMessages.js"

@@ -4,7 +4,7 @@
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { replayState } from "@effectmq/eventsource/replayState"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { finishAtOnce, inSteps } from "@effectmq/schemas/Ticks"
+import { finishAtOnce, inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { GroupOffsets } from "../core/GroupOffsets.js"

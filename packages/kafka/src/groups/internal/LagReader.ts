@@ -3,8 +3,9 @@
  * A reader serves one pass over the groups, because it keeps the offsets that it has seen.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { sortInSteps } from "@effectmq/schemas/sortInSteps"
-import { inSteps, nextTurnOf } from "@effectmq/schemas/Ticks"
+import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import type { PartitionEnds, TopicPartition } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import type { CommittedOffset } from "../core/GroupRecords.js"

@@ -5,9 +5,9 @@
  * Invariant: memory may be ahead of the log, but no member is told of it. After a failed write every answer is refused until the keys of
  * that write are stored again.
  */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { indirectWork } from "@effectmq/network/ConnectionBudget"
-import { inTurnWithRoom } from "@effectmq/schemas/Ticks"
+import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { ClassicGroup } from "../core/ClassicGroup.js"
 import {
   type Answer,

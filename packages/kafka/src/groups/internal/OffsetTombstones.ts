@@ -4,7 +4,7 @@
  * Invariant: a group's tombstones are written before its next commit, which may be for a new topic of the same name.
  * Tombstones that a crash loses are written by the next start.
  */
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { offsetKey } from "../core/GroupRecords.js"
 import type { CoordinatorLog } from "../../internal/CoordinatorLog.js"
 

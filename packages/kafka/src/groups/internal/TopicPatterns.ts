@@ -2,7 +2,7 @@
  * The topics that a subscription's pattern matches. Patterns are RE2, as in Kafka, so matching takes linear time. A pattern is only run on
  * the topics that are new since it was last used, within the connection's work budget.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import { expandsTooFar, expansionProblem } from "@effectmq/security/PatternSize"
 import * as Effect from "effect/Effect"
 import type { RE2JS } from "re2js"

@@ -2,7 +2,7 @@
  * The partitions of an OffsetCommit or a TxnOffsetCommit: which of them can be committed, and the answer for all.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import { commitTimeMs } from "../core/GroupOffsets.js"
 import type { OffsetCommit } from "../GroupCoordinator.js"

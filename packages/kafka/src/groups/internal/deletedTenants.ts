@@ -6,7 +6,7 @@
  */
 import type { Image } from "@effectmq/metadata/core/Image"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { isOfDeletedTopic } from "./isOfDeletedTopic.js"

@@ -1,7 +1,7 @@
 /**
  * What ConsumerGroupHeartbeat and ShareGroupHeartbeat have in common: rights, the way to the coordinator, and the answer.
  */
-import { sortInSteps } from "@effectmq/schemas/sortInSteps"
+import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"

@@ -4,10 +4,10 @@
  *
  * Invariant: only the holder of a partition's token writes. A load or a reset takes the token away at once, before its own write is durable.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
-import { systemTime } from "@effectmq/messaging/Time"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import { commitTimeMs, type OffsetPlace } from "../core/GroupOffsets.js"
 import type { Group, OffsetCommit } from "../GroupCoordinator.js"

@@ -14,7 +14,7 @@ import {
   mirroredTopics
 } from "@effectmq/schemas/metadata/ClusterMirror"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { Actor } from "@effectmq/security/Actor"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"

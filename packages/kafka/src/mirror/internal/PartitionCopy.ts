@@ -11,7 +11,7 @@
  *   for its own records may be gone.
  */
 import { batchBaseOffset, batchEndOffset, batchProducerId, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { withChecked } from "@effectmq/storage/batches/CheckedBatch"
 import { denseBatches } from "@effectmq/storage/batches/denseBatches"
 import { compacts } from "@effectmq/storage/Shard"

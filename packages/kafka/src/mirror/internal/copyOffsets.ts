@@ -9,7 +9,7 @@ import { choosesGroup } from "@effectmq/schemas/metadata/internal/MirrorPatterns
 import { groupsOf } from "@effectmq/metadata/core/Groups"
 import type { Image } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { table as listGroups } from "../../apis/ListGroups.js"
 import { table as offsetFetch } from "../../apis/OffsetFetch.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"

@@ -16,7 +16,7 @@ import {
   setBaseOffset
 } from "@effectmq/schemas/record/RecordBatch"
 import { isAbortMarker, markerBatch } from "@effectmq/schemas/record/TransactionMarker"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { denseBatches } from "@effectmq/storage/batches/denseBatches"
 
 /** No producer is given this epoch, so it tells a mirror's own markers from the source's. */

@@ -15,7 +15,7 @@ import {
   mirrorMarkSetting
 } from "@effectmq/schemas/metadata/ClusterMirror"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { hasConnectorMark } from "@effectmq/security/core/connectorTopics"
 import { mayCreate } from "../../topics/rights.js"
 import { topicNameProblem } from "../../topics/TopicMaker.js"

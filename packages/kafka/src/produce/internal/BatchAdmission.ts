@@ -5,7 +5,7 @@
  * server, so that memory stays bounded however many arrive. Long walks over records yield.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchCompression, batchRecordCount, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import {

@@ -4,7 +4,7 @@
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { Compression } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { repackBatch, unpackBytesAsync, unpackedBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
 import { ErrorCode } from "../../codec/ErrorCode.js"
 import type { BatchProblem } from "../../topics/checkBatch.js"

@@ -5,7 +5,7 @@
  * be read, no id is given, because a partition would drop the records of a producer with a reused id as duplicates.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"

@@ -4,7 +4,7 @@
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import { LazyMap } from "../../internal/LazyCollections.js"
 import { type PackedBlock, PackedProducers } from "./PackedProducers.js"
 import { EncodedProducers, mergeBatches, type ProducerState, readProducer, writeProducer } from "./ProducerState.js"

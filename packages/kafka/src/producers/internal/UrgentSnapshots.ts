@@ -4,7 +4,7 @@
  * Invariant: one round is under way at a time, and a large round is followed by a pause. So the snapshots of a busy partition with many
  * producers take a bounded share of the disk.
  */
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** A round is followed by a pause of one millisecond for each so many bytes. */
 const bytesPerMs = 4096

@@ -1,7 +1,7 @@
 /**
  * Takes the snapshot of a partition's producers and transactions, and decides when one is due.
  */
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import { batchLimitsOf } from "@effectmq/storage/batches/batchLimitsOf"
 import { compacts, type Shard } from "@effectmq/storage/Shard"
 import type { ProducerSnapshot } from "../ProducerRecords.js"

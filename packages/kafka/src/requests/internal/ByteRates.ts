@@ -2,7 +2,7 @@
  * Kafka's quotas of bytes a second, for users and client ids. As in Kafka, each node counts for itself, and the most specific quota holds.
  */
 import { configsKey, type Image } from "@effectmq/metadata/core/Image"
-import { objectIdOf } from "@effectmq/schemas/limits/ObjectIds"
+import { objectIdOf } from "@effectmq/runtime/memory/ObjectIds"
 import { type QuotaEntity, quotaName } from "@effectmq/schemas/metadata/Configs"
 import type { Principal } from "@effectmq/security/Authenticator"
 import { TokenBucket } from "@effectmq/security/core/TokenBucket"

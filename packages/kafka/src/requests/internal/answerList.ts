@@ -2,7 +2,7 @@
  * Builds an answer whose list may be far larger than its request. Each element is encoded as soon as it is made, within the connection's
  * budgets for work and memory. An answer that outgrows them ends the connection: most APIs have no error code for a whole request.
  */
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
 import type { ApiTable } from "../../codec/ApiTable.js"

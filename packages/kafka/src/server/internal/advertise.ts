@@ -1,7 +1,7 @@
 /**
  * Keeps the addresses at which Kafka clients reach this node in the metadata, where the other nodes find them.
  */
-import { sleepUntilDue } from "@effectmq/schemas/Ticks"
+import { sleepUntilDue } from "@effectmq/runtime/clock/Ticks"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { whenShared } from "@effectmq/cluster/FixedPlacement"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -9,7 +9,7 @@ import { kafkaListener } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { BoundListener } from "@effectmq/network/Listener"
 import type { NodeAddress } from "@effectmq/schemas/metadata/Node"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import { Broker } from "../../Broker.js"
 import type { AdvertisedAddress } from "../../KafkaOptions.js"

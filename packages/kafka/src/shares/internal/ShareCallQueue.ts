@@ -5,7 +5,7 @@
  *
  * Invariant: the calls of one share group begin in the order of their arrival. Tenants, and the share groups of a tenant, take turns.
  */
-import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { limits } from "../../internal/limits.js"
 
 /** Places that one tenant cannot take. Its calls may be slow, for example while its log is replayed or a tier is searched for a time. */

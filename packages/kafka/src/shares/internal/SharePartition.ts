@@ -6,12 +6,12 @@
  * - One load or store is under way at a time. Acknowledgements that come meanwhile share the next store, and consumers the next load.
  * - Nothing is given out before the group's first offset is durable, and no acknowledgement is confirmed before it is.
  */
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { type DeliveredRun, type Lease, Leases, type Settlement } from "@effectmq/queues/core/Leases"
-import { type InTurn, inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { type InTurn, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { batchBaseOffset, batchEndOffset, batchIsControl, batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import type { LoadedShare, LoadShareCall, ShareRefusal, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
-import { makePause } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { ReadResult } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"

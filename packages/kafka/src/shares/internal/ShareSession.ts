@@ -2,8 +2,8 @@
  * The share session of one member on one connection: the partitions that it fetches, and those in which it may hold records. When it ends,
  * with its connection at the latest, the records are given out again.
  */
-import { LargeMap } from "@effectmq/schemas/LargeMap"
-import { runInSteps } from "@effectmq/schemas/Ticks"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"

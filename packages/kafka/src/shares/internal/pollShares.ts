@@ -2,9 +2,9 @@
  * Acquires records for a share session, and waits while there are none.
  */
 import { LargeSet } from "@effectmq/messaging/core/LargeSet"
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { ShareRefusal } from "@effectmq/schemas/rpc/ShareRpcs"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"

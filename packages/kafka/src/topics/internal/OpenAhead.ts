@@ -3,7 +3,7 @@
  * and librdkafka even names each in a request of its own. So a request for one closed partition also opens those that follow it.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { makePause } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 
 export const openingsAtOnce = 32

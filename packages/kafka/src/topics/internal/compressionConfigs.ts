@@ -1,7 +1,7 @@
 /**
  * The configs by which a topic stores its batches with one codec, whichever the producer chose.
  */
-import { compressionLevels, compressionTypes } from "@effectmq/storage/topics/TopicCompression"
+import { compressionLevels, compressionTypes } from "@effectmq/storage/topics/internal/TopicCompression"
 import { type ConfigDefinition, configType, isWhole, setting } from "../ConfigDefinition.js"
 
 const level = (codec: string, { fallback, max, min }: Readonly<Record<"fallback" | "max" | "min", number>>): ConfigDefinition =>

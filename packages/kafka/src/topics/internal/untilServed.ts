@@ -2,13 +2,13 @@
  * A new partition of Apache Kafka serves within milliseconds. Here it may be in a shard group that has yet to open, as on a new cluster or
  * with a new replication factor. Clients that produce right after creating a topic would use up their retries meanwhile.
  */
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { groupOf, isOffline } from "@effectmq/metadata/core/Groups"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { TenantTopics } from "../TenantTopics.js"
 
 const pause = Effect.async<void>((resume) => Effect.sync(systemTime.after(20, () => resume(Effect.void))))

@@ -4,7 +4,7 @@
  *
  * Invariant: an offset is pending from before its write is answered until the group has it durably, or it is durably dropped.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { OffsetPlace } from "../../groups/core/GroupOffsets.js"
 import type { TransactionOptions } from "../../TransactionOptions.js"

@@ -7,11 +7,11 @@
  * - Only a durable outcome is delivered, and it is delivered until every participant has it, also after a restart.
  * - A command that finds the previous transaction still ending waits for that, since clients would back off for far longer.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Ownership } from "@effectmq/cluster/Ownership"
-import type { Time } from "@effectmq/messaging/Time"
-import { runInSteps } from "@effectmq/schemas/Ticks"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import type { Time } from "@effectmq/runtime/clock/Time"
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import type { TransactionOptions } from "../../TransactionOptions.js"
 import type { CoordinatorLog } from "../../internal/CoordinatorLog.js"
 import { limits } from "../../internal/limits.js"

@@ -3,12 +3,12 @@
  * transactional request, and opened with the group from then on, since its transactions must end whether or not a client comes.
  */
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
-import { systemTime } from "@effectmq/messaging/Time"
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { EngineName } from "@effectmq/schemas/Ids"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { transactionsTopic } from "@effectmq/schemas/ReservedTopics"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"

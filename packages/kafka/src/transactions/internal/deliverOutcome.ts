@@ -1,7 +1,7 @@
 /**
  * Brings a prepared outcome to every participant of its transaction, wherever that is by then, and ends only when all have stored it.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { groupOf } from "@effectmq/metadata/core/Groups"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"

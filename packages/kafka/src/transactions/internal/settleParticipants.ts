@@ -4,7 +4,7 @@
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { SettleCall } from "@effectmq/schemas/rpc/TransactionRpcs"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { TenantTopics } from "../../topics/TenantTopics.js"
 import type { Written } from "../../internal/CoordinatorLog.js"

@@ -1,7 +1,7 @@
 /**
  * SUBSCRIBE and SUBACK [MQTT5 3.8, 3.9]: one answer per filter, in order; retained messages follow.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { encodeSuback } from "../../codec/Suback.js"
 import type { SubscribeEntry, SubscribePacket } from "../../codec/Packets.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"

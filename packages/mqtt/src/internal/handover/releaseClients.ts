@@ -4,7 +4,7 @@
 import type { ActiveGroup, Departure } from "@effectmq/cluster/ShardGroups"
 import type { MessagingService } from "@effectmq/messaging/Messaging"
 import { HeldInput } from "@effectmq/network/HeldInput"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { ClientConnection } from "../../core/ClientConnection.js"
 import type { ConnectionContext } from "../../core/ConnectionContext.js"

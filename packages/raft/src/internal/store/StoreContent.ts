@@ -5,7 +5,7 @@
 import type { SqlError } from "@effect/sql/SqlError"
 import type { Entry } from "@effectmq/schemas/raft/Entry"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
-import { makePause } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import { LogRows } from "./LogRows.js"
 import { decodeChunk, decodeSnapshotMeta } from "./SnapshotRecord.js"

@@ -22,7 +22,7 @@ import {
 import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import { Authenticator, passwordText, type Principal } from "@effectmq/security/Authenticator"
 import { Authorizer, type Permissions } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"

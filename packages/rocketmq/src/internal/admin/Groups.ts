@@ -7,7 +7,7 @@ import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import { offsetAfterReset } from "@effectmq/schemas/admin/internal/offsetReset"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { Broker } from "../Broker.js"
 

@@ -1,7 +1,7 @@
 /**
  * RocketMQ's part in the admin API, and its gauges.
  */
-import { repeatEvery } from "@effectmq/schemas/Ticks"
+import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"

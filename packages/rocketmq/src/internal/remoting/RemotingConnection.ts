@@ -7,8 +7,8 @@
  * - A request that waits while its client logs in again, as it does with its first heartbeat, continues under the new login.
  * - Only a pull ends with its connection: clients send their last offsets one way, and close.
  */
-import { Fifo } from "@effectmq/messaging/core/Fifo"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/core/FrameReader"

@@ -1,7 +1,7 @@
 /**
  * A request of the remoting protocol as its handler sees it.
  */
-import type { InTurn } from "@effectmq/schemas/limits/FairQueue"
+import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
 import type * as Effect from "effect/Effect"
 import type { Broker } from "../Broker.js"
 import type { Client } from "../Clients.js"

@@ -3,10 +3,10 @@
  */
 import { placeOf } from "../../consumers/ConsumerPorts.js"
 import { recordAt, recordOf } from "@effectmq/topics/LogRecord"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import type { OpenTransaction } from "../Clients.js"
 import { isOneWay, type Outgoing } from "../codec/Command.js"

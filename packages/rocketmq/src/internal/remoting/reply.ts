@@ -1,7 +1,7 @@
 /**
  * The reply to a request. It goes to the node at which its requester waits, and needs the right to read the request's topic.
  */
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import type { Broker } from "../Broker.js"
 import { formatProperties } from "../codec/Properties.js"

@@ -26,7 +26,7 @@ import {
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
 import { unmarkedCopyStateOf } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"

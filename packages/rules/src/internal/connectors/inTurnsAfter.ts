@@ -1,7 +1,7 @@
 /** A limit on the requests of a connector that an upgraded cluster gets only with a compatibility level. */
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import type { ChangeName } from "@effectmq/schemas/config/Compatibility"
-import { type InTurn, inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { type InTurn, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import type { Job } from "../Job.js"
 

@@ -1,5 +1,5 @@
 /** Writes a topic to a PostgreSQL table, each record exactly once. */
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import * as Effect from "effect/Effect"
 import type pg from "pg"

@@ -6,7 +6,7 @@
  */
 import { once } from "node:events"
 import { Worker } from "node:worker_threads"
-import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import type { JqResult } from "../../core/Frame.js"
 import type { JqCall } from "../../core/functions/jq.js"

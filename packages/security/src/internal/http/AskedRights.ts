@@ -10,8 +10,8 @@
  * Subscriptions and consumers are not checked for each message. So twice in each `cacheMs`, the protocols are asked to check their clients again,
  * which refreshes these answers. An answer that has changed is reported at once.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
-import { FairQueue, type Requester } from "@effectmq/schemas/limits/FairQueue"
+import { Cache } from "@effectmq/runtime/caches/Cache"
+import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import { Listeners } from "../../core/Listeners.js"
 import type { Verdict } from "../../core/internal/LoginRules.js"

@@ -4,8 +4,8 @@
  *
  * Invariant: a check that is repeated after a wait does not wait again for a right that it has met before, so its repetitions end.
  */
-import type { Requester } from "@effectmq/schemas/limits/FairQueue"
-import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
+import type { Requester } from "@effectmq/runtime/scheduler/FairQueue"
+import { LeastRecent } from "@effectmq/runtime/caches/LeastRecent"
 import type { Verdict } from "../../core/internal/LoginRules.js"
 import type { HttpRequest } from "../../core/internal/RequestTemplate.js"
 import { type AskedRights, failurePauseMs, type Question } from "./AskedRights.js"

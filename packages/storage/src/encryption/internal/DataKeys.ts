@@ -6,7 +6,7 @@
  */
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject, randomBytes } from "node:crypto"
 import { MessageChannel, type MessagePort } from "node:worker_threads"
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import { envelopeFormat, envelopeLayout, envelopeOverheadBytes, keyIdOf, tagBytes } from "../Envelope.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
 import { keyBytes, unwrapKey, wrapKey } from "./keyWrap.js"

@@ -4,9 +4,9 @@
  *
  * Invariant: the ranges of a shard are in order, do not overlap, and cut no batch. Compaction only removes keys, so an index never misses one.
  */
-import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { LeastRecent } from "@effectmq/runtime/caches/LeastRecent"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
 import { batchTest } from "../../KeyPatterns.js"

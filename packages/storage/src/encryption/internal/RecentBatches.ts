@@ -3,7 +3,7 @@
  *
  * An encrypted batch is recognized by its shard, its offset and its authentication tag. The engine may reuse its memory, so it is not kept.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { isEncryptedBatch, tagBytes } from "../Envelope.js"
 import { copyLent, giveBack } from "../../batches/LentBatch.js"

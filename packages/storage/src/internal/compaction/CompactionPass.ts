@@ -15,12 +15,12 @@
  *   They stay for a day after they were emptied. That time is the broker's and is stored in the header, so it holds for any timestamps.
  * - A batch that cannot be read stays, and so do the tombstones after it, whose keys it may hold.
  */
-import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { digestOf } from "@effectmq/schemas/digestOf"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { type BatchHeader, batchDeleteHorizonMs, batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import { decompressBatchAsync } from "../../DecompressBatch.js"
 import type { BatchCipher } from "../../Shard.js"
 import { KeyOffsets } from "./KeyOffsets.js"

@@ -2,7 +2,7 @@
  * When a shard is compacted, and how far, for every engine.
  */
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import { compacts, type Shard, type ShardOptions } from "../../Shard.js"
 import type { RetainedRun } from "../../shards/internal/Retention.js"

@@ -2,7 +2,7 @@
  * The keys of a chunk, batch by batch. A reader's filter is asked only about the batches that its read gets to, and about each key once: a
  * chunk may hold tens of thousands of keys.
  */
-import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import type { KeyFilter } from "../../shards/internal/BatchTail.js"
 import { type ChunkBatch, type ChunkDetails, keysPerTurn } from "./SegmentIndex.js"
 

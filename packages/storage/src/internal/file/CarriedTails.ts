@@ -9,7 +9,8 @@
  * - The file is replaced only after every shard that is not carried in the new one has been flushed.
  * - Carried batches are views of the file's blocks, so they keep no request or journal entry in memory.
  */
-import { finishInSteps, Steps } from "@effectmq/schemas/Ticks"
+import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { type DiskFile, type DiskService, writeFully } from "../../disk/Disk.js"
 import { openLater } from "../../disk/internal/backgroundCalls.js"
 import { giveBack } from "../../batches/LentBatch.js"

@@ -11,7 +11,7 @@
  */
 import { join } from "node:path"
 import { crc32c } from "@effectmq/bytes/Crc32c"
-import { finishAtOnce, finishInSteps } from "@effectmq/schemas/Ticks"
+import { finishAtOnce, finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { type DiskService, readWhole, writeFully } from "../../disk/Disk.js"
 import { openLater, unlinkLater } from "../../disk/internal/backgroundCalls.js"
 import { replaceFile } from "../../disk/internal/replaceFile.js"

@@ -1,7 +1,7 @@
 /**
  * The segments that their shards no longer have. Their files are removed once a saved catalog has forgotten them, and no copy of the log needs them.
  */
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import type { FileHandles } from "./FileHandles.js"
 import type { FileShard } from "./FileShard.js"
 import type { LargeBatches } from "./LargeBatches.js"

@@ -2,7 +2,7 @@
  * Batches stay in memory until a checkpoint, which a full file of the log starts. Under a light load that can take days, and small batches
  * take several times their size. So a checkpoint also starts after some time, and under memory pressure.
  */
-import { type ProcessCache, registerCache } from "@effectmq/schemas/limits/ProcessCaches"
+import { type ProcessCache, registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import type { FileLog } from "./FileLog.js"
 
 export const ticksBetweenCheckpoints = 120

@@ -7,10 +7,10 @@
  * - After a failed write or sync (other than for want of space) nothing is written any more; reads go on.
  */
 import { join } from "node:path"
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import { finishInSteps } from "@effectmq/schemas/Ticks"
+import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { DiskService } from "../../disk/Disk.js"
 import { inFlightBytesFor, type Reserve } from "../../disk/DiskReserve.js"
 import type { ShardOptions } from "../../Shard.js"

@@ -9,7 +9,7 @@
  * A damaged segment is copied as it is, with zeros for what cannot be read, and the copy says so. Its other records may be the last that exist.
  */
 import { join } from "node:path"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { DiskError, type DiskFile, type DiskService, readFully, writeFully } from "../../disk/Disk.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
 import { type Catalog, encodeCatalogInSteps } from "./Catalog.js"

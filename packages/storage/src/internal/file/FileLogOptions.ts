@@ -1,7 +1,7 @@
 /**
  * What the file engine lets its composer choose, with the defaults, and how the bounds relate.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import { join } from "node:path"
 
 export interface FileLogHooks {

@@ -10,7 +10,7 @@
 import * as Effect from "effect/Effect"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
-import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { withChecked } from "../../batches/CheckedBatch.js"
 import type { Reserve } from "../../disk/DiskReserve.js"
 import { withKeyTest } from "../../KeyPatterns.js"

@@ -7,7 +7,7 @@
  * Invariant: the results that wait for their readers take at most `heldBytesMax`. A read returns at least one whole batch, so its size is only
  * an estimate until it ends. A result that then does not fit is dropped.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { ReadBuffers } from "./ReadBuffers.js"
 import { RecentReads, sizeOf } from "./RecentReads.js"

@@ -4,7 +4,7 @@
  *
  * Invariant: a buffer is either free or has one borrower. A buffer that is never given back is left to the garbage collector.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
 /** Smaller reads get new memory. Sizes are rounded up to a multiple of this, so that similar reads share their buffers. */
 const stepBytes = 64 * 1024

@@ -5,7 +5,7 @@
  *
  * Batches are kept only once a read of their segment has been repeated. For a single consumer they would be useless work for the collector.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { isEncryptedBatch } from "../../encryption/Envelope.js"
 import type { ReadResult } from "../../Shard.js"
 import type { Segment } from "./Segment.js"

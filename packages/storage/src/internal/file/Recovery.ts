@@ -9,7 +9,8 @@
  */
 import { join } from "node:path"
 import { shardIdFromString } from "@effectmq/schemas/ShardId"
-import { finishInSteps, Steps } from "@effectmq/schemas/Ticks"
+import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { type DiskFile, type DiskService, readFully, writeFully } from "../../disk/Disk.js"
 import type { Reserve } from "../../disk/DiskReserve.js"
 import { EngineWitness } from "../../recovery/internal/EngineWitness.js"

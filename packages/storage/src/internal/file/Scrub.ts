@@ -6,7 +6,7 @@
  * noted in `SegmentTables.damaged` until it is replaced from another replica.
  */
 import { crc32c } from "@effectmq/bytes/Crc32c"
-import { finishInSteps } from "@effectmq/schemas/Ticks"
+import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { type DiskFile, DiskError, readFully } from "../../disk/Disk.js"
 import { StorageError } from "../../StorageError.js"
 import { ScratchMemory } from "../../batches/internal/ScratchMemory.js"

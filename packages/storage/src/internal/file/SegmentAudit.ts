@@ -9,7 +9,7 @@
  */
 import { basename, join } from "node:path"
 import { holdsBrokerState } from "@effectmq/schemas/ReservedTopics"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { DiskError, type DiskService } from "../../disk/Disk.js"
 import type { FileHandles } from "./FileHandles.js"
 import type { FileShard } from "./FileShard.js"

@@ -31,7 +31,7 @@ import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { batchBaseOffset, batchCompression, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { finishAtOnce } from "@effectmq/schemas/Ticks"
+import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 
 /** A chunk may hold tens of thousands of keys. Work on more than these lets the event loop turn. */
 export const keysPerTurn = 2048

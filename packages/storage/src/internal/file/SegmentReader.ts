@@ -4,8 +4,8 @@
  * Invariant: nothing is returned whose checksum and base offset were not checked. The checksum does not cover the base offset, so it is
  * compared with what the index says, or with the batch before.
  */
-import { processMemory } from "@effectmq/schemas/limits/ProcessMemory"
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import {
   batchBaseOffset,
   batchEndOffset,
@@ -14,7 +14,8 @@ import {
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { finishInSteps, untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { readFully } from "../../disk/Disk.js"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { batchPasses, type KeyFilter, offsetInBatch } from "../../shards/internal/BatchTail.js"

@@ -3,7 +3,7 @@
  *
  * A table that its index file cannot give, because the machine lost power before the index was written out, is made from the segment.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import {
   batchBaseOffset,
   batchEndOffset,

@@ -29,7 +29,7 @@
  * The rest of a batch is covered by the batch's own checksum. Files are reused without wiping them; what an earlier life left carries
  * another salt. `durable` tells a torn tail from damage: a bad frame before the `durable` of a later good one was once whole.
  */
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { batchLayout, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 

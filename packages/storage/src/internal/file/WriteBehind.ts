@@ -5,7 +5,7 @@
  * where it began. A crash at any moment leaves the last catalog and the log from its point on, which is enough.
  */
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { compacts } from "../../Shard.js"
 import { rollMsOf } from "../compaction/CompactionPolicy.js"
 import type { FileShard } from "./FileShard.js"

@@ -5,7 +5,7 @@
 import type { MetersService } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
-import { makeRatePause } from "@effectmq/schemas/Ticks"
+import { makeRatePause } from "@effectmq/runtime/scheduler/makeRatePause"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import { takeDiscardRequest } from "../../recovery/DamagedFiles.js"

@@ -4,7 +4,7 @@
  *
  * Small runs in log objects and shared objects are cut out of aligned pages, which the readers of all shards share.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import {
   batchBaseOffset,

@@ -4,7 +4,7 @@
  */
 import { createHash } from "node:crypto"
 import { join } from "node:path"
-import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
+import { LeastRecent } from "@effectmq/runtime/caches/LeastRecent"
 import { DiskError, type DiskService, readWhole, writeFully } from "../../disk/Disk.js"
 import { openLater, unlinkLater } from "../../disk/internal/backgroundCalls.js"
 

@@ -6,7 +6,7 @@
  * - A put is repeated with the same bytes until it succeeds or the log is found sealed; the store may be away for as long as it likes.
  * - What a seal keeps from being committed is handed back whole and in order: nobody was told that it is stored.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import * as Effect from "effect/Effect"
 import type { AppendCallback } from "../../Shard.js"
 import { encodeLogObject, type GatheredPart, type LogPart, readLogHead } from "./LogObject.js"

@@ -5,7 +5,7 @@
  * - The entries of a shard wait here, in order, until that manifest is stored. A later owner would not look for them in any other log.
  * - A shard whose manifest cannot be stored delays no other shard, and its entries do not count against the limit of the others.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { type StorageError, withUnknownOutcome } from "../../StorageError.js"

@@ -1,7 +1,7 @@
 /**
  * Reads a shard's batches out of its runs. Whoever reads on where his last read ended finds the next blocks on their way.
  */
-import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"

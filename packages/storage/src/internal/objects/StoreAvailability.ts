@@ -4,7 +4,7 @@
  *
  * While the store is down a read starts a probe, one at a time, and fails unless that succeeds at once.
  */
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"

@@ -9,7 +9,7 @@
  * - A seal stays for a month: it keeps an owner who was paused from going on.
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import { inParallel } from "./inParallel.js"
 import { readLogHead, sealBytesMax } from "./LogObject.js"
 import { takeOver } from "./LogRecovery.js"

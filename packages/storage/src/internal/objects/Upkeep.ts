@@ -5,7 +5,8 @@
  * - New segments are stored before a manifest names them, and the old are removed after. A crash in between leaves objects to sweep.
  * - One shard is rewritten at a time, in the order of the requests. Merges of other shards and of newer runs do not wait for that.
  */
-import { Steps, untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import type { Rewrite } from "../../encryption/Rewrite.js"
 import { retains } from "../../Shard.js"
 import type { StorageError } from "../../StorageError.js"

@@ -3,7 +3,7 @@
  *
  * A shared object has the format of a log object: an index of its runs, followed by the runs in the order of the jobs.
  */
-import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { BatchTail } from "../../shards/internal/BatchTail.js"
 import { inParallel } from "./inParallel.js"

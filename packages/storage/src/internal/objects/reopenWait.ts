@@ -1,7 +1,7 @@
 /**
  * How long an owner whose log was ended waits before it claims its shards again. Meanwhile the other owner finishes its takeover.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 
 const waitMsMax = 60_000
 

@@ -5,7 +5,7 @@
  * - tailStart and startOffset <= committedOffset <= endOffset. The tail holds exactly the batches from tailStart on.
  * - `runs` say what is committed, in offset order; they change only between two writes of the database.
  */
-import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"

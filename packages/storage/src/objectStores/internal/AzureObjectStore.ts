@@ -7,7 +7,7 @@
  * - Azure continues a listing from its own markers, and not from a key. Without a known marker, the earlier keys are read and skipped.
  */
 import { randomUUID } from "node:crypto"
-import { LeastRecent } from "@effectmq/schemas/limits/LeastRecent"
+import { LeastRecent } from "@effectmq/runtime/caches/LeastRecent"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"

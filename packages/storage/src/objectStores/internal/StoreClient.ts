@@ -3,9 +3,9 @@
  *
  * Invariant: a body that ends early is no answer. Its length is compared with what the server said.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import { Agent, type Dispatcher } from "undici"
 import { Disk, readWhole } from "../../disk/Disk.js"

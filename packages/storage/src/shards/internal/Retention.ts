@@ -1,7 +1,7 @@
 /**
  * Which offset retention by age and size moves the start of a shard to.
  */
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import { retains, type ShardOptions } from "../../Shard.js"
 
 export interface RetainedRun {

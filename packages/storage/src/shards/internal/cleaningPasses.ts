@@ -2,7 +2,7 @@
  * Keeps the periodic passes of an engine cheap when it has very many shards. A pass tests each shard synchronously, lets the event loop turn,
  * and runs less often.
  */
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 
 /** A test costs a few cache misses, so this many take a few milliseconds. */
 const shardsPerInterval = 20_000

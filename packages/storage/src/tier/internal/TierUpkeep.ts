@@ -4,7 +4,7 @@
  * Each step is made known before it is done, so it can end anywhere: see `TierJournal`.
  */
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import type { ObjectStoreError, ObjectStoreService } from "../../ObjectStore.js"
 import { retains } from "../../Shard.js"

@@ -1,7 +1,7 @@
 /**
  * A `Rewrite` of the tier: object by object, of shards that are open and of those that are not.
  */
-import type { InTurn } from "@effectmq/schemas/limits/FairQueue"
+import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
 import { type ShardId, shardIdFromString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import type { Rewrite } from "../../encryption/Rewrite.js"

@@ -2,7 +2,7 @@
  * Runs the effects of one name one at a time, in the order of their arrival. A start opens very many shards, and two callers seldom want the
  * same one, so a name gets a queue only when a second caller arrives.
  */
-import { FairQueue } from "@effectmq/schemas/limits/FairQueue"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 
 interface Turns {

@@ -6,14 +6,14 @@
  * - While a copy is not whole, a marker shard lies beside it: after a crash the copying goes on, and the older engine counts.
  * - The older engine's shard is removed once the new one has all of it durably.
  */
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { EngineName } from "@effectmq/schemas/Ids"
-import { LargeMap } from "@effectmq/schemas/LargeMap"
+import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { isMarker, markerOf } from "../MoveMarker.js"

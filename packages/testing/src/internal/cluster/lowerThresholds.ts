@@ -1,7 +1,7 @@
 /**
  * Lets a seed choose small values for about half of the thresholds, which a simulated cluster would otherwise never reach.
  */
-import { thresholds } from "@effectmq/schemas/Thresholds"
+import { thresholds } from "@effectmq/runtime/Thresholds"
 import { SeededRandom } from "../../SeededRandom.js"
 
 const choices: Readonly<Record<keyof typeof thresholds, ReadonlyArray<number>>> = {

@@ -3,8 +3,8 @@
  *
  * The whole process is measured, so a part that counts nothing itself is covered too.
  */
-import { emptyCaches } from "@effectmq/schemas/limits/ProcessCaches"
-import { type MemoryStage, memoryStage, processMemory } from "@effectmq/schemas/limits/ProcessMemory"
+import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
+import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { MemoryPressure } from "./MemoryPressure.js"
 import { type Holding, largestOf, StalledConsumers } from "./StalledConsumers.js"
 

@@ -4,7 +4,7 @@
  * In Effect 3.22, a concurrent `Effect.all` or `Layer.mergeAll` never ends if its fiber is interrupted before the fiber that it forks has
  * begun. The forked fiber is uninterruptible, and so is the fork. Therefore uninterruptible fibers run first here, and never have to yield.
  */
-import type { Steps } from "@effectmq/schemas/Ticks"
+import type { Steps } from "@effectmq/runtime/scheduler/Steps"
 import * as Scheduler from "effect/Scheduler"
 import { isInterruptible } from "../withSafeYields.js"
 

@@ -1,7 +1,8 @@
 /**
  * What a route of the management API is given, and how it answers.
  */
-import { makePause, visitInSteps } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminError, body, done } from "@effectmq/admin/http/AdminRequest"

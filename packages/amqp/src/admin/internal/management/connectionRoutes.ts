@@ -3,7 +3,7 @@ import { isUtf8 } from "node:buffer"
 import { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import { notFound } from "@effectmq/admin/http/AdminRequest"
 import type { AmqpChannelSummary, AmqpConnectionSummary } from "@effectmq/schemas/admin/AmqpDetails"
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import {
   type Answer,

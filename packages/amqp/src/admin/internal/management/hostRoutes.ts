@@ -6,7 +6,7 @@ import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { streamTopicOf } from "../../../topics/StreamTopics.js"
+import { streamTopicOf } from "../../../queue/internal/StreamTopics.js"
 import { connectedTo, trafficOf } from "./connectionRoutes.js"
 import { queuesPath, queueStats, queueSums, queueTotals } from "./queueRoutes.js"
 import {

@@ -8,8 +8,8 @@ import { isRecord } from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import { withName } from "./namePattern.js"
 import { collected, converted, type Items, isItems } from "./ViewRequest.js"
-import { sortInSteps } from "@effectmq/schemas/sortInSteps"
-import { inSteps } from "@effectmq/schemas/Ticks"
+import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
+import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 
 const pageSizeMax = 500
 

@@ -7,7 +7,7 @@ import { type AdminError, badRequest } from "@effectmq/admin/http/AdminRequest"
 import { Pattern, patternSizeProblem } from "@effectmq/security/Pattern"
 import { patternLengthMax } from "@effectmq/security/PatternSize"
 import * as Effect from "effect/Effect"
-import { pauseOf, Steps } from "@effectmq/schemas/Ticks"
+import { pauseOf, Steps } from "@effectmq/runtime/scheduler/Steps"
 
 /** As members of a character class. RabbitMQ matches bytes, so its classes are those of ASCII too. */
 const membersByClass: ReadonlyMap<string, string> = new Map([

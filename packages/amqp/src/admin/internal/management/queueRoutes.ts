@@ -1,7 +1,7 @@
 /** `/api/queues`. */
 import type { AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import type { AmqpQueueDetails, AmqpQueueRange, AmqpQueueSums } from "@effectmq/schemas/admin/AmqpDetails"
-import { makePause } from "@effectmq/schemas/Ticks"
+import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"

@@ -6,10 +6,10 @@
  */
 import type { StreamFilter, StreamStart } from "@effectmq/queues/Queue"
 import { streamStartOf } from "../../../queue/internal/streamStartOf.js"
-import { Amqp10Error } from "../codec/Amqp10Error.js"
-import type { Sections } from "../codec/Sections.js"
-import { integerOf, lookUp, type Pairs, textOf, type Value } from "../codec/Value.js"
-import { fieldOf } from "../message/FieldValues.js"
+import { Amqp10Error } from "../../../codec/internal/amqp10/Amqp10Error.js"
+import type { Sections } from "../../../codec/internal/amqp10/Sections.js"
+import { integerOf, lookUp, type Pairs, textOf, type Value } from "../../../codec/internal/amqp10/Value.js"
+import { fieldOf } from "../../../messages/internal/amqp10/FieldValues.js"
 import { areEqual, operandOf, propertyIndexOf, sqlFilter } from "./SqlFilter.js"
 
 export type MessageTest = (sections: Sections, nowMs: number) => boolean

@@ -4,10 +4,10 @@
  * Logic has three values: `undefined` is both NULL and unknown, and a message passes only where the result is true. Operands of types that
  * do not fit give unknown.
  */
-import { work } from "../../../exchanges/internal/Work.js"
-import { Amqp10Error } from "../codec/Amqp10Error.js"
-import { Property, type Sections } from "../codec/Sections.js"
-import { integerOf, lookUp, type Value } from "../codec/Value.js"
+import { work } from "@effectmq/queues/Work"
+import { Amqp10Error } from "../../../codec/internal/amqp10/Amqp10Error.js"
+import { Property, type Sections } from "../../../codec/internal/amqp10/Sections.js"
+import { integerOf, lookUp, type Value } from "../../../codec/internal/amqp10/Value.js"
 
 export type Operand = number | string | boolean | Buffer | undefined
 type Expression = (sections: Sections, nowMs: number) => Operand

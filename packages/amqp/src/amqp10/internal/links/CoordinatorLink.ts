@@ -1,11 +1,11 @@
 /**
  * The link on which a client declares and discharges its transactions [AMQP-1.0 4.2, 4.3]. Those that are open when it ends are rolled back.
  */
-import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
-import { type Composite, composite, compositeOf } from "../codec/Composite.js"
-import { readRequest } from "../codec/Request.js"
-import { binary } from "../codec/Value.js"
-import { checkLimit, limits } from "../limits.js"
+import { Amqp10Error, asAmqp10Error } from "../../../codec/internal/amqp10/Amqp10Error.js"
+import { type Composite, composite, compositeOf } from "../../../codec/internal/amqp10/Composite.js"
+import { readRequest } from "../../../codec/internal/amqp10/Request.js"
+import { binary } from "../../../codec/internal/amqp10/Value.js"
+import { checkLimit, limits } from "../../../codec/internal/amqp10/limits.js"
 import { OpenTransaction, transactionKey, transactionOf } from "../OpenTransaction.js"
 import type { LinkSession } from "../Peer.js"
 import { IncomingLink, settledTag } from "./IncomingLink.js"

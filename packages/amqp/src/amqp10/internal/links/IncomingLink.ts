@@ -4,11 +4,11 @@
  * Invariant: every unsettled delivery that reaches `receive` gets one outcome, unless the link ends first.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { Amqp10Error, asAmqp10Error } from "../codec/Amqp10Error.js"
-import { type Composite, composite } from "../codec/Composite.js"
-import type { TransferFields } from "../codec/Transfer.js"
-import { binary, type Value } from "../codec/Value.js"
-import { limits } from "../limits.js"
+import { Amqp10Error, asAmqp10Error } from "../../../codec/internal/amqp10/Amqp10Error.js"
+import { type Composite, composite } from "../../../codec/internal/amqp10/Composite.js"
+import type { TransferFields } from "../../../codec/internal/amqp10/Transfer.js"
+import { binary, type Value } from "../../../codec/internal/amqp10/Value.js"
+import { limits } from "../../../codec/internal/amqp10/limits.js"
 import { failTransactionOf, transactionKey } from "../OpenTransaction.js"
 import type { Link, LinkSession } from "../Peer.js"
 

@@ -4,12 +4,12 @@
  * Invariant: messages leave in the order in which they were offered. One that finds no credit or no room waits here.
  */
 import type { Delivery } from "@effectmq/queues/Queue"
-import { Fifo } from "@effectmq/queues/core/Fifo"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { AmqpMessage } from "../../../messages/AmqpMessage.js"
-import { Amqp10Error } from "../codec/Amqp10Error.js"
-import type { Composite } from "../codec/Composite.js"
-import { lookUp } from "../codec/Value.js"
-import { DeliveryEncoder } from "../message/DeliveryEncoder.js"
+import { Amqp10Error } from "../../../codec/internal/amqp10/Amqp10Error.js"
+import type { Composite } from "../../../codec/internal/amqp10/Composite.js"
+import { lookUp } from "../../../codec/internal/amqp10/Value.js"
+import { DeliveryEncoder } from "../../../messages/internal/amqp10/DeliveryEncoder.js"
 import type { Link, LinkSession } from "../Peer.js"
 
 export interface Offer {

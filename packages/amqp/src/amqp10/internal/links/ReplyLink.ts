@@ -2,8 +2,8 @@
  * A link for replies that no queue holds: those of the management node, and direct reply-to. They are sent settled.
  */
 import type { AmqpMessage } from "../../../messages/AmqpMessage.js"
-import type { Composite } from "../codec/Composite.js"
-import { limits } from "../limits.js"
+import type { Composite } from "../../../codec/internal/amqp10/Composite.js"
+import { limits } from "../../../codec/internal/amqp10/limits.js"
 import type { LinkSession } from "../Peer.js"
 import { OutgoingLink } from "./OutgoingLink.js"
 

@@ -3,14 +3,14 @@
  *
  * Events wait for a later turn, because they arise in the middle of changes to connections and virtual hosts.
  */
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import { type AmqpMessage, framedMessage } from "../../../messages/AmqpMessage.js"
-import { writeProperties } from "../../../amqp091/codec/ContentHeader.js"
-import { tableFromJson } from "../../../amqp091/codec/JsonTable.js"
+import { writeProperties } from "../../../codec/ContentHeader.js"
+import { tableFromJson } from "../../../codec/JsonTable.js"
 import type { VirtualHost } from "../../VirtualHost.js"
 import { eventExchange, type EventSink } from "./EventSink.js"
 

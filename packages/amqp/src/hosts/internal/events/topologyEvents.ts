@@ -1,7 +1,7 @@
 /**
  * Counts the queues that come and go in a virtual host, and publishes the events of its queues, exchanges and bindings.
  */
-import { tableToJson } from "../../../amqp091/codec/JsonTable.js"
+import { tableToJson } from "../../../codec/JsonTable.js"
 import type { AmqpCounters } from "../../../server/ConnectionContext.js"
 import type { Definition, DefinitionChange } from "../../Definitions.js"
 import { typeOf } from "../../../exchanges/Equivalence.js"

@@ -3,10 +3,10 @@
  * partitions that have new records, so the traffic does not depend on the number of consumers or of quiet partitions.
  */
 import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type WantedPartition, type WatermarksAnswer, watermarksPerCallMax } from "@effectmq/schemas/rpc/WatermarkRpcs"
-import { forEachInSteps, visitInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import * as Iterable from "effect/Iterable"
 import { FollowedPartition } from "./FollowedPartition.js"

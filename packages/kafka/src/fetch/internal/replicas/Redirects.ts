@@ -2,7 +2,7 @@
  * Remembers the offsets at which a leader has sent consumers to followers. A consumer that returns without the records that were waiting may be
  * unable to reach its follower or to read there. The leader then serves it, for twice as long after each such failure.
  */
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 
 /** A consumer can notice the end of its follower before the leader does, and must not be sent there again at once. */
 const holdMs = 1_000

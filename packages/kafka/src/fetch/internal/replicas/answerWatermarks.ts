@@ -3,7 +3,7 @@
  */
 import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
 import type { WantedPartition, Watermarks, WatermarksAnswer, WatermarksCall } from "@effectmq/schemas/rpc/WatermarkRpcs"
-import { forEachInSteps } from "@effectmq/schemas/Ticks"
+import { forEachInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { Partition } from "../../../topics/Partition.js"
 import type { TopicsService } from "../../../topics/Topics.js"

@@ -8,7 +8,7 @@
  *   the targets of the epoch in which it began. Nothing of it is stored before that.
  * - `tick` is to be called at `wakeMs`; calling it earlier changes nothing.
  */
-import { objectIdOf } from "@effectmq/schemas/limits/ObjectIds"
+import { objectIdOf } from "@effectmq/runtime/memory/ObjectIds"
 import type { GroupError, GroupLimits, MemberIdentity } from "../../core/GroupMessages.js"
 import { limits as fixedLimits } from "../../../internal/limits.js"
 import { limitNames } from "./limitNames.js"

@@ -5,7 +5,7 @@ import { choosesTopic } from "@effectmq/schemas/metadata/internal/MirrorPatterns
 import { aclRulesOf, nameKey, userOf } from "@effectmq/metadata/core/Image"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { MirrorDifference } from "@effectmq/schemas/metadata/ClusterMirror"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { resource } from "../../../topics/describeConfigs.js"
 import { type Binding, bindingOf, ruleOf } from "../../../admin/internal/aclBindings.js"
 import type { MirrorContext } from "../MirrorContext.js"

@@ -13,7 +13,7 @@ import { clusterMirrors, type MirrorDifference } from "@effectmq/schemas/metadat
 import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { filterRulesId, JobReport, sourceJobName, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
-import { visitInSteps } from "@effectmq/schemas/Ticks"
+import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { stopReasonOf } from "../history/undecided.js"

@@ -7,7 +7,7 @@
 import { randomInt } from "node:crypto"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { type JobPosition, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import * as Schema from "effect/Schema"
 import type { Partition } from "../../../topics/Partition.js"
 import { PartitionWrites } from "../history/PartitionChanges.js"

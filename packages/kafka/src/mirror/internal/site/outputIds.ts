@@ -6,7 +6,7 @@
  */
 import { sourceIdBytes } from "@effectmq/eventsource/SourceId"
 import { batchEndOffset, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
-import { compressionOf } from "@effectmq/storage/topics/TopicCompression"
+import { compressionOf } from "@effectmq/storage/topics/internal/TopicCompression"
 import * as Schema from "effect/Schema"
 import type { Partition } from "../../../topics/Partition.js"
 import { checksumIfRouted } from "../batches.js"

@@ -2,7 +2,7 @@
  * Paces the reads of a schema registry, whose rate limit the mirror shares with the source's applications. Confluent Cloud allows 75 reads
  * a second, which is more than the two rates here together.
  */
-import { backoffMs } from "@effectmq/schemas/limits/Backoff"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { Overloaded } from "../../../client/internal/http.js"
 
 const readsPerSecond = { usual: 20, urgent: 40 }

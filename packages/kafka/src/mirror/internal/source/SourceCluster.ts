@@ -1,7 +1,7 @@
 /**
  * The source cluster of a mirror: its connections, and what it says of its topics.
  */
-import { finishInSteps } from "@effectmq/schemas/Ticks"
+import { finishInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { table as describeConfigs } from "../../../apis/DescribeConfigs.js"
 import { table as listOffsets } from "../../../apis/ListOffsets.js"
 import { table as metadataTable } from "../../../apis/Metadata.js"

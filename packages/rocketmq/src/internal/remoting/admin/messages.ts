@@ -3,8 +3,8 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { recordOf } from "@effectmq/topics/LogRecord"
 import * as Effect from "effect/Effect"

@@ -2,7 +2,7 @@
  * What the admin requests read of a topic's queues.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { nextTurnOf } from "@effectmq/schemas/Ticks"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { visitRecords } from "@effectmq/topics/LogRecord"
 import * as Effect from "effect/Effect"
 import { placeOf } from "../../../consumers/ConsumerPorts.js"

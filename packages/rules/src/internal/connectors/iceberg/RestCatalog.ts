@@ -5,7 +5,7 @@
  */
 import { parseWithBigInts, stringifyExact } from "@effectmq/schemas/ExactJson"
 import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
-import * as Timeouts from "@effectmq/schemas/limits/Timeouts"
+import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { IcebergOptions } from "@effectmq/schemas/metadata/Connector"
 import type { AwsSigner } from "@effectmq/storage/objectStores/AwsSigner"
 import * as Effect from "effect/Effect"

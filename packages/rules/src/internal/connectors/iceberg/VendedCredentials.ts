@@ -3,7 +3,7 @@
  *
  * Invariant: an endpoint that the catalog names is used only with the catalog's own keys.
  */
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { S3ObjectStoreOptions } from "@effectmq/storage/objectStores/S3ObjectStore"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"

@@ -3,7 +3,7 @@
  * unless the target in S3 names no bucket.
  */
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import { inTurns } from "@effectmq/schemas/limits/FairQueue"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { FolderFiles } from "@effectmq/storage/disk/FolderFiles"
 import { keyProblem, type ObjectStoreError } from "@effectmq/storage/ObjectStore"

@@ -10,7 +10,7 @@ import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { ParsedSchema } from "@effectmq/registry/ParsedSchema"
 import { parseSchema } from "@effectmq/registry/parseSchema"
-import { Cache } from "@effectmq/schemas/limits/Cache"
+import { Cache } from "@effectmq/runtime/caches/Cache"
 
 const magic = Buffer.from("Obj\x01", "latin1")
 const syncBytes = 16

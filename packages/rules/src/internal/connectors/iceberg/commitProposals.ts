@@ -9,7 +9,7 @@
  */
 import { randomInt, randomUUID } from "node:crypto"
 import type { DataFile, DataPart, PartsProposal } from "@effectmq/schemas/rpc/IcebergRpcs"
-import { agreedNowMs } from "@effectmq/schemas/time/NodeClock"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import { ancestorsOf, mixedSpecOf, type PartitionSpec, type Snapshot, specOf, type Table } from "../../../core/iceberg/Table.js"
 import { judgeProposals, type Verdict } from "../../../core/iceberg/tablePositions.js"

@@ -2,7 +2,7 @@
  * AWS Signature Version 4: the headers that prove who sends a request, and that nobody changed it.
  */
 import { createHash, createHmac } from "node:crypto"
-import { untilNextTurnOf } from "@effectmq/schemas/Ticks"
+import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 
 export interface S3Keys {
   readonly accessKeyId: string

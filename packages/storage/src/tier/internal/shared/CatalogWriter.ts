@@ -7,7 +7,7 @@
  * - Objects are uploaded and deleted only in the store that has the group's mark.
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type { Shard } from "../../../Shard.js"

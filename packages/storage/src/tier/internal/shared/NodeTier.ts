@@ -2,7 +2,7 @@
  * The shared tier of one node: its replicas and primaries, and the three loops that work for all of them. One frees the disk, one uploads
  * and deletes, and one scrubs.
  */
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
 import type { RewriteProgress } from "../../../encryption/Keyring.js"
 import { ObjectStoreError } from "../../../ObjectStore.js"

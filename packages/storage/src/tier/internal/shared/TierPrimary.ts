@@ -6,11 +6,11 @@
  * - An object is committed as `coming` before its upload starts, and only the call that has uploaded it commits it as `there`.
  * - `step` and `reencrypt` must not overlap, so at most one upload is running.
  */
-import { byShardId, LargeWeakMap } from "@effectmq/schemas/LargeWeakMap"
+import { byShardId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
-import type { Steps } from "@effectmq/schemas/Ticks"
-import { postponedMs } from "@effectmq/schemas/time/NodeClock"
+import type { Steps } from "@effectmq/runtime/scheduler/Steps"
+import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import { ForwardingShard } from "../../../shards/ForwardingShard.js"
 import { ObjectStoreError } from "../../../ObjectStore.js"

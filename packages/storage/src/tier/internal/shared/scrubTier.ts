@@ -4,7 +4,7 @@
  * Half of the reads go to objects whose records are still on the disk, because those can be repaired. The objects are drawn at random, so
  * restarts do not make the scrub read the same ones each time.
  */
-import { Steps } from "@effectmq/schemas/Ticks"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import type { ObjectRow } from "./TierCatalog.js"
 import type { TierPrimary } from "./TierPrimary.js"
 import type { TierNode } from "./TierReplica.js"

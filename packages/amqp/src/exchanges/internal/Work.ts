@@ -1,2 +1,0 @@
-/** Routing counts its work together with the queues. */
-export * from "@effectmq/queues/Work"

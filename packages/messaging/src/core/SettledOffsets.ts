@@ -1,2 +1,0 @@
-/** Now in `@effectmq/queues`; kept here for those who import it from here. */
-export * from "@effectmq/queues/core/SettledOffsets"

@@ -1,0 +1,93 @@
+import { expect, it } from "@effect/vitest"
+import * as Deferred from "effect/Deferred"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { FairQueue, inTurns } from "../src/scheduler/FairQueue.js"
+
+it.effect("10,000 effects take turns in order, a few at a time, also where some fail", () =>
+  Effect.gen(function* () {
+    const inTurn = inTurns(3)
+    const numbers = Array.from({ length: 10_000 }, (_, number) => number)
+    const begun: Array<number> = []
+    let [running, most] = [0, 0]
+    const work = (number: number) =>
+      Effect.gen(function* () {
+        begun.push(number)
+        most = Math.max(most, ++running)
+        yield* Effect.yieldNow()
+        running--
+        if (number % 7 === 0) yield* Effect.fail("failed")
+      })
+    yield* Effect.forEach(numbers, (number) => Effect.ignore(inTurn(work(number))), { concurrency: "unbounded" })
+    expect([begun, most]).toEqual([numbers, 3])
+  })
+)
+
+it.effect("an interrupted effect gives up its turn, or its place in the line", () =>
+  Effect.gen(function* () {
+    const inTurn = inTurns(1)
+    const hasBegun = yield* Deferred.make<void>()
+    const holder = yield* Effect.fork(inTurn(Effect.zipRight(Deferred.succeed(hasBegun, undefined), Effect.never)))
+    const waiter = yield* Effect.fork(inTurn(Effect.never))
+    const last = yield* Effect.fork(inTurn(Effect.succeed("served")))
+    yield* Deferred.await(hasBegun)
+    yield* Fiber.interrupt(waiter)
+    expect(last.unsafePoll()).toBeNull()
+    yield* Fiber.interrupt(holder)
+    expect([yield* Fiber.join(last), yield* inTurn(Effect.succeed("again"))]).toEqual(["served", "again"])
+  })
+)
+
+/** Requests are named `tenant/address/number`. */
+const queueOf = (options: ConstructorParameters<typeof FairQueue<string>>[0]) => {
+  const queue = new FairQueue(options)
+  const started: Array<string> = []
+  const refused: Array<string> = []
+  const leaves = new Map<string, () => void>()
+  const enter = (...names: ReadonlyArray<string>) => {
+    for (const name of names) {
+      const [tenant, address] = name.split("/")
+      leaves.set(
+        name,
+        queue.enter({ tenant, address }, (isAdmitted) => (isAdmitted ? started : refused).push(name))
+      )
+    }
+  }
+  const finishAll = () => {
+    for (const name of started) leaves.get(name)?.()
+  }
+  return { queue, started, refused, leaves, enter, finishAll }
+}
+
+it("tenants take turns, and addresses take turns within a tenant", () => {
+  const { enter, finishAll, queue, started } = queueOf({ runningMax: 1 })
+  enter("a/x/0", "a/x/1", "a/x/2", "a/x/3", "a/y/1", "b/x/1", "b/x/2")
+  finishAll()
+  expect(started).toEqual(["a/x/0", "a/x/1", "b/x/1", "a/y/1", "b/x/2", "a/x/2", "a/x/3"])
+  expect([queue.runningCount, queue.waitingCount]).toEqual([0, 0])
+})
+
+it("a full queue refuses the requester that has the most waiting", () => {
+  const { enter, refused } = queueOf({ runningMax: 1, waiting: { max: 4, refusal: () => "full" } })
+  enter("a/x/0", "a/x/1", "a/x/2", "a/x/3", "a/x/4", "a/x/5", "a/y/1", "b/x/1", "b/x/2", "b/x/3")
+  expect(refused).toEqual(["a/x/5", "a/x/4", "a/x/3", "a/x/2", "b/x/3"])
+})
+
+it("a tenant at its own limit does not hold up the others", () => {
+  const { enter, leaves, started } = queueOf({ runningMax: 3, runningPerTenantMax: 2 })
+  enter("a/x/0", "a/x/1", "a/x/2", "b/x/0", "b/x/1")
+  expect(started).toEqual(["a/x/0", "a/x/1", "b/x/0"])
+  leaves.get("b/x/0")?.()
+  leaves.get("b/x/0")?.()
+  expect(started.slice(3)).toEqual(["b/x/1"])
+  leaves.get("a/x/1")?.()
+  expect(started.slice(4)).toEqual(["a/x/2"])
+})
+
+it.effect("a turn that is held ends with its scope, and a refused effect fails", () =>
+  Effect.gen(function* () {
+    const queue = new FairQueue({ runningMax: 1, waiting: { max: 0, refusal: () => "full" } })
+    const whileHeld = Effect.zipRight(queue.hold({ tenant: "a" }), Effect.flip(queue.run(Effect.void)))
+    expect([yield* Effect.scoped(whileHeld), queue.runningCount]).toEqual(["full", 0])
+  })
+)
