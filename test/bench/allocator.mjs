@@ -51,7 +51,12 @@ const pageFaults = (pid) => Number(readFileSync(`/proc/${pid}/stat`, "utf8").spl
 
 const measure = async ({ concurrency, count, open, sizeBytes }, env) => {
   const [amqpPort, kafkaPort] = [await freePort(), await freePort()]
-  const settings = { "node.memoryBytes": budgetBytes, "node.warmUp": false, "amqp.tcp.port": amqpPort, "kafka.tcp.port": kafkaPort }
+  const settings = {
+    "node.memoryBytes": budgetBytes,
+    "node.warmUp": false,
+    "amqp.tcp.port": amqpPort,
+    "kafka.tcp.port": kafkaPort
+  }
   const broker = await startEffectmq({ settings, env, isPinned: false })
   try {
     const [{ close, send }, body] = [await open({ port: broker.port, amqpPort, kafkaPort }), randomBytes(sizeBytes)]

@@ -129,7 +129,9 @@ NodeRuntime.runMain(Presets.server({ settings: { "data.dir": "./list-data" }, en
     await expect.poll(() => byAmqp(ports[1].amqp, guest).catch(() => 0), patiently).toBeGreaterThanOrEqual(2)
   })
 
-  it("the workers share a port, and keep a session when one is killed", { timeout: 600_000 }, () => checkClusterWorkers(project.folder))
+  it("the workers share a port, and keep a session when one is killed", { timeout: 600_000 }, () =>
+    checkClusterWorkers(project.folder)
+  )
 
   it("the engine passes the suite, and stores a topic in the server", async () => {
     expect(await runLong("vitest", "run", "ListEngine.test.ts")).toMatch(/Tests +2\d passed \(2\d\)/)

@@ -35,8 +35,10 @@ export const silentConnections = async (world: World, port: number, bytesOf: (at
     return bytes.length
   })
   await world.hasReadInput()
-  world.debug.push(`open ${sockets.filter(({ destroyed }) => !destroyed).length}`) //DEBUG
-  expect(sockets.some(({ destroyed }) => !destroyed), "the broker accepts what the connections send").toBe(true)
+  expect(
+    sockets.some(({ destroyed }) => !destroyed),
+    "the broker accepts what the connections send"
+  ).toBe(true)
   return destroying(sockets)
 }
 

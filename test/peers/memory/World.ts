@@ -29,7 +29,6 @@ export class World {
   readonly containers: Array<Container> = []
   readonly rocketMqPorts: Array<number> = []
   readonly failedProbes: Array<string> = []
-  readonly debug: Array<string> = [] //DEBUG
   private names = 0
   private crashed: BrokerProcess | undefined
   private prober: ReturnType<typeof setInterval> | undefined
@@ -206,7 +205,6 @@ export class World {
     }
     await Promise.race([Promise.all(Array.from({ length: concurrency }, worker)), sleep(floodMsMax, undefined, { ref: false })])
     isOver = true
-    this.debug.push(`${succeeded.length}/${refusals}`) //DEBUG
     if (succeeded.length === 0) throw new Error(`the broker accepted nothing: ${refusal}`)
     return [...succeeded]
   }

@@ -40,7 +40,12 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   )
 }
 
-const severalCauses = together(mqtt.stalledCleanSessions, mqtt.stalledPersistentSessions(40), amqp.queueBacklog, kafka.unreadFetches)
+const severalCauses = together(
+  mqtt.stalledCleanSessions,
+  mqtt.stalledPersistentSessions(40),
+  amqp.queueBacklog,
+  kafka.unreadFetches
+)
 
 const [small, large] = [500, 500_000]
 
@@ -74,16 +79,11 @@ describe.each(setups)("$nodes x $limitMib MiB by $limit, messages of $messageByt
         for (const { output } of world.nodes) console.log(output.replaceAll(/.*"publish refused".*\n/g, "").slice(-4000))
         await stop()
       }, 60_000)
-      const T = [Date.now()]; const L = world.nodes.map((n) => { n.output = ""; return 0 }); for (const c of world.containers) c.peakBytes = 0 //DEBUG
       if (isNew) await world.start(setup.nodes, setup.limit)
-      T.push(Date.now()) //DEBUG
       const removeCause = await world.unlessKilled(cause(world))
-      T.push(Date.now()) //DEBUG
       await world.unlessKilled(removeCause())
-      T.push(Date.now()) //DEBUG
       await world.isServed()
       world.closeClients()
-      console.log("PEAK", world.containers.map((c) => c.peakBytes >> 20).join(), "t", T.slice(1).map((t, i) => Math.round((t - T[i]) / 1000)).join(), "n", world.debug.splice(0).join(), world.nodes.map((n) => [...new Set(n.output.match(/(?<=memory is short: )\w+|for a failover|disconnected the/g))].join()).join("|")) //DEBUG
       expect(world.failedProbes).toEqual([])
       for (const { limitBytes, peakBytes } of world.containers) expect(peakBytes).toBeLessThan(limitBytes)
     }

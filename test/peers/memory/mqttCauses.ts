@@ -41,9 +41,13 @@ export const stalledPersistentSessions =
   (count: number, crashes = false): Cause =>
   async (world) => {
     const topic = world.newName()
-    const devices = await Promise.all(range(count).map((at) => stalledSubscriber(world, `${topic}/${at}`, 1, persistent(topic + at))))
+    const devices = await Promise.all(
+      range(count).map((at) => stalledSubscriber(world, `${topic}/${at}`, 1, persistent(topic + at)))
+    )
     const publisher = await world.mqtt()
-    const acknowledged = await world.flood((body, number) => publisher.publishAsync(`${topic}/${number % count}`, body, { qos: 1 }))
+    const acknowledged = await world.flood((body, number) =>
+      publisher.publishAsync(`${topic}/${number % count}`, body, { qos: 1 })
+    )
     const received = receipts(world, acknowledged)
     if (crashes) await world.crash()
     return async () => {
@@ -101,7 +105,9 @@ export const delayedMessages: Cause = async (world) => {
   const [dueAt, early] = [world.endOfFloodSeconds(), [] as Array<Buffer>]
   const delaySeconds = () => Math.max(1, dueAt - Math.floor(Date.now() / 1000))
   reader.on("message", (_, body) => early.push(Buffer.from(body.subarray(0, 4))))
-  const acknowledged = await world.flood((body) => publisher.publishAsync(`$delayed/${delaySeconds()}/${topic}`, body, { qos: 1 }))
+  const acknowledged = await world.flood((body) =>
+    publisher.publishAsync(`$delayed/${delaySeconds()}/${topic}`, body, { qos: 1 })
+  )
   const received = receipts(world, acknowledged)
   reader.removeAllListeners("message").on("message", (_, body) => received.add(body))
   for (const body of early) received.add(body)
@@ -112,7 +118,8 @@ export const subscriptions: Cause = async (world) => {
   const prefix = world.newName()
   const devices = await Promise.all(range(100).map((at) => world.mqtt({ ...persistent(prefix + at), resubscribe: false })))
   const filling = "x".repeat(Math.min(world.messageBytes / 10, 4000))
-  const filtersOf = (number: number) => range(world.messageBytes / filling.length).map((at) => `${prefix}/${number}/${at}${filling}`)
+  const filtersOf = (number: number) =>
+    range(world.messageBytes / filling.length).map((at) => `${prefix}/${number}/${at}${filling}`)
   const acknowledged = await world.flood((_, number) => devices[number % 100].subscribeAsync(filtersOf(number), { qos: 1 }))
   await world.crash()
   return async () => {

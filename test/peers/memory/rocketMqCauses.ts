@@ -15,7 +15,8 @@ const sendFlood = async (world: World, properties: Fields, fields: Fields = {}) 
     if (answer.code !== 0) throw new Error(answer.remark)
     answers.push(answer)
   })
-  const areStored = () => world.until(async () => (await storedCount(world, topic)) >= length, "all acknowledged messages are stored")
+  const areStored = () =>
+    world.until(async () => (await storedCount(world, topic)) >= length, "all acknowledged messages are stored")
   return { topic, client, answers: answers.slice(0, length), areStored }
 }
 
@@ -35,7 +36,15 @@ export const halfMessages: Cause = async (world) => {
 
 export const unreadPulls: Cause = async (world) => {
   const { areStored, topic } = await sendFlood(world, {})
-  const extFields = { consumerGroup: topic, topic, queueId: "0", queueOffset: "0", maxMsgNums: "1000", sysFlag: "4", subscription: "*" }
+  const extFields = {
+    consumerGroup: topic,
+    topic,
+    queueId: "0",
+    queueOffset: "0",
+    maxMsgNums: "1000",
+    sysFlag: "4",
+    subscription: "*"
+  }
   const pulls = range(50).map((opaque) => frameOf({ code: 11, opaque, flag: 0, language: "JAVA", version: 453, extFields }))
   const hangUp = await unreadResponses(world, world.rocketMqPorts, Buffer.concat(pulls))
   return () => hangUp().then(areStored)

@@ -2,10 +2,10 @@
  * Takes the place of a large message that is in flight to a client that has gone, when memory is scarce. The log has the message, and it is
  * read again when its turn comes after the client's return.
  */
-import { Fifo } from "@effectmq/messaging/core/Fifo"
+import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { Message } from "@effectmq/messaging/Message"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
-import type { Time } from "@effectmq/messaging/Time"
+import type { Time } from "@effectmq/runtime/clock/Time"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import type { Delivery } from "./Delivery.js"
