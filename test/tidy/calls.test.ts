@@ -89,9 +89,11 @@ describe("calls", () => {
 
   it("every long job has a name", () => {
     // The types of the drivers require it. Only these two, and the released module of schemas, let it be left out.
+    const drivers = /\/(scheduler\/Steps|makeSlices(\.js)?)$/
     const pattern = /(?<![.*\w])(makeSlices|new Steps)\((?!\s*("|name\b))/g
+    const among = product.filter(({ imports }) => imports.some(({ specifier }) => drivers.test(specifier)))
     expect([
-      ...callsOf(product, pattern, 'pass a name such as "kafka.group-lag" to Steps or makeSlicesOf'),
+      ...callsOf(among, pattern, 'pass a name such as "kafka.group-lag" to Steps or makeSlicesOf'),
       ...importsOf(/\/legacy\/internal\/Ticks/, /^packages\/admin\/src\/http\/NamePages\.ts$/, "use @effectmq/runtime/scheduler")
     ]).toEqual([])
   })

@@ -25,7 +25,7 @@ const mayImport: Record<string, ReadonlyArray<string>> = {
   security: ["schemas", "metadata", "metrics"],
   journal: ["schemas", "storage", "network"],
   cluster: ["schemas", "eventsource", "storage", "network", "metadata", "metrics", "journal"],
-  topics: ["bytes", "schemas", "eventsource", "queues", "storage", "network", "metadata", "cluster"],
+  topics: ["bytes", "schemas", "eventsource", "storage", "network", "metadata", "cluster"],
   messaging: [...waist, "queues", "eventsource", "metadata"],
   admin: [...waist, "metadata"],
   mqtt: [...waist, "admin"],

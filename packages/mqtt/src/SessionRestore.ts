@@ -20,7 +20,7 @@ import { Delivery, handOutGate, messageGate, notStored, retainedSource } from ".
 import type { Session } from "./core/Session.js"
 import type { SessionContext } from "./core/SessionPorts.js"
 import { readOrigin, readWillOrigin, type StoredDelivery, type StoredWill } from "./core/SessionRecords.js"
-import { mustUnload, StandIn, unloadedBytesMin } from "./core/StandIn.js"
+import { mustUnload, UnloadedMessage, unloadedBytesMin } from "./core/internal/UnloadedMessage.js"
 import { DormantSessions } from "./internal/DormantSessions.js"
 import type { RestoreParked } from "./internal/handover/CarriedSessions.js"
 import { makeSession, noLimits } from "./internal/makeSession.js"
@@ -32,7 +32,7 @@ interface Wanted {
   readonly offset: number
   /** Of a retained message. */
   readonly topic: string
-  /** A `StandIn` may take the place of its message. */
+  /** An `UnloadedMessage` may take the place of its message. */
   readonly canUnload: boolean
   message: Message | undefined
 }
@@ -173,7 +173,7 @@ const fetchFrom = (
     const keep = (place: Wanted, message: Message | undefined): void => {
       if (message === undefined) return
       const isUnloaded = place.canUnload && message.sizeBytes >= unloadedBytesMin && mustUnload(kept.bytes)
-      place.message = isUnloaded ? new StandIn(message) : message.compact()
+      place.message = isUnloaded ? new UnloadedMessage(message) : message.compact()
       kept.bytes += place.message.sizeBytes
     }
     const take: ReadCallback = (entries, nextOffset) => {

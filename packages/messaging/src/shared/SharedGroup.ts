@@ -8,8 +8,8 @@
  *   journal says that a restart knows that. Only a member whose session ends may give it back, before it has left.
  * - QoS 0 messages, and all messages of a group that is not durable, are given to a connected member at once, or to the `overflow`.
  */
+import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Message, QoS } from "../Message.js"
-import type { PendingPublish } from "../Publish.js"
 import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "../Subscriber.js"
 import type { GroupPlace, GroupSnapshot, Holder } from "../core/GroupRecords.js"
 import { OffsetLedger } from "@effectmq/queues/core/OffsetLedger"
@@ -214,7 +214,7 @@ export class SharedGroup implements MessageGroup {
   }
 
   /** A message that was counted in `uncommittedCount` is not in the log. `unrepeated` is given if it may not be sent again. */
-  notCommitted(unrepeated?: Pick<PendingPublish, "error" | "message">): void {
+  notCommitted(unrepeated?: { readonly error: StorageError | undefined; readonly message: Message }): void {
     this.uncommittedCount--
     if (unrepeated !== undefined) this.overflow?.rescue(unrepeated.message, unrepeated.error?.isOutcomeUnknown === true)
     this.overflow?.look()

@@ -28,7 +28,7 @@ import { drop, write } from "./Outcomes.js"
 import type { Receiver } from "./Receiver.js"
 import type { Replay } from "./Replay.js"
 import type { DeliveryContext, SessionOutput } from "./SessionPorts.js"
-import { reload, StandIn } from "./StandIn.js"
+import { reload, UnloadedMessage } from "./internal/UnloadedMessage.js"
 
 export type { Receiver } from "./Receiver.js"
 
@@ -352,7 +352,7 @@ export class Outbound implements SlicedWork {
 
   private finish(delivery: Delivery, nowMs: number): void {
     const { message, qos } = delivery
-    if (message !== undefined && !(message instanceof StandIn)) {
+    if (message !== undefined && !(message instanceof UnloadedMessage)) {
       this.context.space.onMessageEvent?.({ event: "message.acked", message, client: this.session, qos })
       // A retained message may be old; how long it was kept says nothing of its reader.
       if (!delivery.dup && delivery.source !== retainedSource)

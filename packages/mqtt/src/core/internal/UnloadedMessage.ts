@@ -8,15 +8,15 @@ import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
-import type { Delivery } from "./Delivery.js"
-import type { Receiver } from "./Receiver.js"
+import type { Delivery } from "../Delivery.js"
+import type { Receiver } from "../Receiver.js"
 
 /** A smaller message is not worth a read of its own. */
 export const unloadedBytesMin = 4096
 
 const noBytes = Buffer.alloc(0)
 
-export class StandIn extends Message {
+export class UnloadedMessage extends Message {
   isLoading = false
 
   constructor({ expiresAtMs, publishedAtMs, publisher, qos, retain, topic }: Message) {
@@ -60,15 +60,15 @@ interface Sender {
 
 /** Returns whether the delivery has to wait for its message. If so, `session.roomAgain` is called when it has it, or has lost it to retention. */
 export const reload = (space: TenantSpace, delivery: Delivery, sender: Sender, session: Pick<Receiver, "roomAgain">): boolean => {
-  const { message: standIn, offset, source } = delivery
-  if (!(standIn instanceof StandIn)) return false
-  if (standIn.isLoading) return true
-  standIn.isLoading = true
+  const { message: unloaded, offset, source } = delivery
+  if (!(unloaded instanceof UnloadedMessage)) return false
+  if (unloaded.isLoading) return true
+  unloaded.isLoading = true
   const loads = loadsBySpace.get(space) ?? new Loads(space.time)
   loadsBySpace.set(space, loads)
   loads.add((done) =>
     space.log.fetch(source, offset, (message) => {
-      standIn.isLoading = false
+      unloaded.isLoading = false
       processMemory.noteRead(message?.sizeBytes ?? 0)
       done()
       if (sender.output === undefined) return
