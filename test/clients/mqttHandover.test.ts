@@ -184,5 +184,39 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       await expect.poll(() => seen).toEqual(["a first", "gone silent", "a ok", "gone halfway"])
       expect(jobs).toEqual(["long"])
     }, 120_000)
+
+    it("give a shared queue that is too long to move to another member", async () => {
+      const done = new Set<number>()
+      const join = async (nodeId: number, work: (finish: () => void) => void) => {
+        const client = await connectAsync(urlOf(nodeId), {
+          protocolVersion: 5,
+          reconnectPeriod: 0,
+          properties: { receiveMaximum: 1 }
+        })
+        onTestFinished(() => client.endAsync(true))
+        client.handleMessage = ({ payload }, finish) => {
+          done.add((payload as Buffer)[0])
+          work(finish)
+        }
+        await client.subscribeAsync("$share/large/uploads", { qos: 1 })
+        return client
+      }
+      // This member acknowledges its job while its shard group waits for it, and then holds only its queue.
+      await join(1, (finish) => setTimeout(finish, 500))
+      const writer = await connectAsync(urlOf(1))
+      onTestFinished(() => writer.endAsync(true))
+      const jobs = Array.from({ length: 150 }, (_, number) => number)
+      await Promise.all(jobs.map((number) => writer.publishAsync("uploads", Buffer.alloc(100_000, number), { qos: 1 })))
+      let release = () => {}
+      const released = new Promise<void>((resolve) => (release = resolve))
+      await join(2, (finish) => void released.then(finish))
+      await drain()
+      release()
+      await until(
+        () => done.size === jobs.length,
+        () => `all jobs, not ${done.size}`
+      )
+      await undrain()
+    }, 120_000)
   }
 )

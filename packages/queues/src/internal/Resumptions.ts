@@ -19,8 +19,8 @@ const checkMs = 100
 export interface ConsumerNodes {
   /** Of the shard group. */
   readonly epoch: number
-  /** Asks all running nodes, and calls back with those that will resume a link. */
-  ask(done: (origins: ReadonlyArray<number>) => void): void
+  /** Asks all running nodes, and calls back with those that will resume a link. A node that has done so is not asked again. */
+  ask(done: (origins: ReadonlyArray<number>) => void, hasResumed: (origin: number) => boolean): void
   isAlive(origin: number): boolean
   /** Whether links can reach the shard group. */
   isOpen(): boolean
@@ -194,7 +194,7 @@ export class Resumptions implements DeliveryLease {
   private ask(): void {
     if (this.state !== "unasked") return
     this.state = "asking"
-    this.nodes.ask((origins) => {
+    const done = (origins: ReadonlyArray<number>): void => {
       const awaited = new Set(origins)
       this.awaited = awaited
       const stop = this.watch((waitedMs) => {
@@ -203,7 +203,8 @@ export class Resumptions implements DeliveryLease {
         if (this.state === "open") stop()
       })
       this.time.afterTick(() => this.review())
-    })
+    }
+    this.nodes.ask(done, (origin) => this.resumedOrigins.has(origin))
   }
 
   private review(): void {

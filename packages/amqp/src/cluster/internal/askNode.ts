@@ -78,9 +78,12 @@ export const askNode = <Request, Answer>(
   })
 
 /** Repeats the question to a running node that is unreachable, for as long as a queue waits for its consumers. */
-export const askPatiently = <Request, Answer>(...[asker, ...rest]: Parameters<typeof askNode<Request, Answer>>) =>
+export const askPatiently = <Request, Answer>(
+  isNeeded: () => boolean,
+  ...[asker, ...rest]: Parameters<typeof askNode<Request, Answer>>
+) =>
   Effect.gen(function* () {
     const untilMs = performance.now() + patienceMs
-    while ((yield* askNode(asker, ...rest)) === "unreachable" && performance.now() < untilMs)
+    while ((yield* askNode(asker, ...rest)) === "unreachable" && isNeeded() && performance.now() < untilMs)
       yield* Effect.async<void>((resume) => Effect.sync(asker.time.after(checkMs, () => resume(Effect.void))))
   })

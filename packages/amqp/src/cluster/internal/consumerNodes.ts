@@ -41,14 +41,15 @@ export const consumerNodes = (
     epoch: origin.epoch,
     isAlive: (endpoint) => isAlive(metadata.image(), nodeOfEndpoint(endpoint)),
     isOpen: () => groupOf(metadata.image(), origin.groupId)?.isOpen === true,
-    ask: (done) => {
+    ask: (done, hasResumed) => {
       const endpoints: Array<number> = []
       const ask = (node: NodeState) => {
         const take = ({ willResume }: ConsumersAnswer): boolean => {
           if (willResume) endpoints.push(endpointOfNode(node.nodeId))
           return true
         }
-        return askPatiently(parts, transport, node, { channel: consumersChannel, request, schema: ConsumersAnswer, take })
+        const question = { channel: consumersChannel, request, schema: ConsumersAnswer, take }
+        return askPatiently(() => !hasResumed(endpointOfNode(node.nodeId)), parts, transport, node, question)
       }
       const others = Effect.forEach(brokersWith(parts, transport, "lasting-consumers"), ask, { concurrency: "unbounded" })
       run(Effect.map(others, () => done(links.ownerChanged(request) ? [...endpoints, links.groupId] : endpoints)))

@@ -28,6 +28,8 @@ const msPerClient = 0.05
 const readyMsMax = 2000
 /** The messages that move with one such session, and with all of a group. A client that holds more gives them back as it is disconnected. */
 const carriedBytesMax = { client: 4 * 1024 * 1024, group: 32 * 1024 * 1024 }
+/** The queues that fit into the saved sessions. A client with a longer one is disconnected, so its shared messages go to other members. */
+const queuedBytesMax = { client: 8 * 1024 * 1024, group: 64 * 1024 * 1024 }
 const lookMs = 4
 
 export interface DepartingGroup {
@@ -61,10 +63,14 @@ const isIdle = (client: ClientConnection): boolean => client.session?.outbound.i
 /** The next step of such a delivery is the broker's, so its client is not to blame for the time. */
 const waitsForStorage = ({ state }: Delivery): boolean => state === "gated" || state === "releasing"
 
+/** A session that ends with its connection gives such a message back to the group. */
 const awaitsSharedMessage = ({ session }: ClientConnection): boolean =>
-  session?.outbound.inflight?.values().some(({ group, state }) => group !== undefined && state === "gated") === true
+  session?.durable === true &&
+  session.outbound.inflight?.values().some(({ group, state }) => group !== undefined && state === "gated") === true
 
 const disconnect = (client: ClientConnection): void => {
+  // Its last acknowledgements must not make room for further messages.
+  client.isMoving = true
   client.connection.handleWaitingInput?.()
   client.onShutdown()
 }
@@ -96,7 +102,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     const unready: Array<ClientConnection> = []
     yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) => {
       if (!isUnready(client)) return hold(client)
-      client.isMoving = client.state === "connected"
+      client.isMoving = !mayStay(client)
       unready.push(client)
     })
     const areReady = Effect.sync(() => !unready.some(isUnready))
@@ -106,11 +112,15 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     if (nextEpoch === undefined || follow === undefined) return
 
     const recalled: Array<ClientConnection> = []
+    let queueRoomBytes = queuedBytesMax.group
     const release = (client: ClientConnection): void => {
       const { connection } = client
       const wayBack = relay?.wayBack?.(connection)
       const separate = () => {
         if (!canPark(client) || client.admission?.tenant.isClosed?.() === true) return disconnect(client)
+        const bytes = client.session === undefined ? 0 : heldBytesOf(client.session)
+        if (bytes > Math.min(queueRoomBytes, queuedBytesMax.client)) return disconnect(client)
+        queueRoomBytes -= bytes
         const login = park(client, parking, group.groupId, nextEpoch)
         client.handTo((unread) => {
           if (wayBack !== undefined) {
