@@ -15,6 +15,7 @@ import { largeBatches, produce, syncsEveryBatch } from "../kafka/cases.mjs"
 import { startDriver } from "../kafka/driver.mjs"
 import { cpuSeconds, peakResidentBytes, start, writtenBytes } from "../processes.mjs"
 import { median, number, table } from "../report.mjs"
+import { figureOf } from "../verdict.mjs"
 import { kafkaLatency, quorumLatency } from "./latencies.mjs"
 import { withKafka, withNodes, withRabbit } from "./nodes.mjs"
 
@@ -290,14 +291,15 @@ const latencies = {
 const latencyRatioMax = 0.8
 
 const latencyRow = async ({ beside, measure }, hasBeside, runs, timing) => {
-  const own = median(await withNodes(3, {}, measure(runs, timing)))
-  const other = hasBeside ? median(await beside(measure(runs, timing))) : undefined
+  const own = await withNodes(3, {}, measure(runs, timing))
+  const other = hasBeside ? await beside(measure(runs, timing)) : []
+  const ratio = median(own) / median(other)
   return {
-    EffectMQ: `${own.toFixed(2)} ms`,
-    beside: hasBeside ? `${other.toFixed(2)} ms` : "",
-    ratio: hasBeside ? `${(own / other).toFixed(2)}x` : "",
+    EffectMQ: `${figureOf(own)} ms`,
+    beside: hasBeside ? `${figureOf(other)} ms` : "",
+    ratio: hasBeside ? `${ratio.toFixed(2)}x` : "",
     goal: `${latencyRatioMax}x or less`,
-    met: hasBeside ? (own / other <= latencyRatioMax ? "yes" : "no") : ""
+    met: hasBeside ? (ratio <= latencyRatioMax ? "yes" : "no") : ""
   }
 }
 
