@@ -5,7 +5,7 @@
  * origins since the checkpoint; then shared groups and delayed messages go on, and timers begin.
  */
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
-import { Message } from "@effectmq/messaging/Message"
+import type { Message } from "@effectmq/messaging/Message"
 import { findRetained } from "@effectmq/messaging/retained/findRetained"
 import { delayedPrefix } from "@effectmq/messaging/delayed/Delayed"
 import type { ReadCallback } from "@effectmq/messaging/log/MessageLog"
@@ -20,7 +20,7 @@ import { Delivery, handOutGate, messageGate, notStored, retainedSource } from ".
 import type { Session } from "./core/Session.js"
 import type { SessionContext } from "./core/SessionPorts.js"
 import { readOrigin, readWillOrigin, type StoredDelivery, type StoredWill } from "./core/SessionRecords.js"
-import { mustUnload, UnloadedMessage, unloadedBytesMin } from "./core/internal/UnloadedMessage.js"
+import { mustUnload, UnloadedMessage, unloadedBytesMin, unloadedOf } from "./core/internal/UnloadedMessage.js"
 import { DormantSessions } from "./internal/DormantSessions.js"
 import type { RestoreParked } from "./internal/handover/CarriedSessions.js"
 import { makeSession, noLimits } from "./internal/makeSession.js"
@@ -173,7 +173,7 @@ const fetchFrom = (
     const keep = (place: Wanted, message: Message | undefined): void => {
       if (message === undefined) return
       const isUnloaded = place.canUnload && message.sizeBytes >= unloadedBytesMin && mustUnload(kept.bytes)
-      place.message = isUnloaded ? new UnloadedMessage(message) : message.compact()
+      place.message = isUnloaded ? unloadedOf(message) : message.compact()
       kept.bytes += place.message.sizeBytes
     }
     const take: ReadCallback = (entries, nextOffset) => {
@@ -232,8 +232,8 @@ const restoreInflight = (
 /** The delivery waits for its message, which the owner of the topic has unless it was replaced. Its `offset` is the time of publishing. */
 const fetchFromOwner = (space: TenantSpace, session: Session, stored: StoredDelivery, later: Array<() => void>): Delivery => {
   const { offset, qos, topic } = stored
-  const standIn = new Message(topic, Buffer.alloc(0), 0, 0, qos, true, undefined, offset, 0, "", undefined)
-  const delivery = new Delivery(standIn, qos, stored.retain, stored.subscriptionIds, undefined, retainedSource, offset)
+  const unloaded = new UnloadedMessage({ topic, qos, retain: true, publishedAtMs: offset, expiresAtMs: 0, publisher: "" }, 0)
+  const delivery = new Delivery(unloaded, qos, stored.retain, stored.subscriptionIds, undefined, retainedSource, offset)
   Object.assign(delivery, { packetId: stored.packetId, state: "gated", awaits: messageGate, dup: true })
   const found = ([message]: ReadonlyArray<Message>) => {
     session.outbound.restoreMessage(delivery, message?.publishedAtMs === offset ? message : undefined)

@@ -2,9 +2,13 @@
  * What sessions do while the memory of the process is short.
  */
 import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
+import { carriedMessageOf, messageOf } from "../src/internal/handover/CarriedDeliveries.js"
 import type { Packet } from "./support/MemoryConnection.js"
-import { MqttWorld } from "./support/MqttWorld.js"
+import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
 
 const persistent = { clean: false, properties: { sessionExpiryInterval: 1000 } } as const
 
@@ -13,7 +17,9 @@ const enter = (stage: MemoryStage) => Object.assign(processMemory, { stage })
 afterEach(() => void Object.assign(processMemory, { stage: memoryStage.normal, lacksFailoverRoom: false }))
 
 const publishesIn = (packets: ReadonlyArray<Packet>) =>
-  packets.flatMap((one) => (one.cmd === "publish" ? [{ id: one.messageId, dup: one.dup, payload: String(one.payload) }] : []))
+  packets.flatMap((one) =>
+    one.cmd === "publish" ? [{ id: one.messageId as number, dup: one.dup, payload: String(one.payload) }] : []
+  )
 
 it.each([
   [1, "disconnect"],
@@ -49,6 +55,61 @@ it.each([
   }
 )
 
+const large = "x".repeat(5000)
+
+/** The client `reader` is offline, and the one message in flight to it is unloaded. */
+const withUnloaded = async (qos: 1 | 2, options: WorldOptions = {}) => {
+  const world = await MqttWorld.make({ sources: 1, ...options })
+  const reader = world.connect("reader", persistent)
+  reader.subscribe("a", { qos })
+  world.connect("publisher").publish("a", large, { qos, messageId: 1 })
+  const [sent] = publishesIn(reader.take())
+  enter(memoryStage.reclaiming)
+  reader.cut()
+  expect(world.tenant.registry.get("reader")?.outbound.inflight?.bytes).toBeLessThan(2000)
+  expect(world.tenant.registry.get("reader")?.outbound.inOrder()).toMatchObject([{ message: { payloadBytes: large.length } }])
+  return { world, sent, log: world.shard("__mqtt/0") }
+}
+
+it("keeps an unloaded message while the log cannot be read", async () => {
+  const { log, sent, world } = await withUnloaded(1)
+  const read = vi.spyOn(log, "read").mockReturnValue(Effect.fail(definiteError({ reason: "io", message: "broken" })) as never)
+  const back = world.connect("reader", persistent)
+  await vi.waitFor(() => {
+    world.advance(1000)
+    expect(read.mock.calls.length).toBeGreaterThan(1)
+  })
+  expect(publishesIn(back.take())).toEqual([])
+  read.mockRestore()
+  await vi.waitFor(() => {
+    world.advance(1000)
+    expect(publishesIn(back.take())).toEqual([{ ...sent, dup: true }])
+  })
+})
+
+it("neither carries nor reports an unloaded message that its client acknowledges before it is read", async () => {
+  const { log, sent, world } = await withUnloaded(2)
+  vi.spyOn(log, "read").mockReturnValue(Effect.never)
+  const onMessageEvent = vi.fn()
+  world.tenant.space.onMessageEvent = onMessageEvent
+  const back = world.connect("reader", persistent)
+  back.take()
+  expect(back.ask({ cmd: "pubrec", messageId: sent.id })).toMatchObject([{ cmd: "pubrel", messageId: sent.id }])
+  const deliveries = () => world.tenant.registry.get("reader")?.outbound.inOrder()
+  expect(deliveries()?.map((one) => messageOf(carriedMessageOf(one, new RecordBatchBuilder())))).toEqual([undefined])
+  expect(back.ask({ cmd: "pubcomp", messageId: sent.id })).toEqual([])
+  expect(deliveries()).toEqual([])
+  expect(onMessageEvent).not.toHaveBeenCalled()
+})
+
+it("withdraws an unloaded message that its client may no longer read", async () => {
+  let isAllowed = true
+  const { world } = await withUnloaded(1, { permissions: { publish: () => true, subscribe: () => isAllowed } })
+  isAllowed = false
+  expect(publishesIn(world.connect("reader", persistent).take())).toEqual([])
+  expect(world.tenant.registry.get("reader")?.outbound.inflightCount).toBe(0)
+})
+
 it.each([
   ["refuses new state", { stage: memoryStage.refusing }],
   ["has no room for a failover", { lacksFailoverRoom: true }]
@@ -59,6 +120,17 @@ it.each([
   expect(codeOf("x".repeat(1025))).toBe(0x97)
   expect(Array.from({ length: 17 }, (_, at) => codeOf(`a/${at}`))).toEqual([...new Array(16).fill(0), 0x97])
   expect(codeOf("a/0")).toBe(0)
+})
+
+it("counts the length of filters for as long as they are subscribed", async () => {
+  const world = await MqttWorld.make()
+  const [first, second, { routes }] = [world.connect("first"), world.connect("second"), world.tenant.space]
+  for (const filter of ["a/b", "a/b", "$share/workers/c/#"]) for (const client of [first, second]) client.subscribe(filter)
+  expect(routes.filterBytes).toBe(12)
+  first.cut()
+  second.cut()
+  world.settle()
+  expect(routes.filterBytes).toBe(0)
 })
 
 it("refuses a large will while the node refuses new state", async () => {

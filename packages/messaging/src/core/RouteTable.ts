@@ -139,6 +139,7 @@ export class RouteTable {
   private readonly collect = (entry: Entry) => void this.matched.push(entry)
   private readonly versions = new RouteVersions()
   private count = 0
+  private filterLengthSum = 0
   private sysFilters = 0
   private crowdedFilters = 0
   private lastCrowdKey = 0
@@ -155,6 +156,11 @@ export class RouteTable {
   /** Subscriptions, those of group members among them. */
   get subscriptionCount(): number {
     return this.count
+  }
+
+  /** The length of the filters of all subscriptions together. */
+  get filterBytes(): number {
+    return this.filterLengthSum
   }
 
   /** It has no subscriptions and no bindings. */
@@ -204,11 +210,11 @@ export class RouteTable {
     if (entry.subscribers !== undefined) {
       const replaced = entry.subscribers.has(subscriber)
       entry.subscribers.set(subscriber, subscription)
-      if (!replaced) this.count++
+      if (!replaced) this.counted(1, subscription.filter)
       this.resized(entry)
       return replaced
     }
-    this.count++
+    this.counted(1, subscription.filter)
     if (entry.single === undefined) {
       entry.single = subscriber
       entry.singleSubscription = subscription
@@ -237,7 +243,7 @@ export class RouteTable {
     } else {
       return false
     }
-    this.count--
+    this.counted(-1, filter)
     this.changed(filter)
     this.drop(filter, entry)
     return true
@@ -271,8 +277,13 @@ export class RouteTable {
     this.drop(group.filter, entry)
   }
 
-  memberCountChanged(by: number): void {
+  memberCountChanged(by: number, filter = ""): void {
+    this.counted(by, filter)
+  }
+
+  private counted(by: number, filter: string): void {
     this.count += by
+    this.filterLengthSum += by * filter.length
   }
 
   bindStream(binding: StreamBinding): void {

@@ -11,6 +11,7 @@ import * as Effect from "effect/Effect"
 import { AdminError, audited, done, knownTenant, notFound, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { finds, firstOf, isPaged, pageOf } from "@effectmq/admin/http/NamePages"
 import { ratesOf } from "@effectmq/admin/monitoring/Rates"
+import { UnloadedMessage } from "../core/internal/UnloadedMessage.js"
 import type { InflightFacts, SessionFacts, SubscriptionFacts, TenantSessions } from "./Sessions.js"
 import { Sessions } from "./Sessions.js"
 
@@ -79,6 +80,11 @@ const subscriptionsOf = (session: SessionFacts): ReadonlyArray<SubscriptionSumma
 const stateOf = ({ state }: InflightFacts): InflightMessage["state"] =>
   state === "sent" ? "sent" : state === "releasing" || state === "released" ? "received" : "unsent"
 
+const payloadBytesOf = ({ message }: InflightFacts): number => {
+  if (message === undefined) return 0
+  return message instanceof UnloadedMessage ? message.payloadBytes : message.payloadEnd - message.payloadStart
+}
+
 const inflightOf = (session: SessionFacts): ReadonlyArray<InflightMessage> =>
   (session.outbound.inOrder?.() ?? []).slice(0, inflightShownMax).map((delivery) => {
     const { dup, message, packetId, qos } = delivery
@@ -86,7 +92,7 @@ const inflightOf = (session: SessionFacts): ReadonlyArray<InflightMessage> =>
       packetId,
       qos,
       topic: message?.topic ?? null,
-      payloadBytes: message === undefined ? 0 : message.payloadEnd - message.payloadStart,
+      payloadBytes: payloadBytesOf(delivery),
       state: stateOf(delivery),
       duplicate: dup,
       publishedAtMs: message?.publishedAtMs ?? null

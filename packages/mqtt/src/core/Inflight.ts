@@ -8,7 +8,7 @@ import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Delivery } from "./Delivery.js"
 import { PacketTable } from "./PacketTable.js"
 import type { AllWaiting, DeliveryContext, DeliveryTotals, SessionOptions } from "./SessionPorts.js"
-import { canUnload, mustUnload, UnloadedMessage, unloadedBytesMin } from "./internal/UnloadedMessage.js"
+import { canUnload, mustUnload, unloadedBytesMin, unloadedOf } from "./internal/UnloadedMessage.js"
 
 /** What each client may still have, in flight and in its queue, while all together have too much. */
 const crowdedBytes = 64 * 1024
@@ -57,7 +57,7 @@ export class Inflight extends PacketTable<Delivery> {
   /** Its client has gone. If memory is scarce, the large messages are left to the log. */
   unload(): void {
     if (!mustUnload(this.all.offlineBytes ?? 0)) return
-    for (const one of this.values()) if (canUnload(one)) this.replaceMessage(one, new UnloadedMessage(one.message as Message))
+    for (const one of this.values()) if (canUnload(one)) this.replaceMessage(one, unloadedOf(one.message as Message))
   }
 
   lowestOffset(source: number): number {

@@ -28,7 +28,7 @@ import { drop, write } from "./Outcomes.js"
 import type { Receiver } from "./Receiver.js"
 import type { Replay } from "./Replay.js"
 import type { DeliveryContext, SessionOutput } from "./SessionPorts.js"
-import { reload, UnloadedMessage } from "./internal/UnloadedMessage.js"
+import { loadedMessageOf, reload } from "./internal/UnloadedMessage.js"
 
 export type { Receiver } from "./Receiver.js"
 
@@ -351,9 +351,9 @@ export class Outbound implements SlicedWork {
   }
 
   private finish(delivery: Delivery, nowMs: number): void {
-    const { message, qos } = delivery
-    if (message !== undefined && !(message instanceof UnloadedMessage)) {
-      this.context.space.onMessageEvent?.({ event: "message.acked", message, client: this.session, qos })
+    const message = loadedMessageOf(delivery)
+    if (message !== undefined) {
+      this.context.space.onMessageEvent?.({ event: "message.acked", message, client: this.session, qos: delivery.qos })
       // A retained message may be old; how long it was kept says nothing of its reader.
       if (!delivery.dup && delivery.source !== retainedSource)
         this.session.observeLatency(message.topic, nowMs - message.publishedAtMs)
@@ -486,7 +486,7 @@ export class Outbound implements SlicedWork {
     }
   }
 
-  /** A restored delivery gets its message in place of a stand-in; undefined if the message is gone. */
+  /** Replaces an `UnloadedMessage` with the message itself, or with undefined if that is gone. */
   restoreMessage(delivery: Delivery, message: Message | undefined): void {
     this.inflight?.replaceMessage(delivery, message?.compact())
   }

@@ -1,5 +1,6 @@
 /**
- * The memory in which the queues and the storage engines of this thread hold messages, and its coordinators hold consumer groups. A holder is counted until it is collected.
+ * The memory in which the queues and the storage engines of this thread hold messages, and its coordinators hold consumer groups.
+ * A holder is counted until it is collected.
  */
 import { WeakList } from "../collections/WeakList.js"
 

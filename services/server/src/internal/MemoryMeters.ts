@@ -15,6 +15,12 @@ import * as Layer from "effect/Layer"
 export const failoverGauge = "effectmq_memory_failover_bytes"
 
 /**
+ * During a failover, a node holds a filter not only in its session, but also in the old and the new routes of its group, and in the filters
+ * that it stores for an offline group. The records of both stores wait in memory for a checkpoint.
+ */
+const furtherFilterCopies = 5
+
+/**
  * The share of a node's sessions and consumer groups for which room is kept. A group without a second node cannot fail over.
  * A group that the node serves for a failed node is what the room was kept for.
  */
@@ -36,6 +42,7 @@ export const layer = (nodeId: number): Layer.Layer<never, never, Meters | Metada
         sessions: () =>
           950 * gauge("mqtt_sessions") +
           330 * gauge("messaging_subscriptions") +
+          gauge("messaging_subscription_filter_bytes") +
           gauge("messaging_retained_bytes") +
           gauge("messaging_delayed_bytes"),
         queues: () => 2200 * gauge("amqp_queues") + queuedBytes(),
@@ -54,10 +61,12 @@ export const layer = (nodeId: number): Layer.Layer<never, never, Meters | Metada
       }
       for (const part of memoryParts)
         meters.gauge(memoryGauge, "Estimated memory of a part of the broker", estimates[part], { part })
+      const movableBytes = () =>
+        estimates.sessions() + furtherFilterCopies * gauge("messaging_subscription_filter_bytes") + consumerGroupBytes()
       meters.gauge(
         failoverGauge,
         "Estimated memory that another node needs if this one fails",
-        () => failoverShare(generalGroupsOf(metadata.image()), nodeId) * (estimates.sessions() + consumerGroupBytes())
+        () => failoverShare(generalGroupsOf(metadata.image()), nodeId) * movableBytes()
       )
     })
   )

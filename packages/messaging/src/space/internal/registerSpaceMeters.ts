@@ -38,6 +38,7 @@ export const registerSpaceMeters = (
   )
   counter("broadcast_dropped", "QoS 0 messages dropped at a full broadcast queue", ({ counters }) => counters.broadcastDropped)
   gauge("subscriptions", "Current subscriptions", ({ log, routes }) => (log.lacksReaders ? Number.NaN : routes.subscriptionCount))
+  gauge("subscription_filter_bytes", "Length of the filters of all subscriptions", ({ routes }) => routes.filterBytes)
   // Without owners, every group has all of them.
   const counts = ({ peers }: TenantSpace) => peers?.retained !== undefined || group.isFirst()
   gauge("retained_messages", "Retained messages that this node stores", (space) => (counts(space) ? space.retained.count : 0))

@@ -1,6 +1,8 @@
 /**
- * Takes the place of a large message that is in flight to a client that has gone, when memory is scarce. The log has the message, and it is
- * read again when its turn comes after the client's return.
+ * Replaces a large message that is in flight to an offline client, when memory is scarce. The log has the message, and it is read again when
+ * its turn comes after the client's return.
+ *
+ * Invariant: an `UnloadedMessage` has no payload, so it is never sent, stored, carried in a move or reported in an event.
  */
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { Message } from "@effectmq/messaging/Message"
@@ -16,21 +18,41 @@ export const unloadedBytesMin = 4096
 
 const noBytes = Buffer.alloc(0)
 
+type Envelope = Pick<Message, "expiresAtMs" | "publishedAtMs" | "publisher" | "qos" | "retain" | "topic">
+
 export class UnloadedMessage extends Message {
   isLoading = false
 
-  constructor({ expiresAtMs, publishedAtMs, publisher, qos, retain, topic }: Message) {
+  constructor(
+    { expiresAtMs, publishedAtMs, publisher, qos, retain, topic }: Envelope,
+    /** The size of the payload that it lacks; 0 if that is unknown. */
+    readonly payloadBytes: number
+  ) {
     super(topic, noBytes, 0, 0, qos, retain, undefined, publishedAtMs, expiresAtMs, publisher, undefined)
   }
+
+  override compact(): Message {
+    return this
+  }
 }
+
+export const unloadedOf = (message: Message): UnloadedMessage =>
+  new UnloadedMessage(message, message.payloadEnd - message.payloadStart)
+
+/** The message of a delivery, unless it is unloaded or gone. */
+export const loadedMessageOf = ({ message }: Delivery): Message | undefined =>
+  message instanceof UnloadedMessage ? undefined : message
 
 /** Whether sessions without a client, whose messages in flight take `offlineBytes`, must leave further ones to the log. */
 export const mustUnload = (offlineBytes: number): boolean =>
   processMemory.isShort || offlineBytes >= processMemory.workingBytes / 8
 
 /** A shared group may pass a delivery's message on to another member, so that message must stay. */
-export const canUnload = ({ group, sizeBytes, source, state }: Delivery): boolean =>
-  source >= 0 && group === undefined && sizeBytes >= unloadedBytesMin && (state === "sent" || state === "unsent")
+export const canUnload = (delivery: Delivery): boolean => {
+  const { group, source, state } = delivery
+  if (source < 0 || group !== undefined || (state !== "sent" && state !== "unsent")) return false
+  return (loadedMessageOf(delivery)?.sizeBytes ?? 0) >= unloadedBytesMin
+}
 
 /** Reads one message at a time, so that a fleet that returns at once is not given all its messages at once. */
 class Loads {

@@ -7,6 +7,7 @@ import type { Message } from "@effectmq/messaging/Message"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { CarriedDelivery, CarriedMessage } from "@effectmq/schemas/rpc/Handover"
 import { Delivery, notStored } from "../../core/Delivery.js"
+import { loadedMessageOf } from "../../core/internal/UnloadedMessage.js"
 import type { Session } from "../../core/Session.js"
 import type { ParkedClient } from "./ParkedClient.js"
 
@@ -24,7 +25,9 @@ export const heldBytesOf = ({ outbound }: Session): number =>
 export const canCarry = ({ state }: Delivery): boolean => state === "sent" || state === "releasing" || state === "released"
 
 export const carriedMessageOf = (delivery: Delivery, builder: RecordBatchBuilder): CarriedMessage => {
-  const { group, message, qos, retain, subscriptionIds } = delivery
+  const { group, qos, retain, subscriptionIds } = delivery
+  // Only a delivery whose PUBREC has come can be carried while its message is unloaded, and it does not need the message any more.
+  const message = loadedMessageOf(delivery)
   if (message !== undefined) appendMessage(builder, message)
   const batch = message === undefined ? "" : builder.finish().toString("base64")
   return { batch, qos, retain, subscriptionIds, group: group && [group.name, group.filter] }
