@@ -7,7 +7,8 @@ import { topicWithId } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { byShardId, byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
-import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type Append, type Ends, type EndsOfMany, type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
@@ -36,7 +37,8 @@ const notHere = (name: string, partition: number): string => `the node does not 
 const isInSharedStore = ({ all }: ShardEnginesService, topic: Topic): boolean =>
   all.some((engine) => engine.name === topic.engine && engine.isShared === true)
 
-const readsAtOnceMax = 64
+/** A read takes up to about a mebibyte. */
+const readsAtOnceMax = (): number => Math.max(1, processMemory.capped(64, 1 / 8 / (1024 * 1024)))
 
 const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Effect.Effect<void> =>
   Effect.async((resume) => {
@@ -67,7 +69,7 @@ export const localPartitions = Effect.gen(function* () {
   type Group = NonNullable<ReturnType<typeof groups.get>>
   const appends = new ForwardedAppends()
   const readersByShard = new LargeWeakMap<Shard, CommittedReader>(byShardId)
-  const inTurn = inTurns(readsAtOnceMax)
+  const reads = new FairQueue({ runningMax: readsAtOnceMax })
 
   const fetch = (shard: Shard, { bytesMax, from, waitMs }: typeof Fetch.payloadSchema.Type) =>
     Effect.gen(function* () {
@@ -78,7 +80,7 @@ export const localPartitions = Effect.gen(function* () {
       const nothing: ReadResult = { batches: [], nextOffset: from }
       const { batches, nextOffset } =
         isInside && bytesMax > 0 && reader.hasMore(from)
-          ? yield* Effect.catchTag(inTurn(reader.read(from, { bytesMax })), "OffsetOutOfRange", () => Effect.succeed(nothing))
+          ? yield* Effect.catchTag(reads.run(reader.read(from, { bytesMax })), "OffsetOutOfRange", () => Effect.succeed(nothing))
           : nothing
       const sizeBytes = Math.round(shard.sizeBytes())
       return { batches, nextOffset, startOffset: shard.startOffset(), endOffset: shard.committedOffset(), sizeBytes }

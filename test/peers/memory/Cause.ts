@@ -35,11 +35,15 @@ export const silentConnections = async (world: World, port: number, bytesOf: (at
     return bytes.length
   })
   await world.hasReadInput()
-  expect(
-    sockets.some(({ destroyed }) => !destroyed),
-    "the broker accepts what the connections send"
-  ).toBe(true)
-  return destroying(sockets)
+  return async () => {
+    await destroying(sockets)()
+    await world.isServed()
+    // Under pressure, the broker may close all connections of one protocol. Without pressure, only invalid input is closed.
+    const socket = world.socket(port).resume()
+    await written(socket, bytesOf(0))
+    await world.hasReadInput()
+    expect(socket.destroyed, "the broker accepts what the connections send").toBe(false)
+  }
 }
 
 /** Opens 60 connections to each port, which send the requests and read no response. */

@@ -7,6 +7,8 @@ import { type Cause, range, silentConnections, unreadResponses } from "./Cause.j
 import { storedCount } from "./kafkaCauses.js"
 import type { World } from "./World.js"
 
+const closedCode = -1
+
 const sendFlood = async (world: World, properties: Fields, fields: Fields = {}) => {
   const [topic, client, answers] = [world.newName(), await world.rocketMq(), [] as Array<Answer>]
   await client.call(105, { topic })
@@ -26,9 +28,14 @@ export const timedMessages: Cause = async (world) =>
 export const halfMessages: Cause = async (world) => {
   const { answers, areStored, client } = await sendFlood(world, { TRAN_MSG: true, PGROUP: "producers" }, { f: 4 })
   return async () => {
+    let producer = client
     while (answers.length > 0) {
-      const ends = await Promise.all(answers.splice(0, 200).map((answer) => client.endTransaction(locatorOf(answer), true)))
-      expect(ends.filter(({ code }) => code !== 0)).toEqual([])
+      const open = answers.splice(0, 200)
+      const ends = await Promise.all(open.map((answer) => producer.endTransaction(locatorOf(answer), true)))
+      expect(ends.filter(({ code }) => code !== 0 && code !== closedCode)).toEqual([])
+      // The broker may have disconnected the producer for the memory of its last sends. Its transactions must outlast that.
+      answers.push(...open.filter((_, at) => ends[at].code === closedCode))
+      if (producer.isClosed) producer = await world.rocketMq()
     }
     await areStored()
   }

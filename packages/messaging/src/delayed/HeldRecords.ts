@@ -15,7 +15,7 @@ import { topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import type { KeyName } from "@effectmq/schemas/config/Settings"
-import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
+import { FairQueue, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import {
   type AnswerOf,
@@ -102,6 +102,12 @@ export class HeldRecords {
   /** Ids of those that are being appended. */
   private readonly leaving = new Set<string>()
   private readonly inTurn = inTurns(appendingMax)
+  /** A commit is a short request that makes the node copy a whole record, so a burst of commits takes turns. */
+  private readonly commits = new FairQueue({
+    runningMax: () => Math.max(1, processMemory.workingBytes / 32 / this.largestCommitBytes)
+  })
+  /** Of the commits since `commits` was last idle. */
+  private largestCommitBytes = 1
   /** The latest commits as `id user`, in two generations, to tell a repeated commit from one that stores nothing. */
   private committed = new Set<string>()
   private committedBefore = new Set<string>()
@@ -164,7 +170,7 @@ export class HeldRecords {
       if ((entry.scheduling?.user ?? "") !== user) return Effect.succeed(false)
       if (this.leaving.has(entry.id)) return Effect.fail(refused("elsewhere", "the message is being delivered"))
       if (isCommitted && !this.checks.has(entry.id)) return Effect.succeed(false)
-      const commit = Effect.map(this.append(entry.message), () => this.noteCommit(key))
+      const commit = Effect.map(this.commit(entry.message), () => this.noteCommit(key))
       const resolved = Effect.zipRight(isCommitted ? commit : Effect.void, this.remove(entry))
       return Effect.as(Effect.uninterruptible(this.leave(entry.id, resolved)), true)
     })
@@ -187,6 +193,13 @@ export class HeldRecords {
       if (sizeBytes > answerBytesMax) break
     }
     return found
+  }
+
+  private commit(message: Message): Effect.Effect<void, ConsumerRefused> {
+    return Effect.suspend(() => {
+      this.largestCommitBytes = Math.max(message.sizeBytes, this.commits.runningCount === 0 ? 1 : this.largestCommitBytes)
+      return this.commits.run(this.append(message))
+    })
   }
 
   private noteCommit(key: string): void {

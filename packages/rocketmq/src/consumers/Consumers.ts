@@ -12,6 +12,7 @@ import { consumerShardGroupOf, ownerOf, sharesPartitions } from "@effectmq/metad
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { makeTenantRetirement } from "@effectmq/metadata/TenantRetirement"
 import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { cursorsTopic, heldTopic } from "@effectmq/schemas/ReservedTopics"
@@ -59,7 +60,7 @@ export interface Consumers extends Calls<Exclude<ConsumerCall, "Unresolved">> {
 export const pollMsMax = fetchWaitMsMax
 
 /** From one shard group of another node at once. */
-const remoteReadsMax = 16
+const remoteReadsMax = (): number => Math.max(2, processMemory.capped(16, 1 / 16 / (1024 * 1024)))
 const repeats = Schedule.intersect(Schedule.spaced(100), Schedule.recurs(25))
 
 type NodeParts = Omit<ConsumerPorts, "ownership" | "run">
@@ -209,7 +210,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
       Effect.suspend(() => {
         const shardGroupId = byPartition(call)
         if (call.bytesMax === 0 || callsAt(shardGroupId) === calls) return read(call)
-        const turns = turnsByShardGroup.get(shardGroupId) ?? inTurns(remoteReadsMax)
+        const turns = turnsByShardGroup.get(shardGroupId) ?? inTurns(remoteReadsMax())
         turnsByShardGroup.set(shardGroupId, turns)
         return turns(read(call))
       })

@@ -8,6 +8,7 @@
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** The records of one read. */
@@ -54,7 +55,7 @@ export class RecordRun {
 /** Worth reading at once. */
 export const runBytes = 512 * 1024
 
-const keptBytesMax = 32 * 1024 * 1024
+const keptBytesMax = (): number => processMemory.capped(32 * 1024 * 1024, 1 / 16)
 /** A small batch can be a view of a larger buffer. */
 const viewBytes = 128 * 1024
 const expiryMs = 1000
@@ -73,7 +74,7 @@ export class RecordRuns {
   constructor(private readonly time: Pick<Time, "after">) {}
 
   get hasRoom(): boolean {
-    return this.keptBytes + runBytes <= keptBytesMax
+    return this.keptBytes + runBytes <= keptBytesMax()
   }
 
   /** `reader` names the partition and who reads it. The run is the caller's until it is kept again. */
@@ -85,7 +86,7 @@ export class RecordRuns {
     if (run.isOver) return
     const key = `${run.nextOffset} ${reader}`
     const countedBytes = Math.max(run.sizeBytes, viewBytes)
-    if (this.keptBytes + countedBytes > keptBytesMax || this.keptByKey.has(key)) return
+    if (this.keptBytes + countedBytes > keptBytesMax() || this.keptByKey.has(key)) return
     this.keptByKey.set(key, { run, countedBytes, isOld: false })
     this.keptBytes += countedBytes
     this.expireLater()
