@@ -9,6 +9,7 @@ import mqtt from "mqtt"
 const mqttPort = 1883
 const rpcPorts = [9645, 9655, 9665]
 const adminPorts = [9644, 9654, 9664]
+const webSocketPorts = [9646, 9656, 9666]
 
 const keepRunning = (id: number) =>
   cluster.fork({ NODE_ID: id }).on("exit", () => {
@@ -16,14 +17,14 @@ const keepRunning = (id: number) =>
     setTimeout(() => keepRunning(id), 1000)
   })
 
-/** A subscription receives the events of all nodes. */
-const logClients = () => {
-  const client = mqtt.connect(`mqtt://127.0.0.1:${mqttPort}`, { reconnectOnConnackError: true })
-  client.on("error", (error) => console.log(`waiting for a worker: ${error.message}`))
-  client.once("connect", () => client.subscribe("$SYS/brokers/+/clients/#", () => console.log("following the clients")))
+/** A node publishes the events of its own clients only, so each worker subscribes through a port that it does not share. */
+const logClients = (id: number) => {
+  const client = mqtt.connect(`ws://127.0.0.1:${webSocketPorts[id - 1]}/mqtt`, { reconnectOnConnackError: true })
+  client.on("error", (error) => console.log(`worker ${id} is not ready: ${error.message}`))
+  client.once("connect", () => client.subscribe("$SYS/brokers/+/clients/#"))
   client.on("message", (topic, payload) => {
     const event = JSON.parse(payload.toString())
-    console.log(`${event.clientid} has ${topic.split("/").at(-1)}`, event.topic ?? "")
+    console.log(`worker ${id}: ${event.clientid} has ${topic.split("/").at(-1)}`, event.topic ?? "")
   })
 }
 
@@ -41,12 +42,12 @@ const serve = (id: number) => {
     "cluster.rpc.port": rpcPorts[id - 1],
     "admin.http.port": adminPorts[id - 1],
     "mqtt.tcp.port": mqttPort,
-    "mqtt.ws.enabled": false
+    "mqtt.ws.port": webSocketPorts[id - 1],
+    "registry.http.enabled": false
   }
   NodeRuntime.runMain(Presets.server({ protocols: [Mqtt.registration], interceptors: [logMessages], settings }))
+  logClients(id)
 }
 
-if (cluster.isPrimary) {
-  for (const id of [1, 2, 3]) keepRunning(id)
-  logClients()
-} else serve(Number(process.env.NODE_ID))
+if (cluster.isPrimary) for (const id of [1, 2, 3]) keepRunning(id)
+else serve(Number(process.env.NODE_ID))

@@ -24,8 +24,9 @@ export const checkClusterWorkers = async (folder: string): Promise<void> => {
     await primary.exited
   })
   const output = () => primary.stdout + primary.stderr
-  await expect.poll(() => output().match(/ serves /g)?.length, patiently).toBe(3)
-  await expect.poll(output, patiently).toContain("following the clients")
+  for (const id of [1, 2, 3]) await expect.poll(output, patiently).toMatch(new RegExp(`worker ${id}: \\S+ has subscribed \\$SYS`))
+  const startCount = () => output().match(/^EffectMQ \S+ serves /gm)?.length
+  await expect.poll(startCount, patiently).toBe(3)
 
   const clientOf = (clientId: string, options: IClientOptions = {}) =>
     connectAsync(`mqtt://127.0.0.1:${port}`, { clientId, reconnectPeriod: 0, ...options }, false)
@@ -47,7 +48,7 @@ export const checkClusterWorkers = async (folder: string): Promise<void> => {
   await expect.poll(publishAnew, patiently).toBe(3)
 
   process.kill([...processIds()][0], "SIGKILL")
-  await expect.poll(() => output().match(/ serves /g)?.length, patiently).toBe(4)
+  await expect.poll(startCount, patiently).toBe(4)
   const received = new Set<string>()
   const back = connect(`mqtt://127.0.0.1:${port}`, { clientId: "away", clean: false, reconnectOnConnackError: true })
   onTestFinished(() => void back.end(true))
