@@ -299,9 +299,10 @@ it("a failure with many faults shows the first and the last, and counts the othe
   const directory = mkdtempSync(join(tmpdir(), "effectmq-timeline-"))
   onTestFinished(() => rmSync(directory, { recursive: true }))
   const idle = () => sleep(600_000)
-  const application: Application = () => ({
+  // The faults begin only when a process has reached the cluster.
+  const application: Application = ({ mqttUrl }) => ({
     processes: { early: idle, middle: idle, late: idle },
-    workload: { job: () => sleep(5000) },
+    workload: { job: async () => (await mqtt.connectAsync(mqttUrl)).publishAsync("t", "x", { qos: 1 }) },
     goals: { never: () => false }
   })
   const names = ["early", ...Array.from({ length: 30 }, () => "middle"), "late"]

@@ -180,6 +180,20 @@ describe("Kafka clients", () => {
     expect((await broker.command("topic", "empty", "latest")).stderr).toContain("compact-only")
   })
 
+  it("emptying a topic keeps to its tenant, and is recorded as a change", async () => {
+    const { call, put } = adminOf(broker)
+    await put("tenants/archive")
+    for (const tenant of ["default", "archive"]) {
+      await put(`topics/letters?tenant=${tenant}`, { partitions: 1 })
+      await call("POST", `records/letters?tenant=${tenant}`, { payload: "x" })
+    }
+    await broker.command("topic", "empty", "letters", "--tenant", "archive")
+    expect(await call("GET", "topics/letters/partitions?tenant=archive")).toMatchObject([{ startOffset: 1 }])
+    expect(await call("GET", "topics/letters/partitions")).toMatchObject([{ startOffset: 0, endOffset: 1 }])
+    const change = { tenant: "archive", change: "records-delete", target: "letters", detail: "partition 0 before offset 1" }
+    expect(await call("GET", "changes")).toContainEqual(expect.objectContaining(change))
+  })
+
   describe.each(clients.map((client) => [client.name, client] as const))("%s", (name, client) => {
     const id = name.replace(/\W/g, "")
 

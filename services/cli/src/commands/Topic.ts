@@ -258,7 +258,7 @@ const emptyTopic = Command.make("empty", { name, yes, ...adminOptions }, (option
     const filled = partitions.filter(({ endOffset, startOffset }) => endOffset > startOffset)
     const count = filled.reduce((sum, { endOffset, startOffset }) => sum + endOffset - startOffset, 0)
     const records = `${count} ${count === 1 ? "record" : "records"} of the topic ${options.name}`
-    if (count > 0) yield* confirmLoss(options, `This deletes ${records}, also those that consumers have not read.`)
+    if (count > 0) yield* confirmLoss(options, `This deletes ${records}, including those that consumers have not read.`)
     for (const { endOffset, partition } of filled)
       yield* call(options, "POST /partitions/:name/trim", { params, body: { partition, beforeOffset: endOffset } })
     yield* done(options.json, `Deleted ${records}.`, { records: count })

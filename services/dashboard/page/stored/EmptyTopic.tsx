@@ -23,7 +23,7 @@ export const EmptyTopic = ({ done, name, partitions }: EmptyTopicProps) => {
   return (
     <Act
       label="Empty"
-      question={`Empty the topic ${short(name)}? This deletes ${count(records, "record")} in ${count(filled.length, "partition")}, also those that consumers have not read.`}
+      question={`Empty the topic ${short(name)}? This deletes ${count(records, "record")} in ${count(filled.length, "partition")}, including those that consumers have not read.`}
       details={<p class="quiet">The topic keeps its settings, and the records that arrive from now on.</p>}
       act={trimAll}
       done={done}
