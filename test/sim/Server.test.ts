@@ -67,6 +67,18 @@ it.runIf(isFull)("a batch with acks=0 does not overtake one that a stopping node
   await expectSeedsToPass("consumers", 1, 20007)
 })
 
+it.runIf(isFull)(
+  "a client that is relayed to a node that is being drained is served elsewhere",
+  { timeout: 900_000 },
+  async () => {
+    await expectSeedsToPass("consumers", 1, 30039)
+  }
+)
+
+it.runIf(isFull)("a share group's member cannot accept a record whose lock ended in a move", { timeout: 900_000 }, async () => {
+  await expectSeedsToPass("consumers", 1, 30018)
+})
+
 it.runIf(isFull)("a group that moves on at once still receives the messages for its queues", { timeout: 900_000 }, async () => {
   for (const seed of [1068, 1140]) await expectSeedsToPass("planned", 1, seed)
 })

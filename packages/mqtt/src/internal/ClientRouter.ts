@@ -63,17 +63,15 @@ export const clientRouter = (
       again(`shard group ${groupId}, which has the session, is not available`)
     }
     const attempt = (): void => {
+      const mayPassOn = relayed === undefined || performance.now() - beganMs > metadataLagMs
       if (relayed !== undefined && relayed.groupId !== 0) {
         const group = local.get(relayed.groupId ?? nodeId)
-        if (group === undefined) {
-          const hasMovedOn = performance.now() - beganMs > metadataLagMs
-          return hasMovedOn ? goTo(relayed.groupId ?? nodeId) : again("the session has just moved")
-        }
+        if (group === undefined) return mayPassOn ? goTo(relayed.groupId ?? nodeId) : again("the session has just moved")
         return group.isServing ? enter(group) : again("the session is being restored")
       }
       const first = local.all().find(({ isServing, takesClients }) => isServing && takesClients)
       if (first === undefined) {
-        const home = relayed === undefined ? groups.standIn(clientId) : undefined
+        const home = mayPassOn ? groups.standIn(clientId) : undefined
         return home === undefined
           ? again("this node has no shard group to serve clients")
           : done({ is: "there", home, groupId: 0 }, () => {})

@@ -95,6 +95,8 @@ export class ShareSession {
     settings: ShareSettings,
     call: Call
   ): Effect.Effect<Effect.Effect<Outcome>> {
+    // The member's locks ended if the partition has been away, and another member may have accepted the records since.
+    const hasLostLocks = this.entered.get(placeKey(place))?.partition.isClosed === true
     return Effect.map(this.open(place, call), (share) => {
       if (typeof share === "number") return Effect.succeed({ errorCode: share, errorMessage: null })
       const settlements = settlementsOf(place.acknowledgementBatches, mayRenew)
@@ -102,6 +104,7 @@ export class ShareSession {
       if (!settings.mayRenew && settlements.some(({ outcome }) => outcome === "renew")) {
         return Effect.succeed(failed(ErrorCode.invalidRecordState, "the group's share.renew.acknowledge.enable is false"))
       }
+      if (hasLostLocks && settlements.length > 0) return Effect.succeed(notHeld)
       const storing = share.acknowledge(this.holder, settlements, settings)
       if (storing === undefined) return Effect.succeed(notHeld)
       return Effect.map(storing, (outcome) => {

@@ -99,12 +99,12 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     // gets the QoS 2 messages that were begun for it, because no other member may have them.
     const isUnready = (client: ClientConnection) =>
       client.state === "authenticating" ? nextEpoch !== undefined : awaitsSharedMessage(client) && !mayStay(client)
+    // The shared messages that one client gives back must not go to another that is about to be disconnected.
+    yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) => (client.isMoving = !mayStay(client)))
     const unready: Array<ClientConnection> = []
-    yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) => {
-      if (!isUnready(client)) return hold(client)
-      client.isMoving = !mayStay(client)
-      unready.push(client)
-    })
+    yield* visitInSteps("mqtt.release-clients", clientsOf(tenants), (client) =>
+      isUnready(client) ? void unready.push(client) : hold(client)
+    )
     const areReady = Effect.sync(() => !unready.some(isUnready))
     yield* lookUntil(context, Math.min(readyMsMax, (departure.deadlineMs - performance.now()) / 4), areReady)
     yield* visitInSteps("mqtt.release-clients", unready, hold)

@@ -18,8 +18,8 @@ const delayMsMax = 2_500
 interface Job {
   readonly message: Message
   holder: Stay | undefined
-  /** The holder has acknowledged it, or has received it at QoS 2. */
-  isDone: boolean
+  /** The latest member that has acknowledged it, or has received it at QoS 2. */
+  doneBy: Stay | undefined
 }
 
 export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
@@ -32,17 +32,17 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
 
   const take = (stay: Stay, label: string): Job => {
     const job = jobs.get(label) as Job
-    const { holder, isDone, message } = job
+    const { doneBy, holder, message } = job
     const waitMs = Math.round(world.nowMs - message.sentMs)
     if (holder === undefined && waitMs > delayMsMax && run.scenario.operations === undefined)
       run.violation(`${label} of ${topic} waited ${waitMs} ms, although members were idle`)
     // A node that stops may not have read the acknowledgement.
-    const isKept = isDone ? holder?.isNodeUp() : holder?.isPresent()
+    const isKept = doneBy === holder ? holder?.isNodeUp() : holder?.isPresent()
     if (holder !== undefined && (qos === 2 || isKept))
       run.violation(`${label} of ${topic} went to ${holder.name}, and then to ${stay.name}`)
     if (holder !== undefined) run.count("shared messages that a member left to another")
     job.holder = stay
-    job.isDone ||= qos === 2
+    if (qos === 2) job.doneBy = stay
     return job
   }
 
@@ -71,7 +71,7 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     const job = take(stay, packet.payload)
     const finish = () => {
       connection.acknowledge(qos === 1 ? packetTypes.puback : packetTypes.pubrec, packet.id)
-      job.isDone = true
+      job.doneBy = stay
       stay.client.succeeded("shared messages")
     }
     if (held === undefined) finish()
@@ -132,7 +132,7 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     for (let id = 1; ; await run.pause([1, 1, 1, 900])) {
       if (!run.isWriting || steadyMembers.size < 2) continue
       const message = run.ledger.send(name, { destination: topic })
-      jobs.set(message.label, { message, holder: undefined, isDone: false })
+      jobs.set(message.label, { message, holder: undefined, doneBy: undefined })
       await connection.publishAndWait(++id, topic, message.label, { qos })
       message.isAcknowledged = true
       acknowledged.push(message.label)
@@ -142,8 +142,8 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
 
   return {
     missing: () =>
-      [...jobs.values()].flatMap(({ isDone, message }) =>
-        message.isAcknowledged && !isDone ? [`${message.label} is not done`] : []
+      [...jobs.values()].flatMap(({ doneBy, message }) =>
+        message.isAcknowledged && doneBy === undefined ? [`${message.label} is not done`] : []
       ),
     judge: () => {}
   }
