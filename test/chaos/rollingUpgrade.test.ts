@@ -1,12 +1,14 @@
 /**
  * A replicated cluster of an earlier release is upgraded node by node under the load of all protocols. After each step another node is
  * killed, so that groups fail over while both releases run. Nothing that was acknowledged is lost, and the compatibility level stays.
- * The cluster then goes back to the previous release in the same way.
+ * The cluster then goes back to the previous release in the same way. That release also has to recover what a crash of this one has left.
  */
 import { newestLevel } from "@effectmq/schemas/config/Compatibility"
 import { version as ownVersion } from "@effectmq/schemas/Version"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished } from "vitest"
+import { BrokerProcess } from "../support/BrokerProcess.js"
 import { isFull } from "../support/Full.js"
+import { Broker } from "../support/MirrorSites.js"
 import { buildRelease, bundleRelease, hasRelease } from "../support/Releases.js"
 import { RetainedLoad } from "./RetainedLoad.js"
 import { type LoadedClusterOptions, underLoad } from "./underLoad.js"
@@ -29,7 +31,7 @@ const upgrade = async (version: string, level: number, { goesBack = false, ...op
   const retained = new RetainedLoad(() => Array.from(well, (nodeId) => cluster.node(nodeId)))
   const compatibility = (nodeId: number, method: string, body?: object) =>
     cluster.call(nodeId, method, "cluster/compatibility", body)
-  const replace = async (nodeId: number, versionBefore: string, bin: string | undefined) => {
+  const replace = async (nodeId: number, versionBefore: string, bin: string | undefined, crashes = false) => {
     const node = cluster.node(nodeId)
     await settled()
     await retained.progress()
@@ -37,7 +39,7 @@ const upgrade = async (version: string, level: number, { goesBack = false, ...op
     node.bin = bin
     await without(
       nodeId,
-      () => node.stop(),
+      () => (crashes ? node.kill9() : node.stop()),
       () => node.start()
     )
     await settled()
@@ -62,7 +64,7 @@ const upgrade = async (version: string, level: number, { goesBack = false, ...op
     for (const [path, body] of Object.entries(definitions))
       expect((await cluster.call(1, "PUT", path, body)).status, path).toBeLessThan(300)
     for (const nodeId of cluster.nodeIds) {
-      await replace(nodeId, ownVersion, options.bin)
+      await replace(nodeId, ownVersion, options.bin, nodeId === 2)
       await killNext(nodeId)
     }
     await settled()
@@ -80,6 +82,49 @@ it.runIf(hasRelease("b65476e9"))(
   { timeout: 600_000 },
   async () => upgrade("0.9.0", 10, { bin: await bundleRelease("b65476e9"), settings, goesBack: true })
 )
+
+it.runIf(hasRelease("b65476e9"))("a single node goes back to 0.9.0 after a crash", async () => {
+  const given = { ...settings, "kafka.topic.retentionSeconds": 3600 }
+  const broker = new Broker(await BrokerProcess.prepare({ hasAllProtocols: true, settings: given }))
+  onTestFinished(() => broker.remove())
+  const { process: node } = broker
+  const earlier = await bundleRelease("b65476e9")
+  node.bin = earlier
+  await node.start()
+  await broker.createTopic("before")
+  await broker.produce("before", 0, ["a"])
+  await node.stop()
+
+  node.bin = undefined
+  await node.start()
+  for (const [path, body] of Object.entries(definitions)) await broker.admin("PUT", path, body)
+  await broker.createTopic("after", 1, { "compression.type": "gzip" })
+  const topics = ["before", "after"]
+  for (const topic of topics) {
+    await broker.produce(topic, 0, ["b"])
+    await broker.produce(topic, 0, [], { records: [["large", 500_000, Date.now()]] })
+    await broker.commit("readers", topic, 0, 1)
+  }
+  const stateOf = async (topic: string) => ({
+    log: await broker.read(topic, 0),
+    configs: await broker.configs(topic),
+    position: await broker.committed("readers", topic, 0)
+  })
+  const state = async () => [await stateOf("before"), await stateOf("after")]
+  const stored = await state()
+  expect(stored.map(({ log }) => log.endOffset)).toEqual([3, 2])
+  await node.kill9()
+
+  node.bin = earlier
+  await node.start()
+  expect(await broker.admin("GET", "status")).toMatchObject({ version: "0.9.0" })
+  expect(await broker.insist(state)).toEqual(stored)
+  for (const path of Object.keys(definitions)) await broker.admin("GET", path)
+  for (const topic of topics) {
+    await broker.admin("PATCH", `topics/${topic}`, { retentionMs: 7_200_000 })
+    await broker.produce(topic, 0, ["c"])
+  }
+})
 
 it.runIf(isFull && hasRelease("1604d468"))("a cluster of 0.8.9 is upgraded, with failovers while both releases run", async () =>
   upgrade("0.8.9", 9, { bin: await bundleRelease("1604d468"), settings })

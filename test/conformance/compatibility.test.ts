@@ -151,7 +151,9 @@ it("a node refuses to store data in Azure while it can go back to 0.9.0", async 
     await expect(startInProcess({ ...settings, ...azure, "storage.tier.store": store })).rejects.toThrow(
       /needs compatibility level 11.*compatibility raise/
     )
-  expect([...versionsByUrl.keys()].filter((url) => !url.includes("/check/"))).toEqual([])
+  // The engine has only checked the store and sealed its empty log, whose first object is therefore its last.
+  const hasNoData = /\/topics\/(check\/[^/]+|log\/[^/]+\/(checkpoint|0+))$/
+  expect([...versionsByUrl.keys()].filter((url) => !hasNoData.test(url))).toEqual([])
   await raise(11)
   await (await startInProcess({ ...settings, ...azure })).stop()
 })
