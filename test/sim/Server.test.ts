@@ -68,10 +68,10 @@ it.runIf(isFull)("a batch with acks=0 does not overtake one that a stopping node
 })
 
 it.runIf(isFull)(
-  "a client that is relayed to a node that is being drained is served elsewhere",
+  "a client that is relayed to a node that is drained or stops is served elsewhere",
   { timeout: 900_000 },
   async () => {
-    await expectSeedsToPass("consumers", 1, 30039)
+    for (const seed of [30039, 30146]) await expectSeedsToPass("consumers", 1, seed)
   }
 )
 

@@ -43,7 +43,7 @@ export interface RelayService {
   accept(protocol: string, acceptor: RelayedAcceptor, options?: Partial<ConnectionOptions>): Effect.Effect<void, never, Scope>
   /**
    * Gives a connection to another node. The handler that is returned takes the place of the protocol's own: see `Connection.handTo`.
-   * Where the node is not reached, or is lost, the connection is ended.
+   * Where the node is not reached, or is lost, the connection is ended, unless the offer has `retry`.
    */
   pass(connection: Connection, to: NodeTarget, offer: RelayOffer): ConnectionHandler
   /** Ends the connections that were given to any other node: their clients need not wait until the link times out. */

@@ -135,6 +135,8 @@ export interface RelayedLogin {
   readonly authenticationData?: string | undefined
   /** Set if the client is connected already, and follows its session. No CONNECT comes then. */
   readonly moved?: MovedConnection | undefined
+  /** How many nodes have stopped or were lost before they answered its CONNECT. */
+  readonly retryCount?: number | undefined
 }
 
 export interface ConnectionContext {

@@ -362,6 +362,10 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   /** Answers CONNECT with a reason and ends the connection [MQTT-3.1.4-2]; before CONNECT it ends without a word. */
   refuse(reasonCode: number, reasonString: string, tenant?: string): void {
     if (this.state === "closing") return
+    const { relay, shuttingDown } = this.context
+    const isUnavailable = reasonCode === ReasonCode.serverUnavailable || reasonCode === ReasonCode.serverShuttingDown
+    // The node that has relayed the client then tries another one.
+    if (shuttingDown && isUnavailable && relay?.wayBack?.(this.connection) !== undefined) return this.close("drain")
     this.context.counters.connectsRefused++
     if (this.parser.version !== 0) {
       const text = this.problemInformation ? reasonString : undefined

@@ -86,6 +86,7 @@ export const clientRouter = (
       }
       first.claims.claim(request.tenant, clientId, isClean || isAssigned, granted, isPersistent)
     }
-    attempt()
+    if (relayed?.retryCount === undefined) attempt()
+    else systemTime.after(metadataLagMs, attempt)
   }
 })

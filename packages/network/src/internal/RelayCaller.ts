@@ -28,6 +28,11 @@ export interface PassedEvents {
   readonly packetSizeAt?: ((written: Buffer, at: number) => number) | undefined
   /** Lets the other node hand the connection back. It returns the next handler, and calls `placed` once the client is served or gone. */
   readonly takeBack?: ((word: unknown, placed: () => void) => ConnectionHandler) | undefined
+  /**
+   * Returns the next handler if the other node stops or is lost before it has answered. That handler gets the client's first packet again.
+   * A client that has sent more is ended instead, because the other node may have acted on it.
+   */
+  readonly retry?: (() => ConnectionHandler) | undefined
 }
 
 /** The client's end. */
@@ -41,6 +46,9 @@ class PassedConnection implements ConnectionHandler {
   /** Set once the other node has recalled the connection. The first `unreadCount` chunks have come back from there. */
   private held: HeldInput | undefined
   private unreadCount = 0
+  /** The client's first packet, as long as a retry is possible. */
+  private firstPacket: Buffer | undefined
+  private hasSent = false
 
   constructor(
     readonly client: Connection,
@@ -52,6 +60,9 @@ class PassedConnection implements ConnectionHandler {
   }
 
   onData(chunk: Buffer): void {
+    const isFirstPacket = !this.hasSent && this.events.retry !== undefined && this.packetSizeAt(chunk, 0) === chunk.length
+    this.firstPacket = isFirstPacket ? Buffer.from(chunk) : undefined
+    this.hasSent = true
     if (this.held !== undefined) this.held.onData(chunk)
     else if (!this.output.write(chunk)) this.client.pause(pausedByRelay)
   }
@@ -62,6 +73,7 @@ class PassedConnection implements ConnectionHandler {
 
   /** What the other node sends. */
   received(bytes: Buffer): void {
+    this.firstPacket = undefined
     this.answered()
     this.client.writeShared(bytes)
     this.taken += bytes.length
@@ -105,9 +117,12 @@ class PassedConnection implements ConnectionHandler {
 
   /** The other node has ended it, or is gone. */
   ended(reason: CloseReason, atOnce: boolean): void {
+    const { firstPacket } = this
+    const mayRetry = !this.isOver && !this.isShuttingDown && this.held === undefined
     this.isOver = true
     this.answered()
-    if (this.held?.closeReason !== undefined) this.caller.gone(this.number)
+    if (firstPacket !== undefined && mayRetry && (reason === "drain" || reason === "peer-reset")) this.retry(firstPacket)
+    else if (this.held?.closeReason !== undefined) this.caller.gone(this.number)
     else if (atOnce) this.client.destroy(reason)
     else this.client.close(reason)
   }
@@ -129,6 +144,14 @@ class PassedConnection implements ConnectionHandler {
     this.isShuttingDown = true
     this.output.flush()
     this.caller.link.send(textFrame(RelayKind.shutdown, this.number, ""))
+  }
+
+  private retry(firstPacket: Buffer): void {
+    this.caller.gone(this.number)
+    this.client.resume(pausedByRelay)
+    const held = new HeldInput(this.client)
+    held.onData(firstPacket)
+    held.release(this.events.retry as () => ConnectionHandler)
   }
 
   private answered(): void {

@@ -203,7 +203,7 @@ const claimId = (machine: ConnectionMachine, client: Authenticated, data: Uint8A
       admitAlive(machine, { ...client, tenant: place.tenant }, data, settled)
     } else if (place.is === "there" && relay !== undefined) {
       const authenticationData = data && Buffer.from(data).toString("base64")
-      const word: RelayedLogin = { principal, authenticationData, groupId: place.groupId }
+      const word: RelayedLogin = { principal, authenticationData, groupId: place.groupId, retryCount: relayed?.retryCount }
       const { connection } = machine
       machine.handTo((first) => {
         // A client that another node has relayed goes back there, so that it does not depend on this node.

@@ -40,9 +40,7 @@ export const stayOn = (run: Run, name: string, choose: NodeChoice, use: (stay: S
     try {
       await use(stay)
     } catch (error) {
-      // A new MQTT connection is told to try again if the node that it was relayed to stops before it has answered.
-      const mayRetry = String(error).includes("CONNACK 136") && run.nodes.some(({ problem }) => problem !== undefined)
-      if (error instanceof Disconnected && stay.isNodeUp() && !mayRetry)
+      if (error instanceof Disconnected && stay.isNodeUp())
         run.violation(`${stay.name} on running node ${nodeId}: ${error.message}`)
       throw error
     } finally {
