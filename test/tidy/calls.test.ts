@@ -98,6 +98,24 @@ describe("calls", () => {
     ]).toEqual([])
   })
 
+  it("the special ways to pace work stay with their cases", () => {
+    const filesByName = {
+      makeOnePerTurn: "MovingGroups",
+      untilShortTurnOf: "applyStored afterTurn",
+      shareNextTurn: "makeSlices Slices",
+      chargeTurn: "InputLine WorkTurns RaftDriver JobQueue",
+      makeRatePause: "watchDamage scrubStores",
+      SpareTime: "IdlePartitions ShardOpenings",
+      JobQueue: "JobQueue Delayed"
+    }
+    const wrong = Object.entries(filesByName).flatMap(([name, files]) => {
+      const allowed = new RegExp(String.raw`^packages/runtime/|/legacy/|/(${files.replaceAll(" ", "|")})\.ts$`)
+      const among = product.filter(({ path }) => !allowed.test(path))
+      return callsOf(among, new RegExp(String.raw`\b${name}\(`, "g"), "use a driver of packages/runtime/README.md")
+    })
+    expect(wrong).toEqual([])
+  })
+
   it("no timeouts of Effect, which delay an interruption", () => {
     const among = product.filter((source) => source.path !== "packages/runtime/src/clock/Timeouts.ts")
     expect(callsOf(among, /\bEffect\.timeout\w*/g, "use the same function of @effectmq/runtime/clock/Timeouts")).toEqual([])
