@@ -100,6 +100,16 @@ it("lowers the mark when memory that it cannot see nears the limit", () => {
   expect(processMemory.refusesState).toBe(true)
 })
 
+it("stops refusing once such memory has stopped growing, and refuses again if it grows", () => {
+  const { held } = watched()
+  Object.assign(held, { state: 500, unreturned: 450 })
+  vi.advanceTimersByTime(30_000)
+  expect(processMemory.stage).toBe(memoryStage.normal)
+  held.unreturned = 475
+  vi.advanceTimersByTime(60_000)
+  expect(processMemory.refusesState).toBe(true)
+})
+
 it("keeps half of the working memory free for the state of a failed node", () => {
   const { held } = watched()
   const lacksRoomAt = (movable: number) => {

@@ -4,6 +4,7 @@
 import { endsOnly, placeOf } from "../../consumers/ConsumerPorts.js"
 import { pollMsMax } from "../../consumers/Consumers.js"
 import { filterTurn, recordOf, turnBytesMax } from "@effectmq/topics/LogRecord"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordRun, runBytes } from "../../consumers/RecordRuns.js"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
@@ -40,6 +41,19 @@ const subscribedFilter = (request: Request, flags: number, group: string): strin
   return type === "TAG" ? "" : refuse("noSubscription", "no heartbeat has brought this subscription yet")
 }
 
+const isIntakeLimited = (): boolean => Number.isFinite(processMemory.intakeBytes)
+
+/** While memory is short, answers are made only as fast as clients may send. */
+const pace = (bytes: number): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    if (processMemory.intakeBytes > 0) {
+      processMemory.noteRead(bytes)
+      return Effect.void
+    }
+    const refill = Effect.async<void>((resume) => processMemory.whenReadable(() => resume(Effect.void)))
+    return Effect.zipRight(refill, pace(bytes))
+  })
+
 /** Not an Effect: most pulls are answered at once, from the rest of an earlier read. For one that must read it answers how to cancel it. */
 export const pull = (request: Request, done: (result: Outgoing | Refusal) => void): (() => void) | undefined => {
   const { broker, client, session } = request
@@ -62,6 +76,7 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
   const expectedBytes = Math.min(answerBytesMax, countMax * session.messageBytes)
   const reader = `${place.topicId} ${place.partition} ${group}`
   let isHeldBack = false
+  let isPaced = false
 
   const answerFrom = (run: RecordRun): Outgoing => {
     const { endOffset, startOffset } = run.read
@@ -75,7 +90,8 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
       },
       body
     })
-    if ((isHeldBack || client.connection.saturated) && from >= startOffset && from < endOffset) {
+    const mustWait = isHeldBack || client.connection.saturated || (!isPaced && isIntakeLimited())
+    if (mustWait && from >= startOffset && from < endOffset) {
       // The client pulls again when it has read the answers before this one.
       broker.runs.keep(reader, run)
       return answer(responseCode.noMatch, from)
@@ -107,10 +123,11 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
     if (writer.count === 0) return answer(responseCode.noMatch, run.nextOffset)
     session.messageBytes = Math.ceil(writer.sizeBytes / writer.count)
     broker.delivered.value += writer.count
+    processMemory.allocated(writer.sizeBytes)
     return answer(responseCode.success, run.nextOffset, writer.finish())
   }
 
-  const kept = broker.runs.take(reader, from)
+  const kept = isIntakeLimited() ? undefined : broker.runs.take(reader, from)
   if (kept !== undefined) return void done(broker.attempt(() => answerFrom(kept)))
   // A filter may match little.
   const bytesMax = Math.max(expectedBytes, filter !== undefined || broker.runs.hasRoom ? runBytes : 1)
@@ -124,7 +141,10 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
   const fetch = session.inTurn(
     Effect.suspend(() => {
       isHeldBack = client.connection.saturated
-      return broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 })
+      const read = Effect.suspend(() => broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 }))
+      if (isHeldBack || !isIntakeLimited()) return read
+      isPaced = true
+      return Effect.zipRight(pace(bytesMax), read)
     })
   )
   // Also a pull that does not wait asks for the ends first, so that a queue that is offline takes no turn from the others.

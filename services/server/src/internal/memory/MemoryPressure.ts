@@ -22,6 +22,8 @@ export const markPercent = 80
 const patienceMsByStage = [0, 100, 1000, 2000]
 /** Slightly below the mark, the relief ends only after this time, so that the alarm does not flap. */
 const settleMs = 10_000
+/** After refusing new state for so long only because of resident memory, the node accepts that the allocator keeps that memory. */
+const unreturnedMs = 20_000
 /** Clients always make some progress, because their requests may be what frees the memory. */
 const intakeBytesMin = 64 * 1024
 
@@ -42,6 +44,8 @@ export class MemoryPressure {
   private readonly gapBytes: number
   /** By how much the mark is lowered, because resident memory is near the limit. */
   private lostBytes = 0
+  /** Resident memory up to this figure does not lower the mark. */
+  private acceptedResidentBytes = 0
   private stageSinceMs = 0
   private overAtMs = 0
   private collectedAtMs = Number.NEGATIVE_INFINITY
@@ -93,13 +97,18 @@ export class MemoryPressure {
   }
 
   private noteResident(residentBytes: number): void {
-    const share = (residentBytes - this.fullMarkBytes - this.gapBytes) / (this.gapBytes / 2)
+    const fullCeilingBytes = this.fullMarkBytes + this.gapBytes
+    if (residentBytes < fullCeilingBytes) this.acceptedResidentBytes = 0
+    const fromBytes = Math.max(fullCeilingBytes, this.acceptedResidentBytes)
+    const share = (residentBytes - fromBytes) / ((this.limitBytes - fromBytes) / 2)
     // The mark stays above an idle node, because the allocator may never give its free memory back.
     const floorBytes = Math.min(0.75 * this.fullMarkBytes, 2 * programBytes)
     this.lostBytes = Math.min(Math.max(share, 0), 1) * (this.fullMarkBytes - floorBytes)
   }
 
   collected({ liveBytes, residentBytes, tookMs }: Collection, nowMs: number): void {
+    if (this.stage === memoryStage.refusing && liveBytes < this.fullMarkBytes && nowMs - this.stageSinceMs >= unreturnedMs)
+      this.acceptedResidentBytes = Math.min(residentBytes, this.limitBytes - this.gapBytes / 2)
     this.noteResident(residentBytes)
     this.liveBytes = liveBytes
     this.collectedAtMs = nowMs
