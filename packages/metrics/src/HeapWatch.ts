@@ -117,7 +117,9 @@ const watchProcess = (): HeapWatchService => {
   const watch = make(relieve)
   new PerformanceObserver((list) => {
     const kinds = list.getEntries().map(({ detail }) => (detail as NodeGCPerformanceDetail | undefined)?.kind)
-    if (kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) watch.collected(measure())
+    if (!kinds.includes(constants.NODE_PERFORMANCE_GC_MAJOR)) return
+    watch.collected(measure())
+    processMemory.isHeapFull = watch.nearlyFull() !== undefined
   }).observe({ entryTypes: ["gc"] })
   return {
     ...watch,

@@ -14,7 +14,7 @@ const persistent = { clean: false, properties: { sessionExpiryInterval: 1000 } }
 
 const enter = (stage: MemoryStage) => Object.assign(processMemory, { stage })
 
-afterEach(() => void Object.assign(processMemory, { stage: memoryStage.normal, lacksFailoverRoom: false }))
+afterEach(() => void Object.assign(processMemory, { stage: memoryStage.normal, lacksFailoverRoom: false, isHeapFull: false }))
 
 const publishesIn = (packets: ReadonlyArray<Packet>) =>
   packets.flatMap((one) =>
@@ -112,6 +112,7 @@ it("withdraws an unloaded message that its client may no longer read", async () 
 
 it.each([
   ["refuses new state", { stage: memoryStage.refusing }],
+  ["has a nearly full heap", { isHeapFull: true }],
   ["has no room for a failover", { lacksFailoverRoom: true }]
 ])("takes only a few short subscriptions of a session while the node %s", async (_, shortage) => {
   const client = (await MqttWorld.make()).connect("reader", persistent)

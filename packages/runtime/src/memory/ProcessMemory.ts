@@ -29,6 +29,8 @@ class ProcessMemory {
   isExhausted = false
   /** With more sessions, retained messages, delayed messages and consumer groups, those of a failed node would not fit beside them. */
   lacksFailoverRoom = false
+  /** The heap is nearly at its own limit, which is usually half of the budget. */
+  isHeapFull = false
   /** The bytes that clients may still send until the next refill. */
   intakeBytes = Number.POSITIVE_INFINITY
   /** Called when `intakeBytes` has been refilled. */
@@ -48,6 +50,11 @@ class ProcessMemory {
     return this.stage === memoryStage.refusing
   }
 
+  /** The most that one kind of state may take in the heap, so that a restart can load it. */
+  get heapStateBytesMax(): number {
+    return this.limitBytes / 4
+  }
+
   /** Lowers the limit of one part to a share of the budget. */
   capped(bytesMax: number, share: number): number {
     return Math.min(bytesMax, Math.floor(share * this.workingBytes))
@@ -58,9 +65,10 @@ class ProcessMemory {
     return this.refusesState ? this.capped(bytesMax, 1 / 64) : bytesMax
   }
 
-  /** `stateLimit` for state that moves to another node if this one fails. */
+  /** `stateLimit` for state in the heap that moves to another node if this one fails. */
   movableLimit(bytesMax: number): number {
-    return this.lacksFailoverRoom ? this.capped(bytesMax, 1 / 64) : this.stateLimit(bytesMax)
+    if (this.lacksFailoverRoom || this.isHeapFull) return this.capped(bytesMax, 1 / 64)
+    return Math.min(this.stateLimit(bytesMax), this.heapStateBytesMax)
   }
 
   /** A backlog that is read for clients fills memory as fast as their own messages do, so it draws from the same intake. */

@@ -58,9 +58,10 @@ const refuseAtLimit = (machine: ConnectionMachine, { clientId, context }: Sessio
 const fewSubscriptionsMax = 16
 const shortFilterLengthMax = 1024
 
-const lacksMemory = ({ durable, subscriptionCount }: Session, filter: string): boolean => {
+const lacksMemory = ({ context, durable, subscriptionCount }: Session, filter: string): boolean => {
   if (processMemory.isExhausted) return true
-  if (!processMemory.refusesState && !(durable && processMemory.lacksFailoverRoom)) return false
+  const fillsHeap = processMemory.isHeapFull || context.space.routes.filterBytes >= processMemory.heapStateBytesMax
+  if (!fillsHeap && !processMemory.refusesState && !(durable && processMemory.lacksFailoverRoom)) return false
   return subscriptionCount >= fewSubscriptionsMax || filter.length > shortFilterLengthMax
 }
 
