@@ -81,7 +81,8 @@ export const layerCountsOnly = (
 const makeMemory = (options: Live<ConnectionLimitsOptions>, meters: MetersService): MemoryBudget => {
   const memory = new MemoryBudget(() => {
     const { memoryBytesMax: given } = options.current
-    return given === undefined || processMemory.isShort ? processMemory.capped(given ?? defaultMemoryBytesMax, 1 / 2) : given
+    if (given !== undefined && !processMemory.isShort) return given
+    return Math.min(processMemory.capped(given ?? defaultMemoryBytesMax, 1 / 2), Math.floor(processMemory.burstBytesMax))
   })
   meters.gauge(
     "effectmq_connections_memory_bytes",

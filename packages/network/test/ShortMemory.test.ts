@@ -18,6 +18,7 @@ const limitsWith = (more: { readonly memoryBytesMax?: number }) => {
 
 afterEach(() => {
   Object.assign(processMemory, { workingBytes: Number.POSITIVE_INFINITY, stage: memoryStage.normal, isExhausted: false })
+  Object.assign(processMemory, { limitBytes: Number.POSITIVE_INFINITY, usedBytes: 0 })
 })
 
 it("lowers the default size in a small process, and a given size only while memory is short", async () => {
@@ -27,6 +28,15 @@ it("lowers the default size in a small process, and a given size only while memo
   expect(sizes()).toEqual([50, 90])
   processMemory.stage = memoryStage.reclaiming
   expect(sizes()).toEqual([50, 50])
+})
+
+it("lowers the default size as the rest of the process fills the budget", async () => {
+  const { memory } = await limitsWith({})
+  const sizeAt = (usedMib: number) => {
+    Object.assign(processMemory, { limitBytes: 512 * mebibyte, workingBytes: 320 * mebibyte, usedBytes: usedMib * mebibyte })
+    return Number(memory?.bytesMax()) / mebibyte
+  }
+  expect([100, 373, 500].map(sizeAt)).toEqual([160, 75, 40])
 })
 
 it("still admits some connections when memory is used up", async () => {

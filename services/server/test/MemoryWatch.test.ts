@@ -100,6 +100,13 @@ it("lowers the mark when memory that it cannot see nears the limit", () => {
   expect(processMemory.refusesState).toBe(true)
 })
 
+it("refuses at once if such memory leaves no time for the earlier stages", () => {
+  const { held, told } = watched()
+  Object.assign(held, { state: 300, unreturned: 660 })
+  vi.advanceTimersByTime(2000)
+  expect(told).toEqual([memoryStage.refusing])
+})
+
 it("stops refusing once such memory has stopped growing, and refuses again if it grows", () => {
   const { held } = watched()
   Object.assign(held, { state: 500, unreturned: 450 })

@@ -55,6 +55,11 @@ class ProcessMemory {
     return this.limitBytes / 4
   }
 
+  /** What a burst may still take before relief could act. It is never so little that clients make no progress. */
+  get burstBytesMax(): number {
+    return Math.max((7 / 8) * this.limitBytes - this.usedBytes, this.workingBytes / 8)
+  }
+
   /** Lowers the limit of one part to a share of the budget. */
   capped(bytesMax: number, share: number): number {
     return Math.min(bytesMax, Math.floor(share * this.workingBytes))

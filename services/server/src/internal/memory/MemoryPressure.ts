@@ -46,6 +46,8 @@ export class MemoryPressure {
   private lostBytes = 0
   /** Resident memory up to this figure does not lower the mark. */
   private acceptedResidentBytes = 0
+  /** So little is left that there is no time to try the stages one by one. */
+  private isResidentNearLimit = false
   private stageSinceMs = 0
   private overAtMs = 0
   private collectedAtMs = Number.NEGATIVE_INFINITY
@@ -88,7 +90,8 @@ export class MemoryPressure {
   needsCollection(usedBytes: number, residentBytes: number, nowMs: number): boolean {
     this.noteResident(residentBytes)
     this.liveBytes = Math.min(this.liveBytes, usedBytes)
-    const garbageBytesMax = Math.max((this.ceilingBytes - this.liveBytes) / 2, this.gapBytes / 8)
+    const roomBytes = this.lostBytes > 0 ? 0 : this.ceilingBytes - this.liveBytes
+    const garbageBytesMax = Math.max(roomBytes / 2, this.gapBytes / 8)
     if (usedBytes >= this.watchedBytes && usedBytes - this.liveBytes >= garbageBytesMax) return true
     if (this.stage === memoryStage.normal && usedBytes < this.markBytes) return false
     // A node that has slowed its clients allocates little, so only a timed collection notices that memory has been freed.
@@ -101,6 +104,7 @@ export class MemoryPressure {
     if (residentBytes < fullCeilingBytes) this.acceptedResidentBytes = 0
     const fromBytes = Math.max(fullCeilingBytes, this.acceptedResidentBytes)
     const share = (residentBytes - fromBytes) / ((this.limitBytes - fromBytes) / 2)
+    this.isResidentNearLimit = share >= 1
     // The mark stays above an idle node, because the allocator may never give its free memory back.
     const floorBytes = Math.min(0.75 * this.fullMarkBytes, 2 * programBytes)
     this.lostBytes = Math.min(Math.max(share, 0), 1) * (this.fullMarkBytes - floorBytes)
@@ -120,8 +124,9 @@ export class MemoryPressure {
     this.overAtMs = nowMs
     if (this.stage === memoryStage.refusing) return
     const patienceMs = patienceMsByStage[this.stage] * Math.max(0, 1 - this.excessBytes / this.gapBytes) ** 2
-    if (nowMs - this.stageSinceMs < patienceMs) return
-    this.stage++
+    if (this.isResidentNearLimit) this.stage = memoryStage.refusing
+    else if (nowMs - this.stageSinceMs >= patienceMs) this.stage++
+    else return
     this.stageSinceMs = nowMs
   }
 
