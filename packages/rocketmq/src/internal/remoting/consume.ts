@@ -21,7 +21,8 @@ import { type Handler, type Request, responseCode, success } from "./Request.js"
 
 const pullFlag = { commits: 1, waits: 2, hasFilter: 4 } as const
 const messagesMax = 1024
-const answerBytesMax = 1024 * 1024
+/** Each connection that stops reading holds an answer, so a small node gives shorter ones. */
+const answerBytesMaxNow = (): number => processMemory.capped(1024 * 1024, 1 / 512)
 
 const queueOf = (request: Request) => {
   const topic = request.broker.topics.readable(request.client, request.text("topic"))
@@ -73,6 +74,7 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
       () => undefined
     )
   }
+  const answerBytesMax = answerBytesMaxNow()
   const expectedBytes = Math.min(answerBytesMax, countMax * session.messageBytes)
   const reader = `${place.topicId} ${place.partition} ${group}`
   let isHeldBack = false
