@@ -5,6 +5,7 @@ import { endsOnly, placeOf } from "../../consumers/ConsumerPorts.js"
 import { pollMsMax } from "../../consumers/Consumers.js"
 import { filterTurn, recordOf, turnBytesMax } from "@effectmq/topics/LogRecord"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { makeOnePerTurn } from "@effectmq/runtime/scheduler/turns"
 import { RecordRun, runBytes } from "../../consumers/RecordRuns.js"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
@@ -41,6 +42,10 @@ const subscribedFilter = (request: Request, flags: number, group: string): strin
   if (known !== undefined && known.version >= request.integer("subVersion", 0)) return known.filter
   return type === "TAG" ? "" : refuse("noSubscription", "no heartbeat has brought this subscription yet")
 }
+
+/** A read from a cache never lets the event loop turn, so the long answers of many pulls would keep timers and sockets waiting. */
+const longAnswerBytesMin = 128 * 1024
+const turnOfLongAnswer = makeOnePerTurn("rocketmq.pull")
 
 const isIntakeLimited = (): boolean => Number.isFinite(processMemory.intakeBytes)
 
@@ -144,7 +149,8 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
     Effect.suspend(() => {
       isHeldBack = client.connection.saturated
       const read = Effect.suspend(() => broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 }))
-      if (isHeldBack || !isIntakeLimited()) return read
+      if (isHeldBack) return read
+      if (!isIntakeLimited()) return expectedBytes < longAnswerBytesMin ? read : Effect.zipRight(turnOfLongAnswer, read)
       isPaced = true
       return Effect.zipRight(pace(bytesMax), read)
     })
