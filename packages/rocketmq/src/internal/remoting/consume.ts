@@ -5,7 +5,8 @@ import { endsOnly, placeOf } from "../../consumers/ConsumerPorts.js"
 import { pollMsMax } from "../../consumers/Consumers.js"
 import { filterTurn, recordOf, turnBytesMax } from "@effectmq/topics/LogRecord"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { makeOnePerTurn } from "@effectmq/runtime/scheduler/turns"
+import { type InTurn, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { RecordRun, runBytes } from "../../consumers/RecordRuns.js"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
@@ -45,7 +46,14 @@ const subscribedFilter = (request: Request, flags: number, group: string): strin
 
 /** A read from a cache never lets the event loop turn, so the long answers of many pulls would keep timers and sockets waiting. */
 const longAnswerBytesMin = 128 * 1024
-const turnOfLongAnswer = makeOnePerTurn("rocketmq.pull")
+const longAnswersByBroker = new WeakMap<Request["broker"], InTurn>()
+
+/** Lets one pull pass in each turn of the event loop. */
+const turnOfLongAnswer = (broker: Request["broker"]): Effect.Effect<void> => {
+  const inTurn = longAnswersByBroker.get(broker) ?? inTurns(1)
+  longAnswersByBroker.set(broker, inTurn)
+  return inTurn(nextTurnOf("rocketmq.pull"))
+}
 
 const isIntakeLimited = (): boolean => Number.isFinite(processMemory.intakeBytes)
 
@@ -150,7 +158,7 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
       isHeldBack = client.connection.saturated
       const read = Effect.suspend(() => broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 }))
       if (isHeldBack) return read
-      if (!isIntakeLimited()) return expectedBytes < longAnswerBytesMin ? read : Effect.zipRight(turnOfLongAnswer, read)
+      if (!isIntakeLimited()) return expectedBytes < longAnswerBytesMin ? read : Effect.zipRight(turnOfLongAnswer(broker), read)
       isPaced = true
       return Effect.zipRight(pace(bytesMax), read)
     })
