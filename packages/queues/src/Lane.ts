@@ -183,6 +183,18 @@ export class Lane implements LaneStoreOwner {
     return entry
   }
 
+  /** Takes claimed messages out of the window. A queue may load them between its opening and the adoption of its consumers. */
+  adoptLoaded(isClaimed: (entry: Entry) => boolean): ReadonlyArray<Entry> {
+    const claimed: Array<Entry> = []
+    this.window.filter((entry) => {
+      if (!isClaimed(entry)) return true
+      claimed.push(entry)
+      this.left(entry)
+      return false
+    })
+    return claimed
+  }
+
   private setUnstored(hasUnstored: boolean): void {
     const { unstored } = this.budget
     if (unstored === undefined || hasUnstored === this.hasUnstored) return

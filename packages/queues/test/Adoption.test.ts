@@ -77,7 +77,7 @@ class Cluster extends QueueWorld {
   }
 
   /** The new owner finds all stored messages, and no settlement. Returns how it opens the queue. */
-  elect(): (id: string) => void {
+  elect(): (id?: string) => void {
     for (const node of this.nodes) node.cut(node.isReachable)
     const { nodes, shard, time } = this
     const [epoch, turns] = [++this.epoch, new Turns(time)]
@@ -116,7 +116,7 @@ class Cluster extends QueueWorld {
     const storage = { ...noStorage, priorities: [0], lane }
     return (id) => {
       this.owned = new MessageQueue(this.declaration, this, turns, new MemoryBudget(), storage, plainFormats)
-      server.offer(id, this.owned)
+      if (id !== undefined) server.offer(id, this.owned)
     }
   }
 
@@ -230,6 +230,23 @@ it("adopts the consumers of a queue that is opened late and under a new id", asy
   queue.ack(consumer.take(1))
   await cluster.run(1000)
   expect(consumer.ids).toEqual([1, 2])
+})
+
+it("adopts a delivery whose message the queue has loaded before it was offered", async () => {
+  const cluster = new Cluster()
+  const { consumer, queue } = await cluster.join()
+  await cluster.publish(1, 2)
+  const open = cluster.elect()
+  await cluster.run(1000)
+  open()
+  cluster.owned.wake()
+  await cluster.run()
+  cluster.server.offer("one", cluster.owned)
+  await cluster.run(1000)
+  expect(consumer.ids).toEqual([1, 2])
+  queue.ack(consumer.take(1))
+  await cluster.run()
+  expect(cluster.owned.counts()).toMatchObject({ ready: 0, unacknowledged: 1 })
 })
 
 it("keeps an auto-delete queue whose consumer has missed the answer to its subscription", async () => {

@@ -11,6 +11,9 @@ const readBytesMax = 192 * 1024
 
 type Hold = (entry: Entry, claim: DeliveryClaim) => void
 
+const isSameArrival = ({ arrivedAtMs }: { readonly arrivedAtMs: number }, claim: DeliveryClaim): boolean =>
+  Math.abs(arrivedAtMs - claim.arrivedAtMs) <= 1
+
 /** `indexes` lists the lane's claims by rising offset. */
 const readClaims = (
   lane: Lane,
@@ -29,7 +32,7 @@ const readClaims = (
       for (; at === first || offsetAt(at) < nextOffset; at++) {
         const stored = messagesByOffset.get(offsetAt(at))
         if (stored === undefined) found(indexes[at], "settled")
-        else if (Math.abs(stored.arrivedAtMs - claims[indexes[at]].arrivedAtMs) <= 1) {
+        else if (isSameArrival(stored, claims[indexes[at]])) {
           const entry = lane.adopt(stored)
           if (entry !== undefined) found(indexes[at], entry)
         }
@@ -72,7 +75,15 @@ export class Adoption {
       }
       const indexes = [...claims.keys()].filter((index) => claims[index].lane === lane.priority && claims[index].offset >= 0)
       indexes.sort((left, right) => claims[left].offset - claims[right].offset)
-      readClaims(lane, claims, indexes, found, () => readLane(at + 1))
+      const indexesByOffset = new Map(indexes.map((index) => [claims[index].offset, index]))
+      const isClaimed = (entry: Entry) => {
+        const index = indexesByOffset.get(entry.offset)
+        return index !== undefined && isSameArrival(entry, claims[index])
+      }
+      for (const entry of indexes.length === 0 ? [] : lane.adoptLoaded(isClaimed))
+        found(indexesByOffset.get(entry.offset) as number, entry)
+      const unread = indexes.filter((index) => results[index] === "lost")
+      readClaims(lane, claims, unread, found, () => readLane(at + 1))
     }
     this.readingCount++
     for (const lane of lanes) lane.isAdopting = true
