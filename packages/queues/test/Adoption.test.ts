@@ -232,15 +232,19 @@ it("adopts the consumers of a queue that is opened late and under a new id", asy
   expect(consumer.ids).toEqual([1, 2])
 })
 
-it("adopts a delivery whose message the queue has loaded before it was offered", async () => {
+it.each([
+  { when: "at once", waitMs: 200, settings: { messageTtlMs: 500 } },
+  { when: "after it has loaded its messages", waitMs: 11_000, settings: {} }
+])("adopts the deliveries of a queue that is opened, and offered $when", async ({ settings, waitMs }) => {
   const cluster = new Cluster()
+  Object.assign(cluster.declaration.settings, settings)
   const { consumer, queue } = await cluster.join()
   await cluster.publish(1, 2)
   const open = cluster.elect()
   await cluster.run(1000)
   open()
   cluster.owned.wake()
-  await cluster.run()
+  await cluster.run(waitMs)
   cluster.server.offer("one", cluster.owned)
   await cluster.run(1000)
   expect(consumer.ids).toEqual([1, 2])

@@ -44,6 +44,8 @@ export class Resumptions implements DeliveryLease {
   /** The pending ids of queues without a placement, which may be opened under a new id. */
   private readonly formerIdsByName = new Map<string, Set<string>>()
   /** Subscriptions that wait for the adoption, or for the outcome of an absent consumer. */
+  /** The queues with claims that were not open when the last node had resumed. They take no turn until they have adopted those. */
+  private readonly claimedNames = new Set<string>()
   private waitingTasks: Array<() => void> = []
   private lastRank = 0
 
@@ -53,8 +55,8 @@ export class Resumptions implements DeliveryLease {
     private readonly queueOf: (id: string) => Queue | undefined
   ) {}
 
-  allows(waiter: { wake(): void }): boolean {
-    if (this.state === "open") return true
+  allows(waiter: { readonly name?: string; wake(): void }): boolean {
+    if (this.state === "open" && (this.claimedNames.size === 0 || !this.claimedNames.has(waiter.name ?? ""))) return true
     this.waiters.add(waiter)
     this.ask()
     return false
@@ -127,13 +129,15 @@ export class Resumptions implements DeliveryLease {
   }
 
   opened(id: string): void {
-    if (this.state !== "open" || this.pendingById.size === 0) return
+    if (this.state !== "open" || this.pendingById.size + this.claimedNames.size === 0) return
     const name = this.queueOf(id)?.name ?? ""
     const ids = [...(this.formerIdsByName.get(name) ?? new Set<string>()).add(id)]
     const pending = ids.flatMap((one) => this.pendingById.get(one) ?? [])
     this.formerIdsByName.delete(name)
     for (const one of ids) this.pendingById.delete(one)
+    const wasClaimed = this.claimedNames.delete(name)
     this.adopt(pending)
+    if (wasClaimed) this.wakeWaiters()
   }
 
   /** The user no longer needs a queue that it has resumed. */
@@ -208,16 +212,32 @@ export class Resumptions implements DeliveryLease {
   }
 
   private review(): void {
-    const { awaited, nodes, pendingById, resumedOrigins, waiters } = this
+    const { awaited, nodes, pendingById, resumedOrigins } = this
     if (awaited === undefined || [...awaited].some((origin) => !resumedOrigins.has(origin) && nodes.isAlive(origin))) return
     this.awaited = undefined
     this.state = "open"
     const pending = [...pendingById.values()].flat()
     pendingById.clear()
     this.adopt(pending)
+    this.holdClaimed()
     this.runTasks()
+    this.wakeWaiters()
+  }
+
+  /** A queue that has been deleted never opens, so a later queue of its name waits only for a limited time. */
+  private holdClaimed(): void {
+    for (const { claims, name } of [...this.pendingById.values()].flat()) if (claims.length > 0) this.claimedNames.add(name)
+    if (this.claimedNames.size === 0) return
+    this.time.after(absenceMsMax, () => {
+      this.claimedNames.clear()
+      this.wakeWaiters()
+    })
+  }
+
+  private wakeWaiters(): void {
+    const waiters = [...this.waiters]
+    this.waiters.clear()
     for (const waiter of waiters) waiter.wake()
-    waiters.clear()
   }
 
   private runTasks(): void {
