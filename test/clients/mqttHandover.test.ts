@@ -185,38 +185,49 @@ describe.runIf(needs("MQTT.js") && needs("mosquitto clients", "mosquitto_pub", "
       expect(jobs).toEqual(["long"])
     }, 120_000)
 
-    it("give a shared queue that is too long to move to another member", async () => {
-      const done = new Set<number>()
-      const join = async (nodeId: number, work: (finish: () => void) => void) => {
-        const client = await connectAsync(urlOf(nodeId), {
-          protocolVersion: 5,
-          reconnectPeriod: 0,
-          properties: { receiveMaximum: 1 }
-        })
-        onTestFinished(() => client.endAsync(true))
-        client.handleMessage = ({ payload }, finish) => {
-          done.add((payload as Buffer)[0])
-          work(finish)
+    it.each([1, 2])(
+      "give a shared queue that is too long to move from %i members to another",
+      async (slowCount) => {
+        const done = new Set<number>()
+        const join = async (nodeId: number, work: (finish: () => void) => void) => {
+          const client = await connectAsync(urlOf(nodeId), {
+            protocolVersion: 5,
+            reconnectPeriod: 0,
+            properties: { receiveMaximum: 1 }
+          })
+          onTestFinished(() => client.endAsync(true))
+          client.handleMessage = ({ payload }, finish) => {
+            done.add((payload as Buffer)[0])
+            work(finish)
+          }
+          await client.subscribeAsync(`$share/large/uploads/${slowCount}`, { qos: 1 })
+          return client
         }
-        await client.subscribeAsync("$share/large/uploads", { qos: 1 })
-        return client
-      }
-      // This member acknowledges its job while its shard group waits for it, and then holds only its queue.
-      await join(1, (finish) => setTimeout(finish, 500))
-      const writer = await connectAsync(urlOf(1))
-      onTestFinished(() => writer.endAsync(true))
-      const jobs = Array.from({ length: 150 }, (_, number) => number)
-      await Promise.all(jobs.map((number) => writer.publishAsync("uploads", Buffer.alloc(100_000, number), { qos: 1 })))
-      let release = () => {}
-      const released = new Promise<void>((resolve) => (release = resolve))
-      await join(2, (finish) => void released.then(finish))
-      await drain()
-      release()
-      await until(
-        () => done.size === jobs.length,
-        () => `all jobs, not ${done.size}`
-      )
-      await undrain()
-    }, 120_000)
+        // These members acknowledge their jobs while their shard group waits for them, and then hold only their queues.
+        let isSlow = true
+        const joinSlowly = (workMs: number) => join(1, (finish) => setTimeout(finish, isSlow ? workMs : 0))
+        const writer = await connectAsync(urlOf(1))
+        onTestFinished(() => writer.endAsync(true))
+        const jobs = Array.from({ length: 150 }, (_, number) => number)
+        const publish = (number: number) => writer.publishAsync(`uploads/${slowCount}`, Buffer.alloc(100_000, number), { qos: 1 })
+        await joinSlowly(700)
+        await Promise.all(jobs.slice(0, 50).map(publish))
+        // The second member's own queue could move, until it gets that of the first.
+        if (slowCount === 2) await joinSlowly(100)
+        await Promise.all(jobs.slice(50).map(publish))
+        let release = () => {}
+        const released = new Promise<void>((resolve) => (release = resolve))
+        await join(2, (finish) => void released.then(finish))
+        await drain()
+        isSlow = false
+        release()
+        await until(
+          () => done.size === jobs.length,
+          () => `all jobs, not ${done.size}`
+        )
+        await undrain()
+      },
+      120_000
+    )
   }
 )

@@ -199,7 +199,7 @@ export class RelayHost implements NodeLinkHandler {
     hosted.connection = connection
     if (connection !== undefined) return
     this.gone(number)
-    this.link.send(textFrame(RelayKind.destroy, number, "closed-by-broker"))
+    this.link.send(textFrame(RelayKind.destroy, number, "drain"))
   }
 
   onDrain(): void {

@@ -6,11 +6,12 @@ import type { MessagingService } from "@effectmq/messaging/Messaging"
 import { HeldInput } from "@effectmq/network/HeldInput"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
+import { ReasonCode } from "../../codec/ReasonCode.js"
 import { ClientConnection } from "../../core/ClientConnection.js"
 import type { ConnectionContext } from "../../core/ConnectionContext.js"
 import type { Delivery } from "../../core/Delivery.js"
 import type { TenantTable } from "../../TenantTable.js"
-import { canCarry, heldBytesOf } from "./CarriedDeliveries.js"
+import { canCarry, carriedBytesOf, heldBytesOf } from "./CarriedDeliveries.js"
 import { canMove, park } from "./moveConnection.js"
 import type { Parking } from "./ParkedClient.js"
 
@@ -75,6 +76,22 @@ const disconnect = (client: ClientConnection): void => {
   client.onShutdown()
 }
 
+/** The shared messages of an ended session may go to another parked one, so the check is repeated until all the rest fit. */
+const endOversized = ({ context, parking }: DepartingGroup): Effect.Effect<void> =>
+  Effect.gen(function* () {
+    for (let count = Number.POSITIVE_INFINITY; parking.clients.size < count; ) {
+      let roomBytes = queuedBytesMax.group
+      count = parking.clients.size
+      yield* visitInSteps("mqtt.release-clients", parking.clients, (parked) => {
+        const { clientId, context: own } = parked.session
+        const bytes = heldBytesOf(parked.session) + carriedBytesOf(parked.waiting)
+        if (bytes <= Math.min(roomBytes, queuedBytesMax.client)) return (roomBytes -= bytes)
+        context.log("info", "disconnected a client whose queue is too long to move", { clientId, bytes }, own.space.tenant)
+        return parked.end(ReasonCode.serverShuttingDown)
+      })
+    }
+  })
+
 export const releaseClients = (parts: DepartingGroup, departure: Departure): Effect.Effect<void> =>
   Effect.gen(function* () {
     const { context, group, messaging, parking, tenants } = parts
@@ -112,15 +129,11 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     if (nextEpoch === undefined || follow === undefined) return
 
     const recalled: Array<ClientConnection> = []
-    let queueRoomBytes = queuedBytesMax.group
     const release = (client: ClientConnection): void => {
       const { connection } = client
       const wayBack = relay?.wayBack?.(connection)
       const separate = () => {
         if (!canPark(client) || client.admission?.tenant.isClosed?.() === true) return disconnect(client)
-        const bytes = client.session === undefined ? 0 : heldBytesOf(client.session)
-        if (bytes > Math.min(queueRoomBytes, queuedBytesMax.client)) return disconnect(client)
-        queueRoomBytes -= bytes
         const login = park(client, parking, group.groupId, nextEpoch)
         client.handTo((unread) => {
           if (wayBack !== undefined) {
@@ -182,5 +195,6 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
       )
       disconnect(client)
     })
+    yield* endOversized(parts)
     yield* settle
   })
