@@ -104,10 +104,11 @@ export class HeldRecords {
   private readonly inTurn = inTurns(appendingMax)
   /** A commit is a short request that makes the node copy a whole record, so a burst of commits takes turns. */
   private readonly commits = new FairQueue({
-    runningMax: () => Math.max(1, processMemory.workingBytes / 32 / this.largestCommitBytes)
+    runningMax: () =>
+      Math.max(1, processMemory.workingBytes / 32 / 2 ** this.commitCountsByBits.findLastIndex((count) => count > 0))
   })
-  /** Of the commits since `commits` was last idle. */
-  private largestCommitBytes = 1
+  /** The commits that wait or run, by the number of bits in their size. */
+  private readonly commitCountsByBits = new Array<number>(33).fill(0)
   /** The latest commits as `id user`, in two generations, to tell a repeated commit from one that stores nothing. */
   private committed = new Set<string>()
   private committedBefore = new Set<string>()
@@ -197,8 +198,12 @@ export class HeldRecords {
 
   private commit(message: Message): Effect.Effect<void, ConsumerRefused> {
     return Effect.suspend(() => {
-      this.largestCommitBytes = Math.max(message.sizeBytes, this.commits.runningCount === 0 ? 1 : this.largestCommitBytes)
-      return this.commits.run(this.append(message))
+      const bits = 32 - Math.clz32(message.sizeBytes)
+      this.commitCountsByBits[bits]++
+      return Effect.ensuring(
+        this.commits.run(this.append(message)),
+        Effect.sync(() => this.commitCountsByBits[bits]--)
+      )
     })
   }
 

@@ -75,7 +75,7 @@ export class SharedSubscriptions implements OverflowOwner {
     const { routes } = this.space
     const group = routes.group(subscription.filter, name) ?? this.create({ name, filter: subscription.filter })
     const wasMember = group.join(subscriber, subscription)
-    if (!wasMember) routes.memberCountChanged(1, subscription.filter)
+    if (!wasMember) routes.memberCountChanged(1, name + subscription.filter)
     this.withoutMembers.delete(group)
     group.durable ||= this.isStoredElsewhere(group)
     routes.watcher?.grouped(group)
@@ -87,7 +87,7 @@ export class SharedSubscriptions implements OverflowOwner {
     const { routes } = this.space
     const group = routes.group(filter, name)
     if (group?.leave(subscriber) !== true) return false
-    routes.memberCountChanged(-1, filter)
+    routes.memberCountChanged(-1, name + filter)
     routes.watcher?.grouped(group)
     if (group.size > 0) this.durable.feed(group)
     else {

@@ -156,11 +156,12 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
   const fetch = session.inTurn(
     Effect.suspend(() => {
       isHeldBack = client.connection.saturated
-      const read = Effect.suspend(() => broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 }))
-      if (isHeldBack) return read
-      if (!isIntakeLimited()) return expectedBytes < longAnswerBytesMin ? read : Effect.zipRight(turnOfLongAnswer(broker), read)
-      isPaced = true
-      return Effect.zipRight(pace(bytesMax), read)
+      const read = (bytesMax: number) => Effect.suspend(() => broker.consumers.Read({ ...place, from, bytesMax, waitMs: 0 }))
+      if (isHeldBack) return read(0)
+      isPaced = isIntakeLimited()
+      // Nothing is read ahead while memory is short, so that short answers cost little of the intake.
+      if (isPaced) return Effect.zipRight(pace(expectedBytes), read(Math.max(expectedBytes, 1)))
+      return expectedBytes < longAnswerBytesMin ? read(bytesMax) : Effect.zipRight(turnOfLongAnswer(broker), read(bytesMax))
     })
   )
   // Also a pull that does not wait asks for the ends first, so that a queue that is offline takes no turn from the others.
