@@ -49,6 +49,10 @@ const groupsOfFirstNode = async (world: World, count: number): Promise<ReadonlyA
 export const storedCount = async (world: World, topic: string): Promise<number> =>
   (await world.kafkaAdmin().fetchTopicOffsets(topic)).reduce((sum, { high }) => sum + Number(high), 0)
 
+/** A node may refuse connections for a moment after the cause has gone, and a commit is answered before its markers are written. */
+const hasMoreThan = (world: World, topic: string, count: number): Promise<void> =>
+  expect.poll(() => storedCount(world, topic), { timeout: 60_000, interval: 500 }).toBeGreaterThan(count)
+
 /** A producer sends small records in batches. */
 const produceFlood = async (world: World, send: (messages: Array<{ value: Buffer; partition: number }>) => Promise<unknown>) => {
   const batchSize = Math.ceil(10_000 / world.messageBytes)
@@ -66,7 +70,7 @@ export const unreadFetches: Cause = async (world) => {
   const hangUp = await unreadResponses(world, ports, Buffer.concat(range(5).map(() => fetch)))
   return async () => {
     await hangUp()
-    expect(await storedCount(world, topic)).toBeGreaterThan(count)
+    await hasMoreThan(world, topic, count)
   }
 }
 
@@ -77,7 +81,7 @@ export const openKafkaTransaction: Cause = async (world) => {
   const count = await produceFlood(world, (messages) => transaction.send({ topic, messages }))
   return async () => {
     await transaction.commit()
-    expect(await storedCount(world, topic)).toBeGreaterThan(count)
+    await hasMoreThan(world, topic, count)
   }
 }
 
