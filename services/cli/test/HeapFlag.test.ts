@@ -56,6 +56,8 @@ it("the command passes on environment variables whose names a shell does not all
 
 it.runIf(process.platform === "linux")("a small process gives freed memory back, unless the user has tuned the allocator", () => {
   expect(Object.keys(allocatorVariables({}, gibibytes(2)))).toEqual(["MALLOC_MMAP_THRESHOLD_", "MALLOC_TRIM_THRESHOLD_"])
+  const thresholdAt = (size: number) => allocatorVariables({}, gibibytes(size)).MALLOC_MMAP_THRESHOLD_
+  expect([0.25, 0.5, 2].map(thresholdAt)).toEqual(["16384", "16384", "65536"])
   expect(allocatorVariables({}, gibibytes(3))).toEqual({})
   expect(allocatorVariables({ MALLOC_TRIM_THRESHOLD_: "1" }, gibibytes(1))).toEqual({})
 })

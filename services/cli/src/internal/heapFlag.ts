@@ -55,5 +55,8 @@ export const allocatorVariables = (
 ): Record<string, string> => {
   const isChosen = Object.keys(environment).some((name) => name.startsWith("MALLOC_") && name.endsWith("_THRESHOLD_"))
   if (isChosen || process.platform !== "linux" || memoryBytes > 2 * gibibyte) return {}
-  return { MALLOC_MMAP_THRESHOLD_: String(128 * 1024), MALLOC_TRIM_THRESHOLD_: String(4 * mebibyte) }
+  // A freed buffer below the threshold stays with the process while a live one lies above it. Each larger one takes one of the 65,530
+  // mappings that Linux allows, so the threshold rises with the memory.
+  const thresholdBytes = Math.max(16 * 1024, Math.ceil(memoryBytes / 32_768))
+  return { MALLOC_MMAP_THRESHOLD_: String(thresholdBytes), MALLOC_TRIM_THRESHOLD_: String(4 * mebibyte) }
 }
