@@ -88,6 +88,8 @@ const prunedCount = 4
 
 /** Due messages that are published in one turn of the event loop, and messages that the jobs visit in one. */
 const firedPerTurnMax = 1000
+/** A publish under way can hold a fiber, a batch and a call to another node. */
+const firingOverheadBytes = 8 * 1024
 
 export class Delayed {
   private readonly entriesById = new LargeMap<string, WaitingMessage>()
@@ -396,7 +398,7 @@ export class Delayed {
       const times = [scheduling?.receivedAtMs ?? 0, entry.dueMs].map(Math.floor)
       message.sourceId ??= sourceIdOf("delayed", this.groupId, id, ...times, message.topic, crc32c(message.payload))
     }
-    const bytes = message.qos > 0 ? message.sizeBytes : 0
+    const bytes = message.qos > 0 ? message.sizeBytes + firingOverheadBytes : 0
     this.firingBytes += bytes
     publish(message, new Firing(this, entry, message, bytes))
     // Nobody answers for QoS 0: it is taken over as it is published.

@@ -85,6 +85,8 @@ const defaultCountMax = 1_000_000
 const committedMin = 10_000
 /** Far fewer than a partition remembers, so that it recognises all those whose removal a crash loses. */
 const appendingMax = 10_000
+/** The fiber, the batch and the call of a commit take about this much, however small its message is. */
+const commitBytesMin = 8000
 const answerBytesMax = 2 * 1024 * 1024
 
 const limitsOf = ({ rules }: HeldPorts) => ({
@@ -198,7 +200,7 @@ export class HeldRecords {
 
   private commit(message: Message): Effect.Effect<void, ConsumerRefused> {
     return Effect.suspend(() => {
-      const bits = 32 - Math.clz32(message.sizeBytes)
+      const bits = 32 - Math.clz32(Math.max(message.sizeBytes, commitBytesMin))
       this.commitCountsByBits[bits]++
       return Effect.ensuring(
         this.commits.run(this.append(message)),
