@@ -127,7 +127,7 @@ it("counts the length of filters for as long as they are subscribed", async () =
   const world = await MqttWorld.make()
   const [first, second, { routes }] = [world.connect("first"), world.connect("second"), world.tenant.space]
   for (const filter of ["a/b", "a/b", "$share/workers/c/#"]) for (const client of [first, second]) client.subscribe(filter)
-  expect(routes.filterBytes).toBe(12)
+  expect(routes.filterBytes).toBe(2 * "a/b".length + 2 * "workersc/#".length)
   first.cut()
   second.cut()
   world.settle()

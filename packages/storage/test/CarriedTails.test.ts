@@ -83,7 +83,10 @@ describe("a checkpoint", () => {
       await write(2)
       const before = disk.calls
       await fileLog.checkpoint()
-      calls.push(disk.calls - before)
+      // The log writes its mark and prepares its next file in the background, so a few of its calls may fall into this time.
+      const logCalls = callsSince(disk, before).filter((call) => JSON.stringify(call).includes("/wal")).length
+      expect(logCalls).toBeLessThan(10)
+      calls.push(disk.calls - before - logCalls)
       expect(disk.paths().filter((path) => path.includes("/segments/")).length).toBeLessThan(20)
       for (const at of [0, 100, count - 1]) expect(await valuesAfterCrash(disk, `t${at}`)).toEqual([`1 of ${at}`, `2 of ${at}`])
       await close()
