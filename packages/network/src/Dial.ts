@@ -3,6 +3,7 @@
  */
 import { connect, isIP } from "node:net"
 import { connect as connectWithTls } from "node:tls"
+import { lookupInTurn } from "./internal/lookupInTurn.js"
 
 export interface DialTarget {
   readonly host: string
@@ -31,10 +32,11 @@ export type Dial = (target: DialTarget, handler: DialHandler) => OutboundStream
 export const dialSocket: Dial = ({ host, port, tls }, handler) => {
   const socket =
     tls === undefined
-      ? connect({ host, port })
+      ? connect({ host, port, lookup: lookupInTurn })
       : connectWithTls({
           host,
           port,
+          lookup: lookupInTurn,
           ca: tls.ca,
           cert: tls.certificate,
           key: tls.key,

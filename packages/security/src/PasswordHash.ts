@@ -10,6 +10,7 @@
  * Hashes that were taken over from other brokers are cheap to check. They are made anew behind a login (`renew`), as the line of those who
  * wait allows.
  */
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -34,7 +35,7 @@ export class PasswordHashBusy extends Data.TaggedError("PasswordHashBusy")<{ rea
 }
 
 export interface PasswordHashOptions {
-  /** The maximum number of concurrent hash computations. Default 2, which is half of the thread pool. */
+  /** The maximum number of concurrent hash computations. Default 2. More than 2 need a larger `UV_THREADPOOL_SIZE`. */
   readonly concurrencyMax?: number
   /** Requests that may wait; default 5000. */
   readonly waitingMax?: number
@@ -91,8 +92,13 @@ const hashBytes = 32
 const digestBytes = { sha256: 32, sha512: 64 } as const
 const blockSize = 8
 
-const scryptAsync = promisify<Uint8Array, Uint8Array, number, ScryptOptions, Buffer>(scrypt)
-const pbkdf2Async = promisify(pbkdf2)
+const limited =
+  <Values extends Array<unknown>>(hash: (...values: Values) => Promise<Buffer>) =>
+  (...values: Values) =>
+    inThreadPool("hash", () => hash(...values))
+
+const scryptAsync = limited(promisify<Uint8Array, Uint8Array, number, ScryptOptions, Buffer>(scrypt))
+const pbkdf2Async = limited(promisify(pbkdf2))
 
 const compute = (password: Uint8Array, parameters: Omit<ScryptHash, "hash">, length: number): Effect.Effect<Buffer> =>
   Effect.promise(() =>

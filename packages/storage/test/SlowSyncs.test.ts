@@ -6,12 +6,14 @@ import { closeSync, constants, mkdtempSync, openSync, promises, rmSync } from "n
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { env } from "node:process"
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { DiskError, type DiskFile } from "@effectmq/storage/disk/Disk"
 import { DiskWatchdog } from "../src/disk/internal/DiskWatchdog.js"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { expect, it, onTestFinished, vi } from "vitest"
+import { codecOf } from "../src/batches/internal/Codecs.js"
 import { openLater } from "../src/disk/internal/backgroundCalls.js"
 import { CommitThread } from "../src/disk/internal/CommitThread.js"
 import { append, batchOf, plainOptions, put, readAll, run, startBare, until } from "./Support.js"
@@ -189,6 +191,25 @@ it("commits a log in regular use while Node's thread pool is blocked, and report
   }
   expect(written.mock.calls).toMatchObject([[undefined], [{ code: "EIO" }]])
   expect(await Promise.all([file, witness].map(({ path }) => promises.readFile(path, "latin1")))).toEqual(["\0log", "\0seen"])
+})
+
+it("writes and syncs while long calls ask for more threads than the pool has", async () => {
+  const { folder, pipe, release } = hangingFolder()
+  const disk = NodeDisk.make
+  const file = disk.open(join(folder, "segment"), "write")
+  onTestFinished(() => disk.close(file))
+  const kinds = Array.from({ length: 300 }, (_, index) => (["hash", "lookup", "read"] as const)[index % 3])
+  const blocked = Promise.all(kinds.map((kind) => inThreadPool(kind, () => openLater(disk, pipe, "read")).then(disk.close)))
+  const ended = vi.fn()
+  const bytes = Buffer.alloc(1)
+  const waiting = [disk.read(file, bytes, 0), codecOf("gzip").pack(bytes)].map((call) => call.then(ended))
+  try {
+    await disk.write(file, bytes, 0)
+    await disk.sync(file)
+    expect(ended).not.toHaveBeenCalled()
+  } finally {
+    await release(Promise.all([blocked, ...waiting]))
+  }
 })
 
 it("takes a disk for hanging while one call below the directory stays pending for four ticks", async () => {

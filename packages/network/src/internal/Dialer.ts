@@ -3,6 +3,7 @@
  */
 import { connect as connectTcp, type Socket } from "node:net"
 import { connect as connectTls, type SecureContextOptions } from "node:tls"
+import { lookupInTurn } from "./lookupInTurn.js"
 import type { MetersService } from "@effectmq/metrics/Meters"
 import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
@@ -100,7 +101,7 @@ export class Dialer {
     }
     const begin = (context: SecureContextOptions | undefined) => {
       if (over) return
-      const at = { host, port: Number(port) }
+      const at = { host, port: Number(port), lookup: lookupInTurn }
       const made =
         context === undefined
           ? connectTcp({ ...at, allowHalfOpen: true, noDelay: true }, () => ready(made))

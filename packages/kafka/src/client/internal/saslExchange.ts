@@ -3,6 +3,7 @@
  */
 import { pbkdf2, randomBytes } from "node:crypto"
 import { promisify } from "node:util"
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import type { KafkaLogin } from "@effectmq/schemas/metadata/internal/KafkaLogin"
 import * as Scram from "@effectmq/security/core/Scram"
 import { table as saslAuthenticate } from "../../apis/SaslAuthenticate.js"
@@ -40,7 +41,9 @@ const proveByScram = async (peer: string, { mechanism, password, username = "" }
   const serverFirst = await exchange(first)
   const challenge = Scram.parseServerFirst(nonce, serverFirst)
   if ("failed" in challenge) throw new LoginRefused(`${peer}'s SCRAM challenge is invalid`)
-  const salted = await promisify(pbkdf2)(password, challenge.salt, challenge.iterations, keyBytes, hash)
+  const salted = await inThreadPool("hash", () =>
+    promisify(pbkdf2)(password, challenge.salt, challenge.iterations, keyBytes, hash)
+  )
   const { expected, message } = Scram.clientFinal(hash, first, serverFirst, salted)
   if ((await exchange(message)).split(",")[0] !== expected)
     throw new LoginRefused(`${peer} has not proved that it knows the password`)

@@ -7,6 +7,7 @@
 import { createRequire } from "node:module"
 import { promisify } from "node:util"
 import * as zlib from "node:zlib"
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { Compression } from "@effectmq/schemas/record/RecordBatch"
 import { frameBytesMin, takeFrame } from "../FrameMemory.js"
@@ -221,7 +222,18 @@ const zstd: Codec = {
   packNow: (bytes, level = 3) => new (zstdLibrary().Encoder)(level).encodeSync(bytes)
 }
 
-const codecs: Partial<Record<Compression, Codec>> = { gzip, snappy, lz4, zstd }
+const limited = (codec: Codec): Codec => ({
+  ...codec,
+  unpackAsync: (bytes, bytesMax) => inThreadPool("compression", () => codec.unpackAsync(bytes, bytesMax)),
+  pack: (bytes, level) => inThreadPool("compression", () => codec.pack(bytes, level))
+})
+
+const codecs: Partial<Record<Compression, Codec>> = {
+  gzip: limited(gzip),
+  snappy: limited(snappy),
+  lz4: limited(lz4),
+  zstd: limited(zstd)
+}
 
 export const codecOf = (compression: Compression): Codec => {
   const codec = codecs[compression]

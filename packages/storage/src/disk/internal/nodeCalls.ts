@@ -3,7 +3,7 @@
  */
 import * as fs from "node:fs"
 import { resolve, sep } from "node:path"
-import { env } from "node:process"
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { type DiskCall, DiskError, type DiskErrorCode, type DiskFile } from "../Disk.js"
 import { withBackground } from "./backgroundCalls.js"
 
@@ -75,22 +75,7 @@ export const write = (file: DiskFile, buffer: Uint8Array, position: number): Pro
 
 export const sync = (file: DiskFile): Promise<void> => settle("sync", file.path, (done) => fs.fdatasync(descriptorOf(file), done))
 
-/** Reads leave a quarter of Node's thread pool free, so that a write or a sync does not queue behind the consumers of old records. */
-const runningReadsMax = Math.max(1, Math.floor(0.75 * (Number(env["UV_THREADPOOL_SIZE"]) || 4)))
-let runningReads = 0
-/** The callers limit how many reads they have in flight. */
-const waitingReads: Array<() => void> = []
-
-export const read = async (file: DiskFile, target: Uint8Array, position: number): Promise<number> => {
-  if (runningReads < runningReadsMax) runningReads++
-  else await new Promise<void>((resolve) => waitingReads.push(resolve))
-  try {
-    return await settle<number>("read", file.path, (done) =>
-      fs.read(descriptorOf(file), target, 0, target.length, position, done)
-    )
-  } finally {
-    const next = waitingReads.shift()
-    if (next === undefined) runningReads--
-    else next()
-  }
-}
+export const read = (file: DiskFile, target: Uint8Array, position: number): Promise<number> =>
+  inThreadPool("read", () =>
+    settle<number>("read", file.path, (done) => fs.read(descriptorOf(file), target, 0, target.length, position, done))
+  )

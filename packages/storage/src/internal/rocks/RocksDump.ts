@@ -4,6 +4,7 @@
  */
 import { existsSync } from "node:fs"
 import { readdir, readFile, rm } from "node:fs/promises"
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -26,7 +27,7 @@ const allKeys = { gte: Buffer.of(0), lt: Buffer.of(0xff), highWaterMarkBytes: fi
 const nextFile = async (iterator: RocksIterator, number: number): Promise<Option.Option<BackupFile>> => {
   const writes = new RocksWrites()
   for (let bytes = 0; bytes < fileBytes; ) {
-    const rows = await iterator.nextv(rowsPerRead)
+    const rows = await inThreadPool("read", () => iterator.nextv(rowsPerRead))
     if (rows.length === 0) break
     for (const [key, value] of rows) {
       writes.put(key, value)

@@ -1,6 +1,7 @@
 /**
  * Reads of the database. They run on threads of the pool; each sees the database as it was when it began.
  */
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
@@ -23,7 +24,7 @@ export const scan = async (
   const iterator = database.iterator({ highWaterMarkBytes: pieceBytes, ...range })
   try {
     for (;;) {
-      const rows = await iterator.nextv(pieceCount)
+      const rows = await inThreadPool("read", () => iterator.nextv(pieceCount))
       if (rows.length === 0) return true
       for (const [key, value] of rows) if (!visit(key, value)) return false
     }

@@ -2,6 +2,7 @@
  * Reads the whole database, which makes RocksDB verify the checksum of every block. Each step has an iterator of its own, because a long-lived one
  * keeps replaced files on the disk.
  */
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -15,7 +16,7 @@ const stepRows = 1000
 const step = async (database: Rocks, from: Buffer): Promise<Option.Option<readonly [bytes: number, next: Buffer]>> => {
   const iterator = database.iterator({ gte: from, lt: Buffer.of(0xff), highWaterMarkBytes: stepBytes })
   try {
-    const rows = await iterator.nextv(stepRows)
+    const rows = await inThreadPool("read", () => iterator.nextv(stepRows))
     const bytes = rows.reduce((sum, [key, value]) => sum + key.length + value.length, 0)
     return Option.map(Option.fromNullable(rows.at(-1)), ([key]) => [bytes, Buffer.concat([key, Buffer.of(0)])])
   } finally {

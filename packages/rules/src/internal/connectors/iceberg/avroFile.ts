@@ -6,11 +6,16 @@
 import { randomBytes } from "node:crypto"
 import { promisify } from "node:util"
 import { deflateRaw, inflateRaw } from "node:zlib"
+import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { ParsedSchema } from "@effectmq/registry/ParsedSchema"
 import { parseSchema } from "@effectmq/registry/parseSchema"
 import { Cache } from "@effectmq/runtime/caches/Cache"
+
+const deflate = (bytes: Uint8Array) => inThreadPool("compression", () => promisify(deflateRaw)(bytes))
+const inflate = (bytes: Uint8Array) =>
+  inThreadPool("compression", () => promisify(inflateRaw)(bytes, { maxOutputLength: inflatedBytesMax }))
 
 const magic = Buffer.from("Obj\x01", "latin1")
 const syncBytes = 16
@@ -46,7 +51,7 @@ export const writeAvro = async (
   const block: Array<Buffer> = []
   let sizeBytes = 0
   const endBlock = async () => {
-    parts.push(longOf(block.length), ...withSize(await promisify(deflateRaw)(Buffer.concat(block.splice(0)))), sync)
+    parts.push(longOf(block.length), ...withSize(await deflate(Buffer.concat(block.splice(0)))), sync)
     sizeBytes = 0
   }
   for await (const record of records) {
@@ -79,7 +84,7 @@ export const readAvro = <A>(file: Buffer): { readonly schema: string; readonly r
     while (reader.remaining > 0) {
       const [count, stored] = [reader.varlong(), sized()]
       reader.skip(syncBytes)
-      const bytes = compression === "null" ? stored : await promisify(inflateRaw)(stored, { maxOutputLength: inflatedBytesMax })
+      const bytes = compression === "null" ? stored : await inflate(stored)
       if (count > 0) yield* codec.decode(Buffer.concat([longOf(count), bytes, longOf(0)]), 0, false) as ReadonlyArray<A>
     }
   }
