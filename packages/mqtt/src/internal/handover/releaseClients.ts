@@ -76,7 +76,10 @@ const disconnect = (client: ClientConnection): void => {
   client.onShutdown()
 }
 
-/** The shared messages of an ended session may go to another parked one, so the check is repeated until all the rest fit. */
+/**
+ * Ends the sessions whose queues have grown too long since they were parked. The shared messages of an ended session may go to another parked
+ * one, so the check is repeated until all the rest fit.
+ */
 const endOversized = ({ context, parking }: DepartingGroup): Effect.Effect<void> =>
   Effect.gen(function* () {
     for (let count = Number.POSITIVE_INFINITY; parking.clients.size < count; ) {
@@ -129,11 +132,16 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     if (nextEpoch === undefined || follow === undefined) return
 
     const recalled: Array<ClientConnection> = []
+    let queueRoomBytes = queuedBytesMax.group
     const release = (client: ClientConnection): void => {
       const { connection } = client
       const wayBack = relay?.wayBack?.(connection)
       const separate = () => {
         if (!canPark(client) || client.admission?.tenant.isClosed?.() === true) return disconnect(client)
+        // The deferred packets of a parked client leave with its connection, so only a disconnection here can still handle them.
+        const bytes = client.session === undefined ? 0 : heldBytesOf(client.session)
+        if (bytes > Math.min(queueRoomBytes, queuedBytesMax.client)) return disconnect(client)
+        queueRoomBytes -= bytes
         const login = park(client, parking, group.groupId, nextEpoch)
         client.handTo((unread) => {
           if (wayBack !== undefined) {
