@@ -318,7 +318,7 @@ export class MessageQueue extends Lanes implements Queue, TurnTaker, Subscriptio
 
   /** If the result is true, the queue is woken when that has changed. */
   private isAdopting(): boolean {
-    return !this.isRemoved && (this.adoption?.isReading === true || this.turns.adoption?.allows(this) === false)
+    return !this.isRemoved && (this.adoption?.isReading === true || this.turns.adoption?.allows(this, this.storage) === false)
   }
 
   private afterAdoption(task: () => void): void {

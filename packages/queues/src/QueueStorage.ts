@@ -14,6 +14,9 @@ export interface StoredLane {
 }
 
 export interface QueueStorage {
+  /** With the queue's name, these two tell it from the other queues of its shard group. */
+  readonly tenant?: string
+  readonly queueId?: string | undefined
   /** Those of which something is stored. */
   readonly priorities: ReadonlyArray<number>
   /** undefined: messages are kept in memory alone. */

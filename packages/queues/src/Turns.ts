@@ -3,6 +3,7 @@
  * large fan-out are spread over a few ticks.
  */
 import { queueChanges } from "./QueueChanges.js"
+import type { QueueStorage } from "./QueueStorage.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { work } from "./Work.js"
 import type { WritePressure } from "./WritePressure.js"
@@ -16,6 +17,11 @@ export interface TurnTaker {
 export interface DeliveryLease {
   /** If the result is false, the waiter is woken when it should ask again. */
   allows(waiter: { wake(): void }): boolean
+}
+
+export interface AdoptionLease {
+  /** As `DeliveryLease.allows`. A waiter that is a queue passes its name and its storage, which identify it. */
+  allows(waiter: { readonly name?: string; wake(): void }, storage?: QueueStorage): boolean
 }
 
 export interface TickWriter {
@@ -32,7 +38,7 @@ export class Turns {
   /** Absent where no other node can take the queues over. */
   lease: DeliveryLease | undefined
   /** Holds the queues of a new owner back until it knows the consumers of the other nodes. */
-  adoption: DeliveryLease | undefined
+  adoption: AdoptionLease | undefined
   private waiting: Array<TurnTaker> = []
   private spare: Array<TurnTaker> = []
   /** It starts as undefined, so V8 stores a reference here. The messages of a tick then share one number instead of allocating a copy each. */

@@ -61,6 +61,8 @@ class Cluster extends QueueWorld {
   readonly declaration: QueueDeclaration
   server!: QueueServer
   owned!: MessageQueue
+  /** Opens a queue of the same name in another virtual host. */
+  openNamesake!: () => MessageQueue
   private readonly nodes: Array<ClientNode> = []
   private readonly shard = new ManualShard()
   private epoch = 0
@@ -91,7 +93,7 @@ class Cluster extends QueueWorld {
         ask: (done) => done([...nodes.keys()].filter((origin) => nodes[origin].link.ownerChanged(epoch))),
         isAlive: () => true,
         isOpen: () => true,
-        ownQueue: () => server.queue("two"),
+        ownQueue: (tenant) => (tenant === "t" ? server.queue("two") : undefined),
         whenSettled: (callback) => callback(true)
       }
     })
@@ -113,7 +115,11 @@ class Cluster extends QueueWorld {
     })
     turns.adoption = server.resumptions
     this.server = server
-    const storage = { ...noStorage, priorities: [0], lane }
+    const storage = { ...noStorage, priorities: [0], lane, tenant: "t", queueId: "one" }
+    this.openNamesake = () => {
+      const other = { ...noStorage, tenant: "other", queueId: "three" }
+      return new MessageQueue(this.declaration, this, turns, new MemoryBudget(), other, plainFormats)
+    }
     return (id) => {
       this.owned = new MessageQueue(this.declaration, this, turns, new MemoryBudget(), storage, plainFormats)
       if (id !== undefined) server.offer(id, this.owned)
@@ -251,6 +257,43 @@ it.each([
   queue.ack(consumer.take(1))
   await cluster.run()
   expect(cluster.owned.counts()).toMatchObject({ ready: 0, unacknowledged: 1 })
+})
+
+/** A consumer holds the message 1, and the new owner has not opened its queue yet. */
+const withClaim = async (isPlaced: boolean) => {
+  const cluster = new Cluster()
+  const { queue } = await cluster.join()
+  await cluster.publish(1)
+  if (!isPlaced) queue.tenant = "t"
+  const open = cluster.elect()
+  await cluster.run(1000)
+  const consume = async (from: MessageQueue) => {
+    const consumer = new TestConsumer()
+    from.consume(consumer, plainConsume)
+    await cluster.run()
+    return consumer
+  }
+  return { cluster, consume, open, queue }
+}
+
+it.each([true, false])("holds back only the claimed one of two queues with the same name (placed: %s)", async (isPlaced) => {
+  const { cluster, consume, open } = await withClaim(isPlaced)
+  const namesake = cluster.openNamesake()
+  namesake.publish(messageOf(2, { persistent: false }), cluster, 2)
+  expect((await consume(namesake)).ids).toEqual([2])
+  cluster.server.offer("three", namesake)
+  open()
+  expect((await consume(cluster.owned)).ids).toEqual([])
+})
+
+it("lets a queue deliver once its claims are given up", async () => {
+  const { cluster, consume, open, queue } = await withClaim(true)
+  open()
+  const consumer = await consume(cluster.owned)
+  expect(consumer.ids).toEqual([])
+  queue.close("deleted")
+  await cluster.run()
+  expect(consumer.ids).toEqual([1])
 })
 
 it("keeps an auto-delete queue whose consumer has missed the answer to its subscription", async () => {

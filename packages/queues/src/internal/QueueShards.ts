@@ -40,9 +40,9 @@ export class QueueShards implements QueueStorage {
   constructor(
     private readonly ports: QueueShardsPorts,
     readonly engine: ShardEngineService,
-    private readonly tenant: string,
+    readonly tenant: string,
     private readonly declaration: QueueDeclaration,
-    private readonly queueId: string | undefined,
+    readonly queueId: string | undefined,
     /** If the queue has no shards yet, the topic is chosen when the first lane needs it. */
     private topic: string | undefined
   ) {}

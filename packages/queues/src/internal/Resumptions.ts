@@ -6,8 +6,9 @@
  * - A link without a session keeps its consumers and deliveries until its node is fenced, or for `absenceMsMax`.
  */
 import type { Queue } from "../Queue.js"
+import type { QueueStorage } from "../QueueStorage.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
-import type { DeliveryLease } from "../Turns.js"
+import type { AdoptionLease } from "../Turns.js"
 import { adoptConsumers } from "./adoptConsumers.js"
 import type { ConsumerSession } from "./ServedConsumer.js"
 import { type LinkClaim, type ResumedQueue, ServedLink } from "./ServedLink.js"
@@ -30,7 +31,11 @@ export interface ConsumerNodes {
   whenSettled(callback: (isDurable: boolean) => void): void
 }
 
-export class Resumptions implements DeliveryLease {
+/** A queue with a placement is resumed by its id, and any other by its tenant and name. */
+const isStoredIn = ({ id, tenant }: ResumedQueue, storage: QueueStorage | undefined): boolean =>
+  tenant === undefined ? id === storage?.queueId : tenant === storage?.tenant
+
+export class Resumptions implements AdoptionLease {
   private state: "unasked" | "asking" | "open" = "unasked"
   /** The origins whose resumption the queues wait for. Defined once all nodes have answered. */
   private awaited: Set<number> | undefined
@@ -43,9 +48,9 @@ export class Resumptions implements DeliveryLease {
   private readonly pendingById = new Map<string, ReadonlyArray<ResumedQueue>>()
   /** The pending ids of queues without a placement, which may be opened under a new id. */
   private readonly formerIdsByName = new Map<string, Set<string>>()
-  /** Subscriptions that wait for the adoption, or for the outcome of an absent consumer. */
   /** The queues with claims that were not open when the last node had resumed. They take no turn until they have adopted those. */
-  private readonly claimedNames = new Set<string>()
+  private readonly claimedByName = new Map<string, Set<ResumedQueue>>()
+  /** Subscriptions that wait for the adoption, or for the outcome of an absent consumer. */
   private waitingTasks: Array<() => void> = []
   private lastRank = 0
 
@@ -55,8 +60,8 @@ export class Resumptions implements DeliveryLease {
     private readonly queueOf: (id: string) => Queue | undefined
   ) {}
 
-  allows(waiter: { readonly name?: string; wake(): void }): boolean {
-    if (this.state === "open" && (this.claimedNames.size === 0 || !this.claimedNames.has(waiter.name ?? ""))) return true
+  allows(waiter: { readonly name?: string; wake(): void }, storage?: QueueStorage): boolean {
+    if (this.state === "open" && (this.claimedByName.size === 0 || !this.isClaimed(waiter.name ?? "", storage))) return true
     this.waiters.add(waiter)
     this.ask()
     return false
@@ -129,15 +134,13 @@ export class Resumptions implements DeliveryLease {
   }
 
   opened(id: string): void {
-    if (this.state !== "open" || this.pendingById.size + this.claimedNames.size === 0) return
+    if (this.state !== "open" || this.pendingById.size === 0) return
     const name = this.queueOf(id)?.name ?? ""
     const ids = [...(this.formerIdsByName.get(name) ?? new Set<string>()).add(id)]
     const pending = ids.flatMap((one) => this.pendingById.get(one) ?? [])
     this.formerIdsByName.delete(name)
     for (const one of ids) this.pendingById.delete(one)
-    const wasClaimed = this.claimedNames.delete(name)
     this.adopt(pending)
-    if (wasClaimed) this.wakeWaiters()
   }
 
   /** The user no longer needs a queue that it has resumed. */
@@ -149,6 +152,7 @@ export class Resumptions implements DeliveryLease {
     const others = pending.filter((one) => one !== resumed)
     if (others.length > 0) this.pendingById.set(id, others)
     else this.pendingById.delete(id)
+    this.endHold(resumed)
   }
 
   /** The shard group leaves the node. */
@@ -180,7 +184,10 @@ export class Resumptions implements DeliveryLease {
       if (queue === undefined) this.postpone(resumed)
       else resumedByQueue.set(queue, [...(resumedByQueue.get(queue) ?? []), resumed])
     }
-    for (const [queue, resumed] of resumedByQueue) adoptConsumers(queue, resumed)
+    for (const [queue, resumed] of resumedByQueue) {
+      for (const one of resumed) this.endHold(one)
+      adoptConsumers(queue, resumed)
+    }
   }
 
   private postpone(resumed: ResumedQueue): void {
@@ -226,12 +233,28 @@ export class Resumptions implements DeliveryLease {
 
   /** A queue that has been deleted never opens, so a later queue of its name waits only for a limited time. */
   private holdClaimed(): void {
-    for (const { claims, name } of [...this.pendingById.values()].flat()) if (claims.length > 0) this.claimedNames.add(name)
-    if (this.claimedNames.size === 0) return
+    const { claimedByName } = this
+    for (const resumed of [...this.pendingById.values()].flat()) {
+      const { claims, name } = resumed
+      if (claims.length > 0) claimedByName.set(name, (claimedByName.get(name) ?? new Set<ResumedQueue>()).add(resumed))
+    }
+    if (claimedByName.size === 0) return
     this.time.after(absenceMsMax, () => {
-      this.claimedNames.clear()
+      claimedByName.clear()
       this.wakeWaiters()
     })
+  }
+
+  private isClaimed(name: string, storage: QueueStorage | undefined): boolean {
+    return [...(this.claimedByName.get(name) ?? [])].some((resumed) => isStoredIn(resumed, storage))
+  }
+
+  /** A queue that is woken asks again in its next turn. */
+  private endHold(resumed: ResumedQueue): void {
+    const claimed = this.claimedByName.get(resumed.name)
+    if (claimed?.delete(resumed) !== true) return
+    if (claimed.size === 0) this.claimedByName.delete(resumed.name)
+    this.wakeWaiters()
   }
 
   private wakeWaiters(): void {
