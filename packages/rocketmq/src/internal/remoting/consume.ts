@@ -68,6 +68,13 @@ const pace = (bytes: number): Effect.Effect<void> =>
     return Effect.zipRight(refill, pace(bytes))
   })
 
+/** A read returns at least one whole batch, which can be far larger than the estimate. */
+const paced = <E>(expectedBytes: number, read: Effect.Effect<AnswerOf<"Read">, E>) =>
+  Effect.tap(Effect.zipRight(pace(expectedBytes), read), ({ batches }) => {
+    const readBytes = batches.reduce((sum, batch) => sum + batch.length, 0)
+    processMemory.noteRead(Math.max(0, readBytes - expectedBytes))
+  })
+
 /** Not an Effect: most pulls are answered at once, from the rest of an earlier read. For one that must read it answers how to cancel it. */
 export const pull = (request: Request, done: (result: Outgoing | Refusal) => void): (() => void) | undefined => {
   const { broker, client, session } = request
@@ -160,7 +167,7 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
       if (isHeldBack) return read(0)
       isPaced = isIntakeLimited()
       // Nothing is read ahead while memory is short, so that short answers cost little of the intake.
-      if (isPaced) return Effect.zipRight(pace(expectedBytes), read(Math.max(expectedBytes, 1)))
+      if (isPaced) return paced(expectedBytes, read(Math.max(expectedBytes, 1)))
       return expectedBytes < longAnswerBytesMin ? read(bytesMax) : Effect.zipRight(turnOfLongAnswer(broker), read(bytesMax))
     })
   )

@@ -1,0 +1,25 @@
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished } from "vitest"
+import { pull } from "../src/internal/remoting/consume.js"
+
+it.each([
+  { batchBytes: 500_000, chargedBytes: 500_000 },
+  { batchBytes: 10, chargedBytes: 100 }
+])("a paced pull of 100 bytes that reads $batchBytes takes $chargedBytes from the intake", ({ batchBytes, chargedBytes }) => {
+  processMemory.intakeBytes = 1000
+  onTestFinished(() => void (processMemory.intakeBytes = Number.POSITIVE_INFINITY))
+  const Read = ({ bytesMax }: { readonly bytesMax: number }) =>
+    Effect.succeed({ endOffset: 1, batches: bytesMax === 0 ? [] : [Buffer.alloc(batchBytes)] })
+  const run = (read: () => Effect.Effect<unknown>) => void Effect.runSync(read())
+  const request = {
+    broker: { topics: { readable: () => ({ partitions: 1 }) }, consumers: { Read }, runs: {}, run },
+    client: { group: String, connection: { saturated: false } },
+    session: { subscriptions: new WeakMap(), messageBytes: 100, inTurn: (read: unknown) => read },
+    text: String,
+    optional: () => undefined,
+    integer: () => 0
+  }
+  pull(request as never, () => {})
+  expect(processMemory.intakeBytes).toBe(1000 - chargedBytes)
+})
