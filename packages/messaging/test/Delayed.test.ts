@@ -1,6 +1,7 @@
 /** Delayed messages that were received while the clock was ahead, or that came with a source id. */
 import { expect, it } from "@effect/vitest"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
@@ -74,4 +75,34 @@ it("messages that fall due together are published a thousand in a turn, and canc
   expect(dueTimes).toHaveLength(1500)
   expect(dueTimes).toEqual([...dueTimes].sort((left, right) => left - right))
   expect(delayed.bytes).toBe(0)
+})
+
+it("all stores share one bound on due messages, and stalled ones do not stop the others", () => {
+  const [time, mebibyte] = [new ManualTime(), 1024 * 1024]
+  processMemory.workingBytes = 320 * mebibyte
+  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  const payload = Buffer.alloc(mebibyte)
+  const stores = Array.from({ length: 8 }, () => {
+    const delayed = Effect.runSync(Delayed.open(new ManualShard(), time, { countMax: 100, bytesMax: 1e9 }))
+    onTestFinished(() => delayed.stop())
+    const message = new Message("alarm", payload, 0, mebibyte, 1, false, undefined, time.nowMs(), 0, "sensor", undefined)
+    for (let count = 0; count < 15; count++) delayed.schedule(message, time.nowMs(), undefined, 0)
+    const finishes: Array<() => void> = []
+    delayed.start((_, acknowledger) => finishes.push(() => acknowledger.acknowledged(0, undefined, 1, -1, -1)), new Set())
+    time.advance(1)
+    return { delayed, finishes }
+  })
+  expect(stores.map(({ finishes }) => finishes.length)).toEqual([10, 5, 3, 1, 1, 1, 1, 1])
+
+  const [healthy, slow] = stores.splice(-2)
+  for (let count = 0; count < 15; count++) {
+    healthy.finishes[count]()
+    time.advance(1)
+  }
+  expect(healthy.delayed.count).toBe(0)
+
+  // The publishes of a stopped store may never be answered.
+  for (const { delayed } of stores) delayed.stop()
+  time.advance(1000)
+  expect(slow.finishes).toHaveLength(10)
 })

@@ -4,12 +4,14 @@ import { topicOf } from "@effectmq/metadata/core/Image"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
 import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { HeldRecords } from "../src/delayed/HeldRecords.js"
@@ -147,5 +149,40 @@ it.scopedLive("the limit of held bytes counts the memory of small records only i
     expect(yield* hold("k")).toBe(false)
     countsOverhead = false
     expect(yield* hold("k")).toBe(true)
+  }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
+)
+
+it.scopedLive("the commits of all tenants share one bound, and each tenant may have one under way", () =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t" })
+    const place = placeOf(topicOf(metadata.image(), "default", "t") as Topic, 0)
+    const record = packRecord({ timestampMs: 1, key: undefined, value: Buffer.alloc(100_000), headers: [] })
+    processMemory.workingBytes = 32 * 400_000
+    yield* Effect.addFinalizer(() => Effect.sync(() => (processMemory.workingBytes = Number.POSITIVE_INFINITY)))
+    const stored = yield* Effect.makeLatch()
+    const [ids, startedCounts] = [[..."abcdef"], [0, 0, 0, 0]]
+    const commits: Array<Fiber.Fiber<boolean, unknown>> = []
+    for (const partition of startedCounts.keys()) {
+      const shard = yield* (yield* ShardEngine).open(
+        { tenant: "default", topic: "held", partition },
+        { durability: "fsync", cleanup: "compact" }
+      )
+      const appendOne = () => Effect.tap(Effect.succeed(startedCounts[partition]++), stored.await)
+      const writers = { appendOne } as unknown as PartitionWriters
+      const held = yield* HeldRecords.open("default", shard, {
+        metadata,
+        writers,
+        run: () => {},
+        rules: { heldBytesMax: () => 1e9 }
+      })
+      for (const id of ids) yield* held.hold({ ...place, id, record, dueMs: Date.now() + 3_600_000, user: "", producer: "p" })
+      for (const id of ids) commits.push(Effect.runFork(held.resolve({ ...place, id, isCommitted: true, user: "" })))
+    }
+    yield* Effect.promise(() => expect.poll(() => startedCounts.at(-1)).toBeGreaterThan(0))
+    const whileStalled = [...startedCounts]
+    yield* stored.open
+    expect(yield* Fiber.joinAll(commits)).not.toContain(false)
+    expect(whileStalled).toEqual([4, 2, 1, 1])
   }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
 )

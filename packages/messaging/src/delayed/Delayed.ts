@@ -9,7 +9,6 @@
  * - No message leaves the heap while one of the `jobs` is unfinished, so none overtakes a message that a job has yet to reach.
  * - No id is given twice, whatever the clock does: it names the place in the shard at which this process began.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { StateTable } from "@effectmq/eventsource/StateTable"
@@ -25,6 +24,7 @@ import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageEr
 import { DueQueue } from "../core/DueQueue.js"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { LargeSet } from "../core/LargeSet.js"
+import { BytesUnderWay } from "./internal/BytesUnderWay.js"
 import { delayedCodec } from "./internal/delayedCodec.js"
 import { JobQueue } from "./internal/JobQueue.js"
 import { type Pause, PausedMessages } from "./internal/PausedMessages.js"
@@ -77,6 +77,9 @@ const retryMs = 1000
 
 /** How often a pause checks whether the receivers have caught up. */
 const pauseCheckMs = 10
+
+/** How often a store that may publish nothing more checks whether other stores have made room. */
+const roomCheckMs = 100
 
 /** Of messages that are tried again by choice: how many at most, and their share of the limits. */
 const retriedMax = 10_000
@@ -131,8 +134,9 @@ export class Delayed {
   private readonly paused = new PausedMessages()
   /** The next check of the pause counts from here. If it counted from each `arm`, a steady stream of new messages would put it off forever. */
   private firedAtMs = 0
-  /** The due messages whose publish is under way. Storing one copies it, so only a share of the memory is published at a time. */
-  private firingBytes = 0
+  /** The due messages whose publish is under way. */
+  private readonly firing = new BytesUnderWay()
+  private awaitsRoom = false
 
   private constructor(
     private readonly shard: Shard,
@@ -200,6 +204,7 @@ export class Delayed {
     this.stopTimer = undefined
     this.publish = undefined
     this.publishToExchange = undefined
+    this.firing.clear()
   }
 
   get count(): number {
@@ -311,6 +316,7 @@ export class Delayed {
   private arm(): void {
     this.stopTimer?.()
     this.stopTimer = undefined
+    this.awaitsRoom = this.firing.isFull
     const dueMs = this.nextDueMs()
     const mayChange = this.postponed.size > 0 || (dueMs !== undefined && (postponedMs() > 0 || this.hasFutureStamps()))
     const recheckMs = !mayChange ? undefined : this.time.nowMs() + recheckPostponedMs
@@ -319,20 +325,15 @@ export class Delayed {
     this.stopTimer = this.time.after(nextMs - this.time.nowMs(), () => this.fire())
   }
 
-  private get isFiringMuch(): boolean {
-    return this.firingBytes > processMemory.workingBytes / 32
-  }
-
   /** A publish has ended. For `Firing`. */
   fired(bytes: number): void {
-    const wasMuch = this.isFiringMuch
-    this.firingBytes -= bytes
-    if (wasMuch && !this.isFiringMuch) this.arm()
+    this.firing.remove(bytes)
+    if (this.awaitsRoom && !this.firing.isFull) this.arm()
   }
 
   private nextDueMs(): number | undefined {
-    if (this.isFiringMuch && this.jobs.isEmpty) return undefined
     const nowMs = this.time.nowMs()
+    if (this.awaitsRoom && this.jobs.isEmpty) return Math.min(this.firedAtMs, nowMs) + roomCheckMs
     const checkMs = this.pausedBy === undefined ? nowMs : Math.min(this.firedAtMs, nowMs) + pauseCheckMs
     if (!this.jobs.isEmpty) return checkMs
     const queuedMs = this.queue.nextMs()
@@ -364,7 +365,7 @@ export class Delayed {
     // A job can publish, and does not ask the pause.
     if (this.pausedBy === undefined) this.jobs.run(firedPerTurnMax)
     const pop = () => this.postponed.pop(nowMs - postponedMs()) ?? this.queue.pop(nowMs)
-    for (let count = 0; count < firedPerTurnMax && this.jobs.isEmpty && !this.isFiringMuch; count++) {
+    for (let count = 0; count < firedPerTurnMax && this.jobs.isEmpty && !this.firing.isFull; count++) {
       const { paused, pausedBy } = this
       const resumedId = pausedBy === undefined ? paused.shift() : undefined
       const id = resumedId ?? pop()
@@ -399,7 +400,7 @@ export class Delayed {
       message.sourceId ??= sourceIdOf("delayed", this.groupId, id, ...times, message.topic, crc32c(message.payload))
     }
     const bytes = message.qos > 0 ? message.sizeBytes + firingOverheadBytes : 0
-    this.firingBytes += bytes
+    this.firing.add(bytes)
     publish(message, new Firing(this, entry, message, bytes))
     // Nobody answers for QoS 0: it is taken over as it is published.
     if (message.qos === 0) this.cancel(id)

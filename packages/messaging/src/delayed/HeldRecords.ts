@@ -37,6 +37,7 @@ import { type LogRecord, unpackRecord } from "@effectmq/topics/LogRecord"
 import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
 import * as Effect from "effect/Effect"
 import { Delayed, type DelayedEntry, delayedPrefix } from "./Delayed.js"
+import { BytesUnderWay } from "./internal/BytesUnderWay.js"
 import { Message } from "../Message.js"
 import type { Acknowledger } from "../Publish.js"
 import { systemTime } from "@effectmq/runtime/clock/Time"
@@ -105,12 +106,8 @@ export class HeldRecords {
   private readonly leaving = new Set<string>()
   private readonly inTurn = inTurns(appendingMax)
   /** A commit is a short request that makes the node copy a whole record, so a burst of commits takes turns. */
-  private readonly commits = new FairQueue({
-    runningMax: () =>
-      Math.max(1, processMemory.workingBytes / 32 / 2 ** this.commitCountsByBits.findLastIndex((count) => count > 0))
-  })
-  /** The commits that wait or run, by the number of bits in their size. */
-  private readonly commitCountsByBits = new Array<number>(33).fill(0)
+  private readonly commits = new FairQueue({ runningMax: () => (this.committing.isFull ? 0 : Number.POSITIVE_INFINITY) })
+  private readonly committing = new BytesUnderWay()
   /** The latest commits as `id user`, in two generations, to tell a repeated commit from one that stores nothing. */
   private committed = new Set<string>()
   private committedBefore = new Set<string>()
@@ -199,14 +196,20 @@ export class HeldRecords {
   }
 
   private commit(message: Message): Effect.Effect<void, ConsumerRefused> {
-    return Effect.suspend(() => {
-      const bits = 32 - Math.clz32(Math.max(message.sizeBytes, commitBytesMin))
-      this.commitCountsByBits[bits]++
-      return Effect.ensuring(
-        this.commits.run(this.append(message)),
-        Effect.sync(() => this.commitCountsByBits[bits]--)
-      )
+    const bytes = Math.max(message.sizeBytes, commitBytesMin)
+    // The bytes count as soon as the turn is given, because the queue then asks whether the next commit may start too.
+    const turn = Effect.async<() => void>((resume) => {
+      const leave: () => void = this.commits.enter({ tenant: this.tenant }, () => {
+        this.committing.add(bytes)
+        resume(Effect.succeed(() => leave()))
+      })
     })
+    const end = (leave: () => void) =>
+      Effect.sync(() => {
+        this.committing.remove(bytes)
+        leave()
+      })
+    return Effect.acquireUseRelease(turn, () => this.append(message), end)
   }
 
   private noteCommit(key: string): void {
