@@ -1,4 +1,5 @@
-import { expect, it } from "vitest"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { expect, it, onTestFinished } from "vitest"
 import { InboundWindow, windowMessagesMax } from "../src/internal/connectors/InboundWindow.js"
 
 /** A broker with an endless backlog. */
@@ -48,4 +49,11 @@ it("acknowledges nothing from a message on that was not stored", async () => {
   stores[5].resolve()
   await turn()
   expect([acknowledged, failures[0]]).toEqual([[0, 1, 2, 3], "full"])
+})
+
+it("stores large messages one at a time on a small node", async () => {
+  processMemory.workingBytes = 80 << 20
+  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  const { sync } = receiving(5 << 20)
+  expect([await sync(), await sync()]).toEqual([1, 1])
 })

@@ -1,5 +1,6 @@
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished } from "vitest"
 import { hasRoomFor, holdReceived, PendingProposals } from "../src/internal/connectors/iceberg/PendingProposals.js"
 
 const file = {
@@ -23,4 +24,11 @@ it("limits the files that a committer holds for other groups", () => {
   const fits = (count: number) =>
     Effect.runSync(Effect.isSuccess(Effect.scoped(Effect.replicateEffect(holdReceived([file]), count))))
   expect([17, 16, 16].map(fits)).toEqual([false, true, true])
+})
+
+it("holds fewer files on a small node", () => {
+  processMemory.workingBytes = 60 * 2 ** 20
+  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  const fits = (files: Array<typeof file>) => Effect.runSync(Effect.isSuccess(Effect.scoped(holdReceived(files))))
+  expect([hasRoomFor([file]), fits([file]), fits([file, file])]).toEqual([false, true, false])
 })

@@ -9,6 +9,7 @@ import { topicOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -206,5 +207,18 @@ simulated(
     yield* Effect.zipRight(produce(Array.from({ length: 260 }, (_, at) => at * hourMs)), start)
     yield* advanceUntil(() => tally.sent === 260)
     expect(catalog.table?.snapshots.map(({ summary }) => summary?.["added-data-files"])).toEqual(["256", "4"])
+  })
+)
+
+simulated(
+  "a budget that is smaller than a record shortens the batches, and loses no record",
+  Effect.gen(function* () {
+    const { entries, produce, start, tally } = yield* connector
+    yield* produce([1, 2])
+    processMemory.workingBytes = 16
+    yield* Effect.addFinalizer(() => Effect.sync(() => (processMemory.workingBytes = Number.POSITIVE_INFINITY)))
+    yield* start
+    yield* advanceUntil(() => tally.sent === 6)
+    expect((yield* entries).map(({ record_count }) => record_count)).toEqual([1, 1, 1, 1, 1, 1])
   })
 )

@@ -4,8 +4,10 @@
  * The window begins with one message and grows by one with each that is stored. After a failure, the other broker sends the unacknowledged
  * messages again on a new connection. So a message that keeps failing comes first and alone, and those behind it are not stored repeatedly.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+
 export const windowMessagesMax = 1000
-const windowBytesMax = 16 * 1024 * 1024
+const windowBytesMax = (): number => processMemory.capped(16 * 1024 * 1024, 1 / 32)
 
 export class InboundWindow {
   private messagesMax = 1
@@ -37,7 +39,7 @@ export class InboundWindow {
 
   private resumeIfRoom(): void {
     const { resume } = this
-    if (resume === undefined || this.messages >= this.messagesMax || this.bytes >= windowBytesMax) return
+    if (resume === undefined || this.messages >= this.messagesMax || this.bytes >= windowBytesMax()) return
     this.resume = undefined
     resume()
   }

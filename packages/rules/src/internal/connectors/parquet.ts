@@ -13,6 +13,7 @@ import * as FileEncoder from "@effectmq/export/FileEncoder"
 import { decodedSizeOf } from "@effectmq/topics/TopicReader"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { FolderFiles } from "@effectmq/storage/disk/FolderFiles"
@@ -40,7 +41,7 @@ interface Target {
   last(directory: string, after: string): Effect.Effect<string, Outage>
 }
 
-const batchBytesMax = 32 * 1024 * 1024
+const batchBytesMax = (): number => processMemory.capped(32 * 1024 * 1024, 1 / 16)
 const rowGroupBytes = 8 * 1024 * 1024
 const hourMs = 3_600_000
 const yearTenThousandMs = Date.UTC(10_000, 0)
@@ -201,7 +202,9 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
     const connector: Connector = {
       sink: {
         recordsMax: Number.POSITIVE_INFINITY,
-        bytesMax: batchBytesMax,
+        get bytesMax() {
+          return batchBytesMax()
+        },
         gatherMs: flushSeconds * 1000,
         turns,
         send,

@@ -12,7 +12,7 @@ import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
 import { definiteError } from "../../shards/WriteOutcome.js"
 import { Backlog } from "./Backlog.js"
-import { isLevelDue, type MergeJob, planShard, type Selection, stepsOf } from "./MergePlan.js"
+import { isLevelDue, type MergeJob, mergeBytesOf, planShard, type Selection, stepsOf } from "./MergePlan.js"
 import { mergeStep } from "./mergeStep.js"
 import type { ObjectLog } from "./ObjectLog.js"
 import { levelMax, levelOf, sharedTimesOf } from "./ObjectNames.js"
@@ -194,7 +194,7 @@ export class Merger {
   }
 
   private stepsFor(jobs: ReadonlyArray<Job>, level: number): Array<Step> {
-    return stepsOf(jobs, this.log.options().mergeBytes).map((some) => ({ jobs: some, level: Math.min(level, levelMax) }))
+    return stepsOf(jobs, mergeBytesOf(this.log.options())).map((some) => ({ jobs: some, level: Math.min(level, levelMax) }))
   }
 
   // --- the log
@@ -234,18 +234,19 @@ export class Merger {
 
   private isWindowFull(): boolean {
     const { log, mergeable } = this
-    const { mergeBytes, mergeRunsMax, unmergedBytesMax } = log.options()
+    const { mergeRunsMax, unmergedBytesMax } = log.options()
     if (mergeable.load(unmergedBytesMax) >= urgentLoad) return true
     // Merging costs the store as much as appending, so it lets a burst of appends pass first.
     if (log.isBusy) return false
     // Without shared objects, a merge costs two requests for each shard, so it waits for more bytes.
-    return mergeable.bytes >= mergeBytes || (mergeable.objectCount >= mergeRunsMax && log.mayShare())
+    return mergeable.bytes >= mergeBytesOf(log.options()) || (mergeable.objectCount >= mergeRunsMax && log.mayShare())
   }
 
   /** Merges the oldest log objects, if that is due. */
   private async mergeWindow(): Promise<boolean> {
     const { log } = this
-    const { mergeAfterMs, mergeBytes } = log.options()
+    const { mergeAfterMs } = log.options()
+    const mergeBytes = mergeBytesOf(log.options())
     const objects = [...this.survey()].sort(([one], [other]) => (one < other ? -1 : 1))
     // An object of an earlier log is due at once.
     const isOld = (object: string) => (log.ledger.useOf(object)?.createdAtMs ?? 0) <= log.nowMs() - mergeAfterMs

@@ -1,17 +1,18 @@
 /**
  * The proposals of a connector that wait for their commit. Their unstored files count against one limit for the process.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { DataPart, PartsProposal } from "@effectmq/schemas/rpc/IcebergRpcs"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { Outage } from "../../Connector.js"
 
-const processBytesMax = 64 * 1024 * 1024
+const processBytesMax = (): number => processMemory.capped(64 * 1024 * 1024, 1 / 8)
 /** A proposal has to fit into a frame between nodes. */
 const proposalBytesMax = 8 * 1024 * 1024
 
 /** The committers of a process hold at most this much for other shard groups. */
-const receivedBytesMax = 128 * 1024 * 1024
+const receivedBytesMax = (): number => processMemory.capped(128 * 1024 * 1024, 1 / 4)
 
 let processBytes = 0
 let receivedBytes = 0
@@ -21,13 +22,13 @@ const unstoredBytesOf = (files: ReadonlyArray<DataPart> = []): number =>
 
 /** Whether a new proposal may keep these files in memory. */
 export const hasRoomFor = (files: ReadonlyArray<DataPart>): boolean =>
-  unstoredBytesOf(files) <= Math.min(proposalBytesMax, processBytesMax - processBytes)
+  unstoredBytesOf(files) <= Math.min(proposalBytesMax, processBytesMax() - processBytes)
 
 /** Counts the files of another group until the scope ends. After a refusal, their sender stores them itself. */
 export const holdReceived = (files: ReadonlyArray<DataPart>): Effect.Effect<void, Outage, Scope> => {
   const bytes = unstoredBytesOf(files)
   const take = Effect.suspend(() => {
-    if (receivedBytes + bytes > receivedBytesMax) return Effect.fail(new Outage("the committer has no room to join more files"))
+    if (receivedBytes + bytes > receivedBytesMax()) return Effect.fail(new Outage("the committer has no room to join more files"))
     receivedBytes += bytes
     return Effect.void
   })

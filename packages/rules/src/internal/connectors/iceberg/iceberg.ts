@@ -12,6 +12,7 @@ import * as FileEncoder from "@effectmq/export/FileEncoder"
 import { fitsTimestamp, type IcebergField } from "@effectmq/export/IcebergField"
 import { levelOf } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { IcebergOptions, OptionsOf } from "@effectmq/schemas/metadata/Connector"
@@ -42,7 +43,7 @@ import { type Catalog, openCatalog } from "./RestCatalog.js"
 import { addMixedSpec, storeParts } from "./storeParts.js"
 import { openWarehouse } from "./Warehouse.js"
 
-const batchBytesMax = 32 * 1024 * 1024
+const batchBytesMax = (): number => processMemory.capped(32 * 1024 * 1024, 1 / 16)
 const rowGroupBytes = 8 * 1024 * 1024
 /** Applies while periods cannot be mixed, so that each hour or day of a batch needs a file. */
 const filesPerBatchMax = 256
@@ -279,7 +280,9 @@ export const iceberg = (
     const connector: Connector = {
       sink: {
         recordsMax: Number.POSITIVE_INFINITY,
-        bytesMax: batchBytesMax,
+        get bytesMax() {
+          return batchBytesMax()
+        },
         // All partitions end their batches at the same time, so that they share a snapshot.
         get gatherMs() {
           return flushSeconds * 1000 - (Math.floor(agreedNowMs()) % (flushSeconds * 1000))

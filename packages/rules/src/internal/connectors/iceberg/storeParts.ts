@@ -3,6 +3,7 @@
  */
 import { randomUUID } from "node:crypto"
 import { joinIceberg } from "@effectmq/export/FileEncoder"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { DataPart } from "@effectmq/schemas/rpc/IcebergRpcs"
 import * as Effect from "effect/Effect"
 import { scatteredPeriods } from "../../../core/iceberg/scatteredPeriods.js"
@@ -13,7 +14,7 @@ import type { Warehouse } from "./Warehouse.js"
 
 type Unstored = DataPart & { readonly unstored: NonNullable<DataPart["unstored"]> }
 
-const joinedBytesMax = 64 * 1024 * 1024
+const joinedBytesMax = (): number => processMemory.capped(64 * 1024 * 1024, 1 / 8)
 const joinedPartsMax = 1024
 
 const isUnstored = (part: DataPart): part is Unstored => part.unstored !== undefined
@@ -61,7 +62,7 @@ export const storeParts = (
       : given
     const kind = `${part.unstored.layout} ${part.isMixed === true ? "mixed" : part.period}`
     let file = lastByKind.get(kind)
-    if (file === undefined || file.sizeBytes + part.sizeBytes > joinedBytesMax || file.parts.length >= joinedPartsMax) {
+    if (file === undefined || file.sizeBytes + part.sizeBytes > joinedBytesMax() || file.parts.length >= joinedPartsMax) {
       file = { parts: [], sizeBytes: 0 }
       files.push(file)
       lastByKind.set(kind, file)
