@@ -31,6 +31,7 @@ export const willOf = (acknowledger: Acknowledger | undefined): PublishedWill | 
 /**
  * Is notified once per publish, when the broker has taken the message over and the publisher may be acknowledged.
  * The acknowledger of a will also implements `PublishedWill`. Read those members through `willOf`.
+ * They are optional members here only for compatibility: programs written against 0.9.0 set and read them on an `Acknowledger`.
  */
 export interface Acknowledger extends Partial<PublishedWill> {
   /**
