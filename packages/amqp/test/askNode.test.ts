@@ -1,5 +1,5 @@
 /**
- * How long the new owner of a shard group goes on asking a node for its consumers.
+ * How long the new owner of a shard group keeps asking a node for its consumers.
  */
 import { NodeUnreachable } from "@effectmq/network/NodeTransport"
 import { systemTime } from "@effectmq/runtime/clock/Time"

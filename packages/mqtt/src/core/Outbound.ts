@@ -376,14 +376,14 @@ export class Outbound implements SlicedWork {
 
   // --- connections come and go
 
-  /** A client is connected: sends again what it has not acknowledged [MQTT-4.4.0-1], then goes on. */
+  /** Resends the messages that a newly connected client has not acknowledged [MQTT-4.4.0-1], and then resumes delivery. */
   attach(output: SessionOutput, window: number): void {
     this.output = output
     this.inflight?.connected(true)
     this.window = window
     this.counted = 0
     for (const delivery of this.inOrder()) {
-      // Only a delivery that came with a planned move is still `sent`, and its connection goes on.
+      // Only a delivery that came with a planned move is still `sent`, and its client has stayed connected.
       delivery.counted = delivery.state === "sent"
       if (delivery.counted) {
         this.counted++
@@ -432,7 +432,7 @@ export class Outbound implements SlicedWork {
     for (const delivery of released.concat(this.takeFromQueue(({ group }) => group !== undefined))) release(delivery)
   }
 
-  /** The session has ended: nothing is kept. What a group gave at QoS 2 and was sent goes to nobody else [MQTT-4.8.2-5]. */
+  /** Discards the state of an ended session. A shared QoS 2 message that was already sent is not given to another member [MQTT-4.8.2-5]. */
   end(): void {
     if (this.output !== undefined) this.detach()
     for (const delivery of this.inOrder()) {

@@ -124,7 +124,7 @@ export class SharedReader {
     }
   }
 
-  /** Continues the leases of the previous owner. The time of the move does not count, because nobody could settle a record then. */
+  /** Continues the leases of the previous owner. The time of the move does not count, because consumers could not settle records during it. */
   continueLeases({ leases, partition }: CarriedLeases): void {
     const cursor = this.cursors.find(this.placeOf(partition))
     if (cursor === undefined || cursor.state.end < 0) return

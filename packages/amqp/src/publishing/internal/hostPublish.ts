@@ -136,7 +136,8 @@ export const awaitSubscribers = (
 }
 
 /**
- * Gives a message to its exchange, or to who waits for it as a reply; answers how many took it. None: nobody tells the publisher.
+ * Gives a message to its exchange, or to the client that awaits it as a reply. Returns the number of receivers.
+ * If that is zero, the publisher is not notified.
  *
  * A message whose route depends on an unknown right is refused as a whole, so that it can be sent again.
  * @throws AmqpError for such a message if there is no `publisher` to tell
