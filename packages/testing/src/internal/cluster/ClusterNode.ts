@@ -101,6 +101,11 @@ export class ClusterNode {
     this.disk.full = this.raftFaults.full = isFull
   }
 
+  /** Replaces the seeded latency of its disk and its Raft store. */
+  set latencyMsMax(latencyMsMax: number) {
+    this.raftFaults.latencyMsMax = latencyMsMax
+  }
+
   set isDiskHanging(isHanging: boolean) {
     this.raftFaults.isHanging = isHanging
   }
