@@ -1,11 +1,12 @@
 /** The suite over the durable store on a simulated disk, with the real engine compiled to wasm. */
+import { setImmediate as nextTurn } from "node:timers/promises"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { SimulatedSqlite } from "@effectmq/testing/SimulatedSqlite"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { RaftStore } from "../src/RaftStore.js"
 import * as SqliteRaftStore from "../src/SqliteRaftStore.js"
 import { raftStoreSuite, type StorePlace } from "./RaftStoreSuite.js"
@@ -77,4 +78,27 @@ it("carries SQLite's log on when it is long: it does not grow with all that is e
       expect(disk.content("/data/raft.sqlite-wal").length).toBeLessThan(200_000)
     })
   )
+})
+
+it("waits in the witness's write while the file system is frozen, and begins no commit, which would block the main thread", async () => {
+  const { disk, use } = placeOn(5)
+  await use((store) =>
+    Effect.gen(function* () {
+      const write = disk.write.bind(disk)
+      const frozen = new Promise<{ readonly path: string; readonly thaw: () => void }>((resolve) => {
+        vi.spyOn(disk, "write").mockImplementationOnce((file, ...rest) =>
+          new Promise<void>((thaw) => resolve({ path: file.path, thaw })).then(() => write(file, ...rest))
+        )
+      })
+      const { calls } = disk
+      const persisting = yield* Effect.fork(store.persist({ entries: commands(1, 1, 1) }))
+      const { path, thaw } = yield* Effect.promise(() => frozen)
+      yield* Effect.promise(() => nextTurn())
+      const callsWhileFrozen = disk.calls - calls
+      thaw()
+      yield* persisting
+      expect([path, callsWhileFrozen]).toEqual([expect.stringContaining("witness"), 0])
+    })
+  )
+  await use((store) => Effect.sync(() => expect(store.stored.entries).toHaveLength(1)))
 })
