@@ -5,6 +5,7 @@ import { channel } from "node:diagnostics_channel"
 import { availableParallelism } from "node:os"
 import process from "node:process"
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 
@@ -13,6 +14,8 @@ const roomBytes = 240 * 1024 * 1024
 /** A process that uses less of a core than this can afford more collections, and gives its garbage less room. */
 const busyShareMin = 0.2
 const quietGrowingPercent = 50
+/** A process that allocates so many bytes of buffers within a second is busy at once. It would otherwise spend a short burst on collections. */
+const burstBytes = 8 * 1024 * 1024
 
 const isGiven = (name: string): boolean => process.execArgv.some((given) => given.replaceAll("_", "-").startsWith(name))
 
@@ -56,15 +59,23 @@ const processorMs = (): number => {
  * to ten full collections a second. With more room, buffers die young.
  */
 const leaveRoomForBuffers = Effect.gen(function* () {
-  let [usedMs, busyShare] = [processorMs(), 1]
-  for (let percent = 0; ; yield* Effect.sleep("1 second")) {
+  let [usedMs, busyShare, percent] = [processorMs(), 1, 0]
+  const adjust = (): void => {
+    const wanted = busyShare < busyShareMin ? quietGrowingPercent : heapGrowingPercent(getHeapStatistics().used_heap_size)
+    if (wanted !== percent) setFlag("--heap-growing-percent", wanted, 0)
+    percent = wanted
+  }
+  processMemory.onBurst = () => {
+    busyShare = Math.max(busyShare, 2 * busyShareMin)
+    adjust()
+  }
+  for (; ; yield* Effect.sleep("1 second")) {
     const beforeMs = usedMs
     usedMs = processorMs()
     // The average covers about five seconds, so one second of full load makes a quiet process busy.
     busyShare += ((usedMs - beforeMs) / 1000 - busyShare) / 5
-    const wanted = busyShare < busyShareMin ? quietGrowingPercent : heapGrowingPercent(getHeapStatistics().used_heap_size)
-    if (wanted !== percent) setFlag("--heap-growing-percent", wanted, 0)
-    percent = wanted
+    processMemory.bytesUntilBurst = burstBytes
+    adjust()
   }
 })
 

@@ -23,3 +23,37 @@ it("the heap limit of the process holds for the main thread, and a worker thread
   expect(main).toBeGreaterThanOrEqual(6000)
   expect(worker).toBeLessThan(500)
 })
+
+/** Prints the latest flag of a process that uses no processor time: after a trickle of buffers, after a burst, and ten seconds later. */
+const burstScript = `
+  import { syncBuiltinESMExports } from "node:module"
+  import v8 from "node:v8"
+  import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+  import { tuneV8 } from "@effectmq/server/V8Tuning"
+  import * as Effect from "effect/Effect"
+  import * as TestClock from "effect/TestClock"
+  import * as TestContext from "effect/TestContext"
+  let latest
+  v8.setFlagsFromString = (flag) => (latest = flag)
+  v8.getHeapStatistics = () => ({ used_heap_size: 30_000_000 })
+  process.cpuUsage = () => ({ system: 0, user: 0 })
+  syncBuiltinESMExports()
+  const run = Effect.gen(function* () {
+    yield* tuneV8
+    for (let second = 0; second < 20; second++) {
+      processMemory.allocated(1_000_000)
+      yield* TestClock.adjust("1 second")
+    }
+    const afterTrickle = latest
+    processMemory.allocated(10_000_000)
+    const afterBurst = latest
+    yield* TestClock.adjust("10 seconds")
+    console.log(JSON.stringify([afterTrickle, afterBurst, latest]))
+  })
+  await Effect.runPromise(Effect.provide(Effect.scoped(run), TestContext.TestContext))
+`
+
+it("a burst of buffers gives a quiet process the room of a busy one at once, and a trickle does not", async () => {
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", burstScript])
+  expect(JSON.parse(stdout)).toEqual([50, 300, 50].map((percent) => `--heap-growing-percent=${percent}`))
+})

@@ -45,8 +45,14 @@ export class Inflight extends PacketTable<Delivery> {
     if (this.bytes >= allowedBytes(options.inflightBytesMax, this.all, options)) return true
     if (this.bytes < unloadedBytesMin) return false
     // A persistent session keeps its small messages when its client has gone, so disconnecting the client would not free them.
-    const share = (this.all.bytes + (this.all.offlineBytes ?? 0)) / processMemory.workingBytes
-    return this.bytes < crowdedBytes ? processMemory.isShort && share >= 1 / 4 : processMemory.isShort || share >= 1 / 4
+    return this.bytes < crowdedBytes
+      ? processMemory.isShort && this.isMemoryCrowded
+      : processMemory.isShort || this.isMemoryCrowded
+  }
+
+  /** Whether the messages in flight to all clients take a quarter of the working memory. */
+  private get isMemoryCrowded(): boolean {
+    return 4 * (this.all.bytes + (this.all.offlineBytes ?? 0)) >= processMemory.workingBytes
   }
 
   /** The bytes that `unload` can free. */

@@ -40,6 +40,9 @@ class ProcessMemory {
   /** A timer alone would be too slow to notice a burst, so `check` is also called after this many bytes. */
   uncheckedBytesLeft = Number.POSITIVE_INFINITY
   check: () => void = () => {}
+  /** `onBurst` is called once when this many bytes have been allocated. */
+  bytesUntilBurst = Number.POSITIVE_INFINITY
+  onBurst: () => void = () => {}
 
   /** Whether bytes that are also on a disk should be read from there. */
   get isShort(): boolean {
@@ -94,6 +97,11 @@ class ProcessMemory {
   /** Reports new buffers. This may collect garbage and change the stage, but it calls no part of the broker. */
   allocated(bytes: number): void {
     this.uncheckedBytesLeft -= bytes
+    this.bytesUntilBurst -= bytes
+    if (this.bytesUntilBurst <= 0) {
+      this.bytesUntilBurst = Number.POSITIVE_INFINITY
+      this.onBurst()
+    }
     if (this.uncheckedBytesLeft <= 0) this.check()
   }
 }
