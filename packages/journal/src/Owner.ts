@@ -64,6 +64,8 @@ const tickMs = 250
 const stalledTicksMax = 60
 /** After so many, writers are slowed down until the copy has caught up. */
 const lateCopiesMax = 3
+/** Operations with `canWait` get an entry of their own when the journal has been idle for so long. */
+const sharingWaitMs = 10
 
 export class Owner implements ReplicaWriter, JournalWriter {
   readonly epoch: number
@@ -86,7 +88,10 @@ export class Owner implements ReplicaWriter, JournalWriter {
   private operations: Array<Operation> = []
   private callbacks: Array<Done> = []
   private gatheredBytes = 0
+  /** Some gathered operation lacks `canWait`. */
+  private isEntryWanted = false
   private isScheduled = false
+  private sharingTimer: ReturnType<typeof setTimeout> | undefined
   private readonly pending: Array<Pending> = []
   private readonly afterRound = new Set<() => void>()
   private stalledTicks = 0
@@ -224,10 +229,11 @@ export class Owner implements ReplicaWriter, JournalWriter {
     return false
   }
 
-  submit(operation: Operation | undefined, done: Done): void {
+  submit(operation: Operation | undefined, done: Done, canWait = false): void {
     const { failure } = this
     if (failure !== undefined) return queueMicrotask(() => done(failure))
     this.callbacks.push(done)
+    this.isEntryWanted ||= !canWait
     if (operation !== undefined) {
       this.operations.push(operation)
       this.gatheredBytes += operation.key.length + operation.payload.length
@@ -338,10 +344,14 @@ export class Owner implements ReplicaWriter, JournalWriter {
   }
 
   private get isDue(): boolean {
-    return this.callbacks.length > 0 && (this.pending.length === 0 || this.gatheredBytes >= smallEntryBytes)
+    return (
+      this.callbacks.length > 0 && ((this.isEntryWanted && this.pending.length === 0) || this.gatheredBytes >= smallEntryBytes)
+    )
   }
 
   private scheduleFlush(): void {
+    if (!this.isEntryWanted && this.callbacks.length > 0 && this.pending.length === 0)
+      this.sharingTimer ??= setTimeout(this.flush, sharingWaitMs)
     if (this.isScheduled || !this.isDue) return
     this.isScheduled = true
     setImmediate(this.flushIfDue)
@@ -353,6 +363,8 @@ export class Owner implements ReplicaWriter, JournalWriter {
     this.callbacks = []
     this.operations = []
     this.gatheredBytes = 0
+    this.isEntryWanted = false
+    this.sharingTimer = void clearTimeout(this.sharingTimer)
     const index = replica.tail.last + 1
     this.pending.push({ index, callbacks })
     this.race.sent(index)
@@ -390,6 +402,7 @@ export class Owner implements ReplicaWriter, JournalWriter {
     if (this.failure !== undefined) return
     this.failure = error
     this.timer.stop()
+    clearTimeout(this.sharingTimer)
     this.readBarriers.failAll()
     this.replica.leave(this)
     for (const follower of this.followers.values()) follower.close()

@@ -3,7 +3,7 @@ import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { expect, it, vi } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { smallEntryBytes } from "../src/core/limits.js"
 import { fromFailure, toFailure } from "../src/internal/calls.js"
 import { Owner, type OwnerOptions } from "../src/Owner.js"
@@ -138,3 +138,31 @@ it("tells a follower when the two of them are no majority, but not when a majori
     expect(await nextCommit()).toBe(-1)
   }, connect)
 })
+
+it("an operation that can wait shares the next entry, and gets its own if none follows", () =>
+  withoutQuorum(async (owner, replica) => {
+    owner.configure([[1]], [])
+    const { last } = replica.tail
+    const operation = { kind: "append", key: "memory/default/absent/0", payload: Buffer.alloc(10) } as const
+    const submit = (canWait: boolean) => new Promise((resolve) => owner.submit(operation, resolve, canWait))
+    vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
+    onTestFinished(() => void vi.useRealTimers())
+    const waiting = submit(true)
+    await new Promise(setImmediate)
+    expect(replica.tail.last).toBe(last)
+    expect(await Promise.all([waiting, submit(false)])).toEqual([undefined, undefined])
+    expect([replica.tail.last, vi.getTimerCount()]).toEqual([last + 1, 0])
+
+    // A second waiting operation does not postpone the entry.
+    const alone = [submit(true)]
+    vi.advanceTimersByTime(9)
+    alone.push(submit(true))
+    vi.advanceTimersByTime(1)
+    expect(replica.tail.last).toBe(last + 2)
+
+    // This operation arrives while an entry is under way.
+    const late = submit(true)
+    await Promise.all(alone)
+    vi.advanceTimersByTime(10)
+    expect([await late, replica.tail.last]).toEqual([undefined, last + 3])
+  }))

@@ -10,8 +10,9 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { appendStored } from "@effectmq/storage/shards/appendStored"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
-import type { Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -250,14 +251,15 @@ export class SettledJournal {
     })
   }
 
-  /** What is refused is written with the next change, or in a while. */
+  /** What is refused is written with the next change, or in a while. A caller that waits appends a barrier, which cannot wait. */
   private append(refused: () => void, drops: ReadonlyArray<() => void> = []): void {
     if (this.builder.count === 0) return
-    this.shard.append(this.builder.finish(), (error) => {
+    const done: AppendCallback = (error) => {
       if (error !== undefined) return refused()
       this.isBehind = false
       for (const drop of drops) drop()
-    })
+    }
+    appendStored(this.shard, this.builder.finish(), done, { canWait: true })
   }
 
   /** Calls back when all that changed before would survive the loss of power. */

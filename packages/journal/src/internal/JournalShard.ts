@@ -6,7 +6,7 @@ import { batchBaseOffset, batchEndOffset, setBaseOffset, validateBatch } from "@
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { passBorrowing } from "@effectmq/storage/batches/BorrowedRead"
 import { giveBack } from "@effectmq/storage/batches/LentBatch"
-import type { AppendCallback, ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
+import type { AppendCallback, ReadOptions, ReadResult, Shard, StoredOptions } from "@effectmq/storage/Shard"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
@@ -21,8 +21,8 @@ export interface JournalWriter {
   isCongested(): boolean
   /** As `Shard.roomBytes`, for all replicas. */
   roomBytes(): number
-  /** Callbacks come in order, and never within the call. */
-  submit(operation: Operation, done: Done): void
+  /** Callbacks come in order, and never within the call. `canWait` is as in `StoredOptions`. */
+  submit(operation: Operation, done: Done, canWait?: boolean): void
   /** Runs the task once, after the callbacks of all operations that were committed together. */
   afterCallbacks(task: () => void): void
   /** Absent where the copy is another node's. */
@@ -121,8 +121,8 @@ export class JournalShard implements Shard {
     return this.take(batch, done, "fresh")
   }
 
-  appendStored(batch: Uint8Array, done: AppendCallback): number {
-    return this.take(batch, done, "stored")
+  appendStored(batch: Uint8Array, done: AppendCallback, options?: StoredOptions): number {
+    return this.take(batch, done, "stored", options?.canWait)
   }
 
   read(offset: number, options: ReadOptions): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
@@ -170,7 +170,7 @@ export class JournalShard implements Shard {
     if (!this.isRemoved) this.writer.submit({ kind: "drop", key: this.key, payload: toJson([from, to]) }, () => {})
   }
 
-  private take(batch: Uint8Array, done: AppendCallback, kind: "fresh" | "stored"): number {
+  private take(batch: Uint8Array, done: AppendCallback, kind: "fresh" | "stored", canWait?: boolean): number {
     const refusal = this.writer.refusal() ?? this.problemOf(batch, kind)
     if (refusal !== undefined) {
       queueMicrotask(() => done(refusal, -1))
@@ -179,7 +179,7 @@ export class JournalShard implements Shard {
     const { end: baseOffset, run } = this
     setBaseOffset(batch, baseOffset)
     const endOffset = (this.end = batchEndOffset(batch))
-    this.writer.submit({ kind: "append", key: this.key, payload: batch }, (error) => {
+    const finished: Done = (error) => {
       if (error !== undefined) {
         // All appends behind it fail too. One that their callbacks make gets the first free offset.
         if (run === this.run) {
@@ -192,7 +192,8 @@ export class JournalShard implements Shard {
       this.writer.afterCallbacks(this.notify)
       done(undefined, baseOffset)
       giveBack(batch)
-    })
+    }
+    this.writer.submit({ kind: "append", key: this.key, payload: batch }, finished, canWait)
     return baseOffset
   }
 
