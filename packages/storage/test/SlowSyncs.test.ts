@@ -2,7 +2,7 @@
  * What the file engine does, and does not wait for, while its disk is slow.
  */
 import { execFileSync } from "node:child_process"
-import { closeSync, constants, mkdtempSync, openSync, promises, rmSync } from "node:fs"
+import { closeSync, constants, mkdtempSync, openSync, promises, rmSync, unlinkSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { env } from "node:process"
@@ -151,7 +151,11 @@ const hangingFolder = () => {
     const writer = openSync(pipe, constants.O_RDWR)
     await calls.finally(() => closeSync(writer))
   }
-  onTestFinished(() => rmSync(folder, { recursive: true }))
+  onTestFinished(() => {
+    // If a pipe was the last file that Node has looked at, it stops resolving symbolic links, and the next test file loads modules twice.
+    unlinkSync(pipe)
+    rmSync(folder, { recursive: true })
+  })
   return { folder, pipe, release }
 }
 

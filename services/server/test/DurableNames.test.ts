@@ -1,5 +1,15 @@
 import { execFileSync } from "node:child_process"
-import { mkdtempSync, readdirSync, readFileSync, realpathSync, rmSync, statSync, symlinkSync, writeFileSync } from "node:fs"
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  realpathSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  unlinkSync,
+  writeFileSync
+} from "node:fs"
 import { readFile } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -73,4 +83,6 @@ it("writes into a pipe, and into a file that cannot be replaced", async () => {
   })
   await run(writeDurably(file, "new"))
   expect([piped, readFileSync(file, "utf8"), readdirSync(folder)]).toEqual(["new", "new", ["export", "pipe"]])
+  // If a pipe was the last file that Node has looked at, it stops resolving symbolic links, and the next test file loads modules twice.
+  unlinkSync(join(folder, "pipe"))
 })
