@@ -7,6 +7,7 @@
 import type { SourceId } from "@effectmq/eventsource/SourceId"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Destinations } from "./core/Destinations.js"
 
 export type QoS = 0 | 1 | 2
@@ -153,6 +154,7 @@ export class Message {
     if (this.bytes.buffer.byteLength <= size * 2 + strayBytesMax) return this
     if (this.compacted === undefined) {
       const { topic, qos, retain, properties, publishedAtMs, expiresAtMs, publisher, origin } = this
+      processMemory.copied(size)
       // Not from the pool, which would keep others' bytes alive in its turn.
       const bytes = Buffer.allocUnsafeSlow(size)
       this.bytes.copy(bytes, 0, this.payloadStart, this.payloadEnd)

@@ -55,6 +55,21 @@ it.each([
   }
 )
 
+it.each([
+  ["persistent", persistent, 3],
+  ["clean", {}, 0]
+])("reports the copies that a %s session makes of its messages in flight when its client leaves", async (_, options, count) => {
+  const world = await MqttWorld.make({ sources: 1 })
+  const reader = world.connect("reader", options)
+  reader.subscribe("a", { qos: 1 })
+  for (const messageId of [1, 2, 3]) world.connect("publisher").publish("a", "small", { qos: 1, messageId })
+  expect(publishesIn(reader.take())).toHaveLength(3)
+  const copied = vi.spyOn(processMemory, "copied")
+  reader.cut()
+  expect(copied).toHaveBeenCalledTimes(count)
+  copied.mockRestore()
+})
+
 const large = "x".repeat(5000)
 
 /** The client `reader` is offline, and the one message in flight to it is unloaded. */

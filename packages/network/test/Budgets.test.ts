@@ -1,5 +1,6 @@
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
-import { describe, expect, it } from "vitest"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { describe, expect, it, onTestFinished } from "vitest"
 import { budgetOf, workUnitsPerTurn } from "../src/ConnectionBudget.js"
 import { defaultConnectionOptions } from "../src/ConnectionOptions.js"
 import type { Carrier } from "../src/internal/Carrier.js"
@@ -154,6 +155,22 @@ describe("the memory budget", () => {
     expect(memory.bytes).toBe(100_000)
     connection.onSent()
     expect(memory.bytes).toBe(0)
+  })
+
+  it("does not hold an incomplete request against a client while the broker slows it", () => {
+    const refill = (intakeBytes: number) => {
+      processMemory.intakeBytes = intakeBytes
+      for (const listener of [...processMemory.refillListeners]) listener()
+    }
+    onTestFinished(() => refill(Number.POSITIVE_INFINITY))
+    const connection = makeNode().connect()
+    connection.budget.memory.take(100_000)
+    connection.writeShared(Buffer.alloc(50_000))
+    refill(0)
+    connection.home.noteReceived(connection, 1000)
+    expect(connection.budget.heldBytes()).toBe(50_000)
+    refill(1000)
+    expect(connection.budget.heldBytes()).toBe(150_000)
   })
 
   it("reports when shared payloads are sent, but not if the connection closes first", () => {

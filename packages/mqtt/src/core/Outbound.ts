@@ -424,7 +424,7 @@ export class Outbound implements SlicedWork {
       if (delivery.group !== undefined && (delivery.qos === 1 || (!this.session.durable && !wasSent(delivery)))) {
         this.inflight?.land(delivery)
         released.push(delivery)
-      } else {
+      } else if (this.session.durable) {
         delivery.compact()
       }
     }

@@ -6,7 +6,7 @@ import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { HeldBack } from "./LargeTurns.js"
 
 /** The reason to pause a connection that waits here. */
-const waitsForMemory = 1 << 20
+export const waitsForMemory = 1 << 20
 
 /** Acknowledgements, heartbeats and logins are shorter than this, and never wait. */
 const shortChunkBytesMax = 512

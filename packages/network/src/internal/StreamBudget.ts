@@ -8,6 +8,7 @@ import type { MemoryConsumer } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ConnectionHandler } from "../Connection.js"
 import { type ConnectionBudget, indirectWork } from "../ConnectionBudget.js"
 import { MemoryAccount, type MemoryBudget, type MemoryHolder } from "../MemoryBudget.js"
+import { waitsForMemory } from "./IntakeLine.js"
 import type { HeldBack } from "./LargeTurns.js"
 import type { WorkTurns } from "./WorkTurns.js"
 
@@ -16,6 +17,7 @@ interface BudgetedConnection extends HeldBack {
   readonly remoteAddress: string
   readonly remotePort: number
   readonly localPort: number
+  readonly pauseBits: number
   bufferedBytes(): number
   /** Runs protocol code as `onData` is run. */
   runHandler(task: () => void): void
@@ -168,8 +170,10 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
 
   heldBytes(): number {
     const { connection } = this
-    const ownBytes = this.memory.bytes - this.unsentBytes + (this.limited?.bytes ?? 0) + connection.bufferedBytes()
-    return ownBytes + (connection.handler.evictableBytes?.() ?? 0)
+    // A publisher that the broker is slowing cannot complete its request any sooner, so that request is not held against it.
+    const isSlowed = (connection.pauseBits & waitsForMemory) !== 0
+    const requestBytes = isSlowed ? 0 : this.memory.bytes - this.unsentBytes + (this.limited?.bytes ?? 0)
+    return requestBytes + connection.bufferedBytes() + (connection.handler.evictableBytes?.() ?? 0)
   }
 
   describe(): string {

@@ -18,6 +18,9 @@ export interface MemoryConsumer {
   shed(): void
 }
 
+/** About what the objects of a buffer and of its message take beside the bytes. */
+const copyOverheadBytes = 512
+
 class ProcessMemory {
   limitBytes = Number.POSITIVE_INFINITY
   /** The part of the limit that is left for messages and state, after the program itself and the room for garbage. */
@@ -103,6 +106,11 @@ class ProcessMemory {
       this.onBurst()
     }
     if (this.uncheckedBytesLeft <= 0) this.check()
+  }
+
+  /** Reports the copy of a message. One disconnect can copy thousands, and their originals stay until a collection. */
+  copied(bytes: number): void {
+    this.allocated(bytes + copyOverheadBytes)
   }
 }
 
