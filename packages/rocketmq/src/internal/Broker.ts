@@ -24,6 +24,9 @@ import type { Topics } from "./Topics.js"
 /** What a request costs of its connection's work budget, apart from unpacking. */
 export const workUnitsOf = (requestBytes: number): number => 32 + (requestBytes >> 4)
 
+/** The further cost of a request that runs in a fiber, which often calls another node. */
+export const fiberUnits = 512
+
 /** Of a request: a body, and room for the properties of a batch. */
 export const requestBytesMax = 16 * 1024 * 1024
 

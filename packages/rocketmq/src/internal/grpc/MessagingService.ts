@@ -8,7 +8,7 @@ import type { Connection } from "@effectmq/network/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { type GrpcCall, type GrpcCallHandler, type GrpcService, grpcStatus } from "@effectmq/network/GrpcConnection"
 import * as Effect from "effect/Effect"
-import { type Broker, requestBytesMax, workUnitsOf } from "../Broker.js"
+import { type Broker, fiberUnits, requestBytesMax, workUnitsOf } from "../Broker.js"
 import { type Client, checkClientId, ConnectionClients, signatureOf } from "../Clients.js"
 import { codecOf } from "../codec/Protobuf.js"
 import { Refusal, refuse } from "../core/Refusal.js"
@@ -55,7 +55,7 @@ const turnOf = (budget: ConnectionBudget, requestBytes: number): Effect.Effect<v
           Effect.async<void>((resume) => budget.yield(() => resume(Effect.void))),
           turnOf(budget, requestBytes)
         )
-      : Effect.sync(() => void budget.charge(workUnitsOf(requestBytes)))
+      : Effect.sync(() => void budget.charge(fiberUnits + workUnitsOf(requestBytes)))
   )
 
 export class MessagingService implements GrpcService {

@@ -13,7 +13,7 @@ import type { Connection, ConnectionHandler } from "@effectmq/network/Connection
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/core/FrameReader"
 import { containFault } from "@effectmq/network/containFault"
-import { type Broker, requestBytesMax, workUnitsOf } from "../Broker.js"
+import { type Broker, fiberUnits, requestBytesMax, workUnitsOf } from "../Broker.js"
 import { type Client, checkClientId, ConnectionClients, signatureOf } from "../Clients.js"
 import {
   type Command,
@@ -252,6 +252,7 @@ export class RemotingConnection implements ConnectionHandler {
       if (isSend(code)) return send(request, done)
       if (code === pullCode.plain || code === pullCode.lite) return this.pull(request, done)
       const handler = handlers.get(code) ?? refuse("unsupported", `request code ${code} is not supported`)
+      this.budget.charge(fiberUnits)
       this.broker.run(() => handler(request), done)
     } catch (error) {
       if (!(error instanceof Refusal)) throw error
@@ -274,7 +275,9 @@ export class RemotingConnection implements ConnectionHandler {
       this.pulls.delete(cancel)
       done(result)
     })
-    if (!isAnswered) this.pulls.add(cancel)
+    if (isAnswered) return
+    this.pulls.add(cancel)
+    this.budget.charge(fiberUnits)
   }
 
   private tell(request: Outgoing): void {

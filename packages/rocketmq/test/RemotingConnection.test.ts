@@ -1,0 +1,39 @@
+import { workUnitsPerTurn } from "@effectmq/network/ConnectionBudget"
+import { expect, it } from "vitest"
+import { RemotingConnection } from "../src/internal/remoting/RemotingConnection.js"
+
+const frameOf = (header: object): Buffer => {
+  const json = Buffer.from(JSON.stringify(header))
+  return Buffer.concat([Buffer.from(Int32Array.of(4 + json.length, json.length).buffer).swap32(), json])
+}
+
+const extFields = { consumerGroup: "g", topic: "t", queueId: "0", queueOffset: "0", maxMsgNums: "1" }
+
+it.each([
+  ["pulls that must read", 11],
+  ["requests for a route", 105]
+])("begins only some of a thousand %s in one turn", (_, code) => {
+  let [units, begun, turns] = [0, 0, 0]
+  let resume: (() => void) | undefined
+  const budget = {
+    memory: { take: () => true },
+    charge: (more: number) => (units += more) >= workUnitsPerTurn,
+    yield: (task: () => void) => (resume = task)
+  }
+  const broker = {
+    capacities: { max: () => 10_000, check: () => {} },
+    topics: { readable: () => ({ partitions: 1 }) },
+    runs: { take: () => undefined },
+    run: () => void begun++
+  }
+  const remoting = new RemotingConnection(broker as never, { budget, localAddress: "127.0.0.1", localPort: 1 } as never)
+  const client = { clientId: "", group: String, current: () => client }
+  Object.assign(remoting, { clients: { find: () => client } })
+  remoting.onData(Buffer.concat(Array.from({ length: 1000 }, (_, opaque) => frameOf({ code, opaque, flag: 0, extFields }))))
+  expect(begun).toBeLessThan(200)
+  for (; begun < 1000 && turns < 20; turns++) {
+    units = 0
+    resume?.()
+  }
+  expect(begun).toBe(1000)
+})
