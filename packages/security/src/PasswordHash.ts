@@ -35,7 +35,7 @@ export class PasswordHashBusy extends Data.TaggedError("PasswordHashBusy")<{ rea
 }
 
 export interface PasswordHashOptions {
-  /** The maximum number of concurrent hash computations. Default 2. More than 2 need a larger `UV_THREADPOOL_SIZE`. */
+  /** The maximum number of concurrent hash computations. Default 2. The size of Node's thread pool limits them too. */
   readonly concurrencyMax?: number
   /** Requests that may wait; default 5000. */
   readonly waitingMax?: number

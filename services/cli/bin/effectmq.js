@@ -4,7 +4,7 @@
  * Starts the command line: its bundle, or the compiled files where there is no bundle or something was compiled since.
  *
  * A shell reads only the two lines above. It replaces itself with Node, so the process id, signals and exit code are those of the command.
- * For a broker it first asks for the sizes of the heap and the allocator's variables, which Node 20 cannot change once it runs.
+ * For a broker it first asks for the sizes of the heap and for variables, which Node 20 cannot change once it runs.
  * The shell must be bash, because dash drops environment variables whose names contain `-` or `.`.
  */
 import { existsSync, readdirSync, statSync } from "node:fs"
@@ -44,8 +44,8 @@ if (!existsSync(from("../dist/main.js"))) {
 }
 
 if (process.argv[2] === "--internal-heap-flag") {
-  const { allocatorVariables, startFlags } = await import("../dist/internal/heapFlag.js")
-  const variables = Object.entries(allocatorVariables(process.env)).map((entry) => entry.join("="))
+  const { startVariables, startFlags } = await import("../dist/internal/heapFlag.js")
+  const variables = Object.entries(startVariables(process.env)).map((entry) => entry.join("="))
   process.stdout.write([...variables, ...startFlags(process.argv[3] ?? "")].join(" "))
 } else if (process.argv[2] !== "start" || (await prepareBroker()) === "broker") {
   await import(bundleIsFresh() ? bundle.href : "../dist/main.js")

@@ -14,7 +14,7 @@ import process from "node:process"
 import type { ProcessPart } from "@effectmq/server/ProcessPart"
 import * as Effect from "effect/Effect"
 import { type CliFailure, failed } from "./CliFailure.js"
-import { allocatorVariables, availableMemoryBytes, sharedExecArgv } from "./internal/heapFlag.js"
+import { startVariables, availableMemoryBytes, sharedExecArgv } from "./internal/heapFlag.js"
 import { isWindows } from "./internal/lifeline.js"
 import { stopChildren } from "./internal/stopChildren.js"
 import { portClaims } from "./PortClaims.js"
@@ -93,7 +93,7 @@ export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effe
         if (isStopping) return
         const beganMs = performance.now()
         const worker = cluster.fork({
-          ...allocatorVariables(process.env, availableMemoryBytes() / count),
+          ...startVariables(process.env, availableMemoryBytes() / count),
           [variable]: JSON.stringify(part)
         })
         workers.set(part.index, worker)

@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process"
 import process from "node:process"
 import { expect, it } from "vitest"
-import { allocatorVariables, heapFlag, sharedExecArgv, startFlags } from "../src/internal/heapFlag.js"
+import { allocatorVariables, heapFlag, sharedExecArgv, startFlags, startVariables } from "../src/internal/heapFlag.js"
 import { bin } from "./cliProcess.js"
 
 const gibibytes = (count: number) => count * 1024 ** 3
@@ -60,4 +60,9 @@ it.runIf(process.platform === "linux")("a small process gives freed memory back,
   expect([0.25, 0.5, 2].map(thresholdAt)).toEqual(["16384", "16384", "65536"])
   expect(allocatorVariables({}, gibibytes(3))).toEqual({})
   expect(allocatorVariables({ MALLOC_TRIM_THRESHOLD_: "1" }, gibibytes(1))).toEqual({})
+})
+
+it("enlarges the thread pool, unless the user has chosen its size", () => {
+  expect(startVariables({}, gibibytes(3))).toEqual({ UV_THREADPOOL_SIZE: "6" })
+  expect(startVariables({ UV_THREADPOOL_SIZE: "2" }, gibibytes(3))).toEqual({})
 })

@@ -60,3 +60,9 @@ export const allocatorVariables = (
   const thresholdBytes = Math.max(16 * 1024, Math.ceil(memoryBytes / 32_768))
   return { MALLOC_MMAP_THRESHOLD_: String(thresholdBytes), MALLOC_TRIM_THRESHOLD_: String(4 * mebibyte) }
 }
+
+/** The variables that a broker's process needs, apart from those that the user has set. With six threads, three reads can run at once. */
+export const startVariables = (environment: NodeJS.ProcessEnv, memoryBytes = availableMemoryBytes()): Record<string, string> => ({
+  ...(environment["UV_THREADPOOL_SIZE"] === undefined && { UV_THREADPOOL_SIZE: "6" }),
+  ...allocatorVariables(environment, memoryBytes)
+})

@@ -6,7 +6,7 @@
  */
 import { constants } from "node:os"
 import process from "node:process"
-import { allocatorVariables, availableMemoryBytes, heapFlag, startFlags } from "./heapFlag.js"
+import { startVariables, availableMemoryBytes, heapFlag, startFlags } from "./heapFlag.js"
 import { isWindows, spawnWithLifeline, watchLifeline } from "./lifeline.js"
 
 /** The signals that the broker handles, and those that ask Node for a debugger, a report or a core dump. */
@@ -54,14 +54,14 @@ export const launch = (memoryBytes = availableMemoryBytes()): "broker" | "parent
   watchLifeline()
   const nodeOptions = [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ")
   const flags = startFlags(nodeOptions, memoryBytes)
-  const variables = allocatorVariables(process.env, memoryBytes)
+  const variables = startVariables(process.env, memoryBytes)
   // An IPC channel would not reach the new process.
   if (flags.length + Object.keys(variables).length === 0 || process.send !== undefined) return "broker"
   const nodeArguments = [...process.execArgv, ...flags, ...process.argv.slice(1)]
   const { execve } = process as { execve?: (file: string, argv: ReadonlyArray<string>, env: NodeJS.ProcessEnv) => never }
   if (execve !== undefined && !isWindows)
     execve(process.execPath, [process.execPath, ...nodeArguments], { ...process.env, ...variables })
-  // The size of the young generation and the settings of the allocator are not worth a second process.
+  // The size of the young generation and the variables are not worth a second process.
   if (heapFlag(nodeOptions, 1, memoryBytes) === "" || mustStaySingle(nodeOptions, process.argv.slice(2).join(" ")))
     return "broker"
   runAsChild(nodeArguments)
