@@ -318,7 +318,9 @@ export class LogFeed<M> implements ReplayRider {
       this.head = 0
     }
     if (!this.attached || this.replaying !== nowhere) return
-    if (this.queuedCount <= this.limits.queueMax / 2 && this.queuedBytes <= this.bytesMax / 2) this.startReplay()
+    // This runs for every acknowledgement, and the queue is nearly always empty.
+    const hasRoom = this.queue === none || (this.queuedCount <= this.limits.queueMax / 2 && this.queuedBytes <= this.bytesMax / 2)
+    if (hasRoom) this.startReplay()
   }
 
   /** Next offset to look at: everything before it was accepted by the reader, or is not for it. */
