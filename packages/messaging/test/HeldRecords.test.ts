@@ -152,7 +152,7 @@ it.scopedLive("the limit of held bytes counts the memory of small records only i
   }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
 )
 
-it.scopedLive("the commits of all tenants share one bound, and each tenant may have one under way", () =>
+it.scopedLive("the commits of all tenants share one bound, and each tenant may have a few under way", () =>
   Effect.gen(function* () {
     const metadata = yield* Metadata
     yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t" })
@@ -183,6 +183,6 @@ it.scopedLive("the commits of all tenants share one bound, and each tenant may h
     const whileStalled = [...startedCounts]
     yield* stored.open
     expect(yield* Fiber.joinAll(commits)).not.toContain(false)
-    expect(whileStalled).toEqual([4, 2, 1, 1])
+    expect(whileStalled).toEqual([4, 2, 2, 2])
   }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
 )

@@ -169,6 +169,9 @@ describe("the memory budget", () => {
     refill(0)
     connection.home.noteReceived(connection, 1000)
     expect(connection.budget.heldBytes()).toBe(50_000)
+    connection.budget.memory.bytes += 2 ** 20
+    expect(connection.budget.heldBytes(), "what exceeds a request still counts").toBe(150_000)
+    connection.budget.memory.bytes -= 2 ** 20
     refill(1000)
     expect(connection.budget.heldBytes()).toBe(150_000)
   })

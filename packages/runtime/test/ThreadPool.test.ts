@@ -39,6 +39,10 @@ it.each([
   }
 })
 
+it("lookups that hang occupy two threads of any larger pool", () => {
+  expect(poolWith(6, many("lookup", "read")).runningKinds()).toEqual(["lookup", "lookup", "read", "read"])
+})
+
 it("frees the thread of a call that throws or rejects", async () => {
   const pool = new ThreadPool(1)
   const error = new Error("failed")

@@ -18,6 +18,9 @@ interface Calls {
   readonly waiting: Fifo<() => void>
 }
 
+/** More would gain nothing, and would keep reads waiting while a name server is silent. */
+const lookupsMax = 2
+
 const noCalls = (): Calls => ({ running: 0, waiting: new Fifo() })
 
 export class ThreadPool {
@@ -47,6 +50,7 @@ export class ThreadPool {
   }
 
   private hasRoomFor(calls: Calls): boolean {
+    if (calls === this.callsByKind.lookup && calls.running >= lookupsMax) return false
     return this.running < this.runningMax && calls.running < this.runningPerKindMax
   }
 

@@ -76,6 +76,8 @@ const disconnect = (client: ClientConnection): void => {
   client.onShutdown()
 }
 
+const tooLongToMove = "disconnected a client whose queue is too long to move"
+
 /**
  * Ends the sessions whose queues have grown too long since they were parked. The shared messages of an ended session may go to another parked
  * one, so the check is repeated until all the rest fit.
@@ -89,7 +91,7 @@ const endOversized = ({ context, parking }: DepartingGroup): Effect.Effect<void>
         const { clientId, context: own } = parked.session
         const bytes = heldBytesOf(parked.session) + carriedBytesOf(parked.waiting)
         if (bytes <= Math.min(roomBytes, queuedBytesMax.client)) return (roomBytes -= bytes)
-        context.log("info", "disconnected a client whose queue is too long to move", { clientId, bytes }, own.space.tenant)
+        context.log("info", tooLongToMove, { clientId, bytes }, own.space.tenant)
         return parked.end(ReasonCode.serverShuttingDown)
       })
     }
@@ -140,7 +142,10 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
         if (!canPark(client) || client.admission?.tenant.isClosed?.() === true) return disconnect(client)
         // The deferred packets of a parked client leave with its connection, so only a disconnection here can still handle them.
         const bytes = client.session === undefined ? 0 : heldBytesOf(client.session)
-        if (bytes > Math.min(queueRoomBytes, queuedBytesMax.client)) return disconnect(client)
+        if (bytes > Math.min(queueRoomBytes, queuedBytesMax.client)) {
+          context.log("info", tooLongToMove, { clientId: client.clientId, bytes }, client.session?.context.space.tenant)
+          return disconnect(client)
+        }
         queueRoomBytes -= bytes
         const login = park(client, parking, group.groupId, nextEpoch)
         client.handTo((unread) => {
