@@ -84,7 +84,7 @@ export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(functi
   unsetFlag("--max-old-space-size")
   unsetFlag("--min-semi-space-size")
   // The way of a message is a chain of small functions. Inlined whole (the default is 920 bytes), it takes a tenth to a fifth less time.
-  setFlag("--max-inlined-bytecode-size-cumulative", 2000, 920)
+  setFlag("--max-inlined-bytecode-size-cumulative", 3500, 920)
   // On one core the helper threads of a young collection cannot run beside the main thread, which then waits for each to be scheduled.
   if (availableParallelism() === 1 && !isGiven("--parallel-scavenge")) change("--parallel-scavenge", "--no-parallel-scavenge")
   yield* Effect.forkScoped(leaveRoomForBuffers)
