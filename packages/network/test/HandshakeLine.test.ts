@@ -3,13 +3,15 @@ import { PassThrough } from "node:stream"
 import { setImmediate as nextTurn } from "node:timers/promises"
 import { expect, it } from "vitest"
 import type { Arrival } from "../src/internal/AcceptGate.js"
-import { HandshakeLine, orderlyWaitMsMax } from "../src/internal/HandshakeLine.js"
+import { HandshakeLine, orderlyWaitMsMax, promptHandshakesMax } from "../src/internal/HandshakeLine.js"
 
-/** A line at which clients have arrived in one turn. Each has sent its number as its first message. */
+/** A line at which clients have arrived in one turn. Each has sent its number as its first message. Number 0 is the last that need not wait. */
 const lineOf = async (count: number) => {
   const [begun, tasks, clock] = [[] as Array<string>, [] as Array<() => void>, { nowMs: 0 }]
   const begin = (socket: Socket) => void begun.push(String(socket.read()))
   const line = new HandshakeLine(begin, tasks.push.bind(tasks), () => clock.nowMs)
+  for (let at = 1; at < promptHandshakesMax; at++) line.enter(new PassThrough() as unknown as Socket, {} as Arrival)
+  expect(begun.splice(0)).toHaveLength(promptHandshakesMax - 1)
   const sockets = Array.from({ length: count }, (_, at) => {
     const socket = new PassThrough()
     socket.write(String(at))
@@ -25,7 +27,7 @@ const lineOf = async (count: number) => {
   return { begun, clock, finish, sockets }
 }
 
-it("begins a lone handshake at once, and the others in order with their first bytes", async () => {
+it("begins the first handshakes of a burst at once, and the others in order with their first bytes", async () => {
   const { begun, finish } = await lineOf(7)
   expect(begun).toEqual(["0"])
   expect(finish()).toBe("0123456")

@@ -11,6 +11,11 @@ import type { Arrival } from "./AcceptGate.js"
 
 /** Up to this wait, clients are served in the order of their arrival. */
 export const orderlyWaitMsMax = 1000
+/**
+ * So many clients in a row never wait. Node sizes a TLS socket's input buffer by the first bytes that it is handed, so a client that has waited
+ * takes three times as many reads for bulk data, for as long as it stays connected.
+ */
+export const promptHandshakesMax = 64
 /** While connections keep arriving, a round of handshakes begins after this much accepting. */
 const acceptingMsMax = 10
 const handshakesPerTurn = 4
@@ -28,6 +33,8 @@ export class HandshakeLine {
   private leftCount = 0
   private isScheduled = false
   private hasNewArrival = false
+  /** The clients that have arrived since the line was last idle. */
+  private arrivalCount = 0
   private servedAtMs = 0
 
   constructor(
@@ -37,7 +44,8 @@ export class HandshakeLine {
   ) {}
 
   enter(socket: Socket, arrival: Arrival): void {
-    const isBusy = this.isScheduled
+    if (!this.isScheduled) this.arrivalCount = 0
+    const isBusy = ++this.arrivalCount > promptHandshakesMax
     this.hasNewArrival = true
     this.plan()
     if (isBusy) this.park(socket, arrival)
