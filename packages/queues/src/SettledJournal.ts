@@ -251,7 +251,7 @@ export class SettledJournal {
     })
   }
 
-  /** What is refused is written with the next change, or in a while. A caller that waits appends a barrier, which cannot wait. */
+  /** A refused write is repeated with the next change, or after a delay. A waiting caller's barrier is never postponed. */
   private append(refused: () => void, drops: ReadonlyArray<() => void> = []): void {
     if (this.builder.count === 0) return
     const done: AppendCallback = (error) => {
