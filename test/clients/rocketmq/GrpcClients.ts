@@ -58,3 +58,11 @@ export const receive = async (consumer: SimpleConsumer, count: number, invisible
 }
 
 export const bodiesOf = (messages: ReadonlyArray<MessageView>): Array<string> => messages.map(({ body }) => String(body))
+
+const varint = (value: number): Array<number> => (value < 128 ? [value] : [(value & 127) | 128, ...varint(value >> 7)])
+
+/** A field of Protobuf that has a length. */
+export const field = (number: number, ...parts: ReadonlyArray<Buffer | string>): Buffer => {
+  const content = Buffer.concat(parts.map((part) => (typeof part === "string" ? Buffer.from(part) : part)))
+  return Buffer.concat([Buffer.from([number * 8 + 2, ...varint(content.length)]), content])
+}

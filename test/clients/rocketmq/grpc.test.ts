@@ -9,18 +9,10 @@ import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { makeCertificates } from "../../support/Certificates.js"
 import { until } from "../../support/Until.js"
-import { bodiesOf, grpcClients, receive } from "./GrpcClients.js"
+import { bodiesOf, field, grpcClients, receive } from "./GrpcClients.js"
 import { RemotingClient } from "./RemotingClient.js"
 
 const mebibyte = 1024 * 1024
-
-const varint = (value: number): Array<number> => (value < 128 ? [value] : [(value & 127) | 128, ...varint(value >> 7)])
-
-/** A field of Protobuf that has a length. */
-const field = (number: number, ...parts: ReadonlyArray<Buffer | string>): Buffer => {
-  const content = Buffer.concat(parts.map((part) => (typeof part === "string" ? Buffer.from(part) : part)))
-  return Buffer.concat([Buffer.from([number * 8 + 2, ...varint(content.length)]), content])
-}
 
 describe.concurrent("RocketMQ over gRPC", () => {
   let broker: BrokerProcess

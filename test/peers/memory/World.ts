@@ -8,7 +8,9 @@ import { connect as connectAmqp } from "amqplib"
 import { Kafka, logLevel, Partitioners, type ProducerConfig } from "kafkajs"
 import { connectAsync, type IClientOptions } from "mqtt"
 import { RemotingClient } from "../../clients/rocketmq/RemotingClient.js"
+import { RawKafkaClient } from "../../conformance/RawKafkaClient.js"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
+import { makeCertificates } from "../../support/Certificates.js"
 import { until } from "../../support/Until.js"
 import { Container, type LimitKind } from "./Container.js"
 
@@ -29,6 +31,7 @@ export class World {
   readonly containers: Array<Container> = []
   readonly rocketMqPorts: Array<number> = []
   readonly failedProbes: Array<string> = []
+  private readonly tls = makeCertificates()
   private names = 0
   private crashed: BrokerProcess | undefined
   private prober: ReturnType<typeof setInterval> | undefined
@@ -57,11 +60,14 @@ export class World {
       const settings = {
         "kafka.tcp.host": host,
         "amqp.tcp.host": host,
+        "mqtt.tls.host": host,
+        "mqtt.wss.enabled": false,
         ...container.settings,
         ...rocketMq,
         ...(count > 1 && cluster)
       }
-      this.nodes.push(await BrokerProcess.prepare({ settings, hasAllProtocols: true, place: { host, enter: container.enter } }))
+      const place = { host, enter: container.enter }
+      this.nodes.push(await BrokerProcess.prepare({ settings, hasAllProtocols: true, place, tls: this.tls }))
       container.watch(this.nodes[at])
     }
     await Promise.all(this.nodes.map((node) => node.start()))
@@ -90,6 +96,7 @@ export class World {
     this.closeClients()
     await Promise.all(this.nodes.map((node) => node.remove()))
     await Promise.all(this.containers.map((container) => container.remove()))
+    this.tls.remove()
   }
 
   onStop(close: () => unknown): void {
@@ -146,6 +153,21 @@ export class World {
     return client
   }
 
+  /** The options with which `mqtt` connects over TLS. */
+  get overTls(): IClientOptions {
+    return { protocol: "mqtts", port: this.nodes[0].tlsPort, rejectUnauthorized: false }
+  }
+
+  /** Calls the admin API of the first node, and throws if it refuses. */
+  async admin(method: string, path: string, body?: object) {
+    const [{ adminHeaders, adminUrl }] = this.nodes
+    const headers = { ...adminHeaders, "content-type": "application/json" }
+    const answer = await fetch(`${adminUrl}/api/v1/${path}`, { method, headers, ...(body && { body: JSON.stringify(body) }) })
+    const text = await answer.text()
+    if (!answer.ok) throw new Error(`${method} ${path}: ${answer.status} ${text}`)
+    return JSON.parse(text || "{}")
+  }
+
   async amqp() {
     const connection = (await connectAmqp(`amqp://${host}:${this.nodes[0].amqpPort}`, { noDelay: true })).on("error", ignore)
     this.onStop(() => connection.close())
@@ -167,6 +189,12 @@ export class World {
     this.onStop(() => producer.disconnect())
     await producer.connect()
     return producer
+  }
+
+  async rawKafka(port = this.nodes[0].kafkaPort): Promise<RawKafkaClient> {
+    const client = await RawKafkaClient.open(port)
+    this.onStop(() => client.socket.destroy())
+    return client
   }
 
   async rocketMq(): Promise<RemotingClient> {

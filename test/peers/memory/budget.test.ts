@@ -4,34 +4,47 @@
  * The rows of one setup use the same nodes, so each row also shows that the earlier ones have left nothing behind.
  */
 import { afterAll, describe, expect, it, onTestFailed } from "vitest"
+import * as admin from "./adminCauses.js"
 import * as amqp from "./amqpCauses.js"
 import { type Cause, together } from "./Cause.js"
+import * as connectors from "./connectorCauses.js"
 import * as kafka from "./kafkaCauses.js"
 import * as mqtt from "./mqttCauses.js"
 import * as rocketMq from "./rocketMqCauses.js"
+import * as tls from "./tlsCauses.js"
 import { World } from "./World.js"
 
 const singleCauses: Readonly<Record<string, Cause>> = {
   "MQTT clean sessions stop reading": mqtt.stalledCleanSessions,
-  "MQTT persistent sessions stop reading, and the node crashes": mqtt.stalledPersistentSessions(600, true),
+  "MQTT persistent sessions stop reading, and the node crashes": mqtt.stalledPersistentSessions(600, { crashes: true }),
   "MQTT members of a shared subscription stop reading": mqtt.stalledSharedSubscription,
   "MQTT subscribers of a broadcast stop reading, also over WebSocket": mqtt.stalledBroadcast,
   "MQTT retained messages pile up, and the node crashes": mqtt.retainedMessages,
   "MQTT subscriptions pile up, and the node crashes": mqtt.subscriptions,
   "MQTT delayed messages pile up": mqtt.delayedMessages,
   "MQTT connections with wills pile up": mqtt.wills,
+  "MQTT publishers of QoS 2 send no PUBREL": mqtt.unreleasedPublishes,
+  "TLS clients stop reading": mqtt.stalledPersistentSessions(600, { isSecure: true }),
+  "TLS connections pile up": mqtt.besideBacklog(tls.idleConnections),
+  "TLS handshakes stay unfinished": mqtt.besideBacklog(tls.unfinishedHandshakes),
   "AMQP queues have no consumer": amqp.queueBacklog,
   "AMQP consumers do not acknowledge": amqp.unacknowledgedDeliveries,
   "AMQP consumers of exclusive queues stop reading": amqp.stalledExclusiveQueues,
   "AMQP transactions stay open": amqp.openAmqpTransactions,
   "AMQP 1.0 receivers do not settle": amqp.unsettledAmqp10,
   "Kafka consumers do not read their fetches": kafka.unreadFetches,
+  "Kafka share consumers neither read nor acknowledge": kafka.unreadShareFetches,
   "Kafka transactions stay open": kafka.openKafkaTransaction,
   "Kafka offsets pile up, and the node crashes": kafka.committedOffsets,
   "Kafka members of groups pile up": kafka.groupMembers,
   "RocketMQ delayed messages pile up": rocketMq.timedMessages,
   "RocketMQ transactions stay open": rocketMq.halfMessages,
   "RocketMQ consumers do not read their pulls": rocketMq.unreadPulls,
+  "RocketMQ gRPC consumers neither read nor acknowledge": rocketMq.unreadReceives,
+  "RocketMQ gRPC calls stay unfinished": mqtt.besideBacklog(rocketMq.unfinishedGrpcCalls),
+  "webhooks behind a rule get no answer": connectors.stalledWebhooks,
+  "admin requests stay unfinished": admin.unfinishedBodies,
+  "admin clients do not read their responses": admin.unreadRecords,
   "requests of every protocol stay unfinished": together(
     mqtt.unfinishedPublishes,
     kafka.unfinishedProduces,

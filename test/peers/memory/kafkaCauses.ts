@@ -2,7 +2,9 @@
  * The ways in which Kafka clients make a broker hold memory. The requests that no ordinary client would repeat fast enough are written out.
  */
 import { expect } from "vitest"
-import { type Cause, int32, range, silentConnections, unreadResponses } from "./Cause.js"
+import { ShareMember } from "../../../packages/kafka/test/support/ShareMember.js"
+import type { Fields } from "../../conformance/RawKafkaClient.js"
+import { type Cause, destroying, int32, range, silentConnections, unreadResponses } from "./Cause.js"
 import type { World } from "./World.js"
 
 const int16 = (value: number) => int32(value).subarray(2)
@@ -50,14 +52,18 @@ export const storedCount = async (world: World, topic: string): Promise<number> 
   (await world.kafkaAdmin().fetchTopicOffsets(topic)).reduce((sum, { high }) => sum + Number(high), 0)
 
 /** A node may refuse connections for a moment after the cause has gone, and a commit is answered before its markers are written. */
-const hasMoreThan = (world: World, topic: string, count: number): Promise<void> =>
+export const hasMoreThan = (world: World, topic: string, count: number): Promise<void> =>
   expect.poll(() => storedCount(world, topic), { timeout: 60_000, interval: 500 }).toBeGreaterThan(count)
 
 /** A producer sends small records in batches. */
-const produceFlood = async (world: World, send: (messages: Array<{ value: Buffer; partition: number }>) => Promise<unknown>) => {
+export const produceFlood = async (
+  world: World,
+  send: (messages: Array<{ value: Buffer; partition: number }>) => Promise<unknown>,
+  share = 1
+) => {
   const batchSize = Math.ceil(10_000 / world.messageBytes)
   const batchOf = (value: Buffer) => range(batchSize).map(() => ({ value, partition: 0 }))
-  return batchSize * (await world.flood((value) => send(batchOf(value)), 1 / batchSize)).length
+  return batchSize * (await world.flood((value) => send(batchOf(value)), share / batchSize)).length
 }
 
 export const unreadFetches: Cause = async (world) => {
@@ -71,6 +77,60 @@ export const unreadFetches: Cause = async (world) => {
   return async () => {
     await hangUp()
     await hasMoreThan(world, topic, count)
+  }
+}
+
+/** Joins a share group that the first node coordinates, and opens a session at the leader. The group begins at the end of the topic. */
+const shareMember = async (world: World, groupId: string, topic: string) => {
+  const coordinator = await world.rawKafka()
+  const { brokers, topics } = await coordinator.call("Metadata", 12, { topics: [{ name: topic }] })
+  const [{ partitions, topicId }] = topics
+  const port: number = brokers.find(({ nodeId }: Fields) => nodeId === partitions[0].leaderId).port
+  const member = new ShareMember(coordinator, { groupId, memberId: "m" }, { topicId, partitionIndex: 0 })
+  await world.until(async () => (await member.heartbeat(0, [topic])).errorCode === 0, "the member has joined")
+  const leader = await world.rawKafka(port)
+  member.client = leader
+  await world.until(async () => {
+    const { errorCode, responses } = await member.request("ShareFetch", [])
+    return errorCode === 0 && !responses[0]?.partitions[0].errorCode
+  }, "the session is open")
+  return { leader, member, port }
+}
+
+const acceptAll = async (world: World, member: ShareMember, count: number): Promise<void> => {
+  const offsets = new Set<number>()
+  const fetch = () => member.fetch({ maxBytes: 1_000_000 })
+  const hasAll = async () => {
+    for (let runs = await fetch(); runs.length > 0; runs = await fetch()) {
+      const ranges = runs.map((run) => run.split(/[-#]/).map(Number))
+      for (const [first, last] of ranges) for (let offset = first; offset <= last; offset++) offsets.add(offset)
+      await member.acknowledge(...ranges.map(([first, last]) => ["accept", first, last] as const))
+    }
+    return offsets.size >= count
+  }
+  await world.until(hasAll, () => `all ${count} acknowledged records are delivered, but only ${offsets.size} were`)
+}
+
+export const unreadShareFetches: Cause = async (world) => {
+  const [topic, producer] = [world.newName(), await world.producer()]
+  await producer.send({ topic, messages: [{ value: "first", partition: 0 }] })
+  const groups = (await groupsOfFirstNode(world, 100)).slice(0, 100)
+  const consumers = await Promise.all(groups.map((groupId) => shareMember(world, groupId, topic)))
+  const count = await produceFlood(world, (messages) => producer.send({ topic, messages }), 1 / 4)
+  for (const { leader, member } of consumers) {
+    leader.socket.pause()
+    const fetch = { ...member.identity, minBytes: 1, maxRecords: 500, batchSize: 500, topics: [] }
+    for (const at of range(5)) leader.send("ShareFetch", 2, { ...fetch, shareSessionEpoch: member.sessionEpoch + at })
+  }
+  const sockets = consumers.map(({ leader }) => leader.socket)
+  await world.until(() => sockets.some((socket) => socket.readableLength > 1000), "records are acquired")
+  await world.until(() => sockets.every((socket) => socket.readableLength > 0 || socket.destroyed), "every member has an answer")
+  return async () => {
+    await destroying(sockets)()
+    await world.isServed()
+    const [{ member, port }] = consumers
+    await acceptAll(world, new ShareMember(await world.rawKafka(port), member.identity, member.place), count)
+    await world.admin("DELETE", `topics/${topic}`)
   }
 }
 

@@ -3,9 +3,9 @@
  */
 import { once } from "node:events"
 import type { IClientOptions, MqttClient } from "mqtt"
-import { generate } from "mqtt-packet"
+import { generate, parser } from "mqtt-packet"
 import { expect } from "vitest"
-import { type Cause, destroying, range, receipts, silentConnections } from "./Cause.js"
+import { type Cause, destroying, int32, range, receipts, silentConnections } from "./Cause.js"
 import type { World } from "./World.js"
 
 const stalledSubscriber = async (world: World, filter: string, qos: 0 | 1 | 2, options?: IClientOptions): Promise<MqttClient> => {
@@ -38,22 +38,29 @@ export const stalledCleanSessions: Cause = async (world) => {
 
 /** With many devices, even one message in flight to each is more than fits. */
 export const stalledPersistentSessions =
-  (count: number, crashes = false): Cause =>
+  (count: number, { crashes = false, isSecure = false, share = 1 } = {}): Cause =>
   async (world) => {
     const topic = world.newName()
-    const devices = await Promise.all(
-      range(count).map((at) => stalledSubscriber(world, `${topic}/${at}`, 1, persistent(topic + at)))
-    )
+    const optionsOf = (at: number) => ({ ...persistent(topic + at), ...(isSecure && world.overTls) })
+    const devices = await Promise.all(range(count).map((at) => stalledSubscriber(world, `${topic}/${at}`, 1, optionsOf(at))))
     const publisher = await world.mqtt()
-    const acknowledged = await world.flood((body, number) =>
-      publisher.publishAsync(`${topic}/${number % count}`, body, { qos: 1 })
-    )
+    const publish = (body: Buffer, number: number) => publisher.publishAsync(`${topic}/${number % count}`, body, { qos: 1 })
+    const acknowledged = await world.flood(publish, share)
     const received = receipts(world, acknowledged)
     if (crashes) await world.crash()
     return async () => {
       await Promise.all(devices.map((device) => comeBack(device.on("message", (_, body) => received.add(body)))))
       await received.all()
     }
+  }
+
+/** For a cause that sends no messages itself. A few acknowledged messages must outlast it. */
+export const besideBacklog =
+  (cause: Cause): Cause =>
+  async (world) => {
+    const drain = await stalledPersistentSessions(1, { share: 1 / 100 })(world)
+    const removeCause = await cause(world)
+    return () => removeCause().then(drain)
   }
 
 export const stalledSharedSubscription: Cause = async (world) => {
@@ -144,4 +151,35 @@ export const unfinishedPublishes: Cause = (world) => {
   const publish = generate({ cmd: "publish", topic: "t", payload, qos: 0, dup: false, retain: false })
   const beginning = Buffer.concat([connect, publish.subarray(0, -1)])
   return silentConnections(world, world.nodes[0].port, () => beginning)
+}
+
+/** Returns a function that publishes with QoS 2 and waits for PUBREC. It never sends PUBREL, which MQTT 3.1.1 does not limit. */
+const unreleasingPublisher = (world: World, clientId: string) => {
+  const waitingByPacketId = new Map<number | undefined, (value: unknown) => void>()
+  const packets = parser().on("packet", ({ messageId }) => waitingByPacketId.get(messageId)?.(undefined))
+  const socket = world.socket(world.nodes[0].port).on("data", (chunk: Buffer) => packets.parse(chunk))
+  socket.write(generate({ cmd: "connect", clientId, clean: false, keepalive: 0 }))
+  return (topic: string, payload: Buffer) =>
+    new Promise((resolve) => {
+      const messageId = waitingByPacketId.size + 1
+      waitingByPacketId.set(messageId, resolve)
+      socket.write(generate({ cmd: "publish", topic, payload, messageId, qos: 2, dup: false, retain: false }))
+    })
+}
+
+/** The payload is freed at PUBREC, so the topics are long instead. */
+export const unreleasedPublishes: Cause = async (world) => {
+  const prefix = world.newName()
+  const reader = await stalledSubscriber(world, `${prefix}/#`, 1, persistent(prefix))
+  const [publishers, filling] = [range(20).map((at) => unreleasingPublisher(world, prefix + at)), "x".repeat(4000)]
+  const acknowledged = await world.repeat(500, Number.POSITIVE_INFINITY, async (number) => {
+    await publishers[number % 20](`${prefix}/${number}/${filling}`, int32(number))
+    return filling.length
+  })
+  const received = receipts(world, acknowledged)
+  return async () => {
+    for (const at of range(20)) await (await world.mqtt({ clientId: prefix + at })).endAsync()
+    await comeBack(reader.on("message", (_, body) => received.add(body)))
+    await received.all()
+  }
 }

@@ -1,22 +1,24 @@
 /**
  * The ways in which RocketMQ clients make a broker hold memory.
  */
+import { type ClientHttp2Session, connect } from "node:http2"
 import { expect } from "vitest"
+import { field } from "../../clients/rocketmq/GrpcClients.js"
 import { type Answer, type Fields, frameOf, locatorOf } from "../../clients/rocketmq/RemotingClient.js"
-import { type Cause, range, silentConnections, unreadResponses } from "./Cause.js"
+import { type Cause, destroying, int32, range, silentConnections, unreadResponses } from "./Cause.js"
 import { storedCount } from "./kafkaCauses.js"
 import type { World } from "./World.js"
 
 const closedCode = -1
 
-const sendFlood = async (world: World, properties: Fields, fields: Fields = {}) => {
+const sendFlood = async (world: World, properties: Fields, fields: Fields = {}, share = 1) => {
   const [topic, client, answers] = [world.newName(), await world.rocketMq(), [] as Array<Answer>]
   await client.call(105, { topic })
   const { length } = await world.flood(async (body) => {
     const answer = await client.send(topic, body, properties, fields)
     if (answer.code !== 0) throw new Error(answer.remark)
     answers.push(answer)
-  })
+  }, share)
   const areStored = () =>
     world.until(async () => (await storedCount(world, topic)) >= length, "all acknowledged messages are stored")
   return { topic, client, answers: answers.slice(0, length), areStored }
@@ -60,4 +62,59 @@ export const unreadPulls: Cause = async (world) => {
 export const unfinishedFrames: Cause = (world) => {
   const beginning = frameOf({ code: 310, opaque: 1, flag: 0 }, Buffer.alloc(world.unfinishedBytes)).subarray(0, -1)
   return silentConnections(world, world.rocketMqPorts[0], () => beginning)
+}
+
+const ignore = () => {}
+
+/** A gRPC message: its flag of compression, its length, and its fields. */
+const grpcMessage = (...fields: ReadonlyArray<Buffer>): Buffer => {
+  const content = Buffer.concat(fields)
+  return Buffer.concat([Buffer.of(0), int32(content.length), content])
+}
+
+const openCall = (session: ClientHttp2Session, method: string) => {
+  const headers = { ":method": "POST", ":path": `/apache.rocketmq.v2.MessagingService/${method}`, "x-mq-client-id": "stalled" }
+  return session.request(headers).on("error", ignore)
+}
+
+/** The heartbeat logs the client in, so that the connect timeout does not end the connection. */
+const grpcSession = async (world: World, port: number): Promise<ClientHttp2Session> => {
+  const session = connect(`http://127.0.0.1:${port}`).on("error", ignore)
+  world.onStop(() => session.destroy())
+  await openCall(session, "Heartbeat").end(grpcMessage()).toArray()
+  return session
+}
+
+export const unreadReceives: Cause = async (world) => {
+  // A new group begins at the end of a queue of more than 256 MiB.
+  const { areStored, topic } = await sendFlood(world, {}, {}, 1 / 4)
+  const sessions = await Promise.all(world.rocketMqPorts.flatMap((port) => range(60).map(() => grpcSession(world, port))))
+  const [batchOf1024, invisibleForAMinute] = [Buffer.of(32, 128, 8), field(5, Buffer.of(8, 60))]
+  const calls = sessions.flatMap((session, at) => {
+    const [group, queue] = [field(1, field(2, topic + at)), field(2, field(1, field(2, topic)))]
+    const request = grpcMessage(group, queue, batchOf1024, invisibleForAMinute)
+    return range(10).map(() => openCall(session, "ReceiveMessage").end(request))
+  })
+  await Promise.all(calls.map((call) => new Promise((resolve) => call.once("response", resolve).once("close", resolve))))
+  await world.until(() => calls.some((call) => call.readableLength > 1000), "messages are received")
+  return async () => {
+    await destroying(sessions)()
+    await areStored()
+    // The groups keep a record of each unacknowledged message, also after its invisible time.
+    await world.admin("DELETE", `topics/${topic}`)
+  }
+}
+
+/** About what a broker needs for an HTTP/2 stream beside its data. */
+const streamBytes = 3000
+
+export const unfinishedGrpcCalls: Cause = async (world) => {
+  const sessions = await Promise.all(range(100).map(() => grpcSession(world, world.rocketMqPorts[0])))
+  const beginning = grpcMessage(Buffer.alloc(world.messageBytes)).subarray(0, -1)
+  await world.repeat(50, 100_000, async (at) => {
+    await new Promise((resolve) => openCall(sessions[at % 100], "SendMessage").write(beginning, resolve))
+    return beginning.length + streamBytes
+  })
+  await world.hasReadInput()
+  return destroying(sessions)
 }

@@ -1,0 +1,45 @@
+/**
+ * The ways in which TLS connections make a broker hold memory. Most of it is OpenSSL's, which only the resident size shows.
+ */
+import type { Socket } from "node:net"
+import { Duplex } from "node:stream"
+import { connect } from "node:tls"
+import { type Cause, destroying } from "./Cause.js"
+import type { World } from "./World.js"
+
+/** About what a broker needs for a TLS connection. */
+const connectionBytes = 40_000
+const connectionsMax = 8000
+
+/** The first bytes that a TLS client sends. */
+const clientHello = (world: World) =>
+  new Promise<Buffer>((resolve) => {
+    const write = (chunk: Buffer, _: BufferEncoding, done: () => void) => {
+      resolve(chunk)
+      done()
+    }
+    const client = connect({ socket: new Duplex({ read: () => {}, write }) }).on("error", () => {})
+    world.onStop(() => client.destroy())
+  })
+
+export const idleConnections: Cause = async (world) => {
+  const streams: Array<{ destroy(): unknown }> = []
+  await world.repeat(50, connectionsMax, async () => {
+    streams.push((await world.mqtt(world.overTls)).stream)
+    return connectionBytes
+  })
+  return destroying(streams)
+}
+
+/** Each client waits for the broker's answer to its hello, and then falls silent. */
+export const unfinishedHandshakes: Cause = async (world) => {
+  const [hello, sockets] = [await clientHello(world), [] as Array<Socket>]
+  await world.repeat(50, connectionsMax, async () => {
+    const socket = world.socket(world.nodes[0].tlsPort)
+    sockets.push(socket)
+    socket.write(hello)
+    await new Promise((resolve, reject) => socket.once("data", resolve).once("close", reject))
+    return connectionBytes
+  })
+  return destroying(sockets)
+}
