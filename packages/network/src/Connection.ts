@@ -150,6 +150,8 @@ export interface ConnectionHandler {
   onEvicted?(): void
   /** The bytes of messages that the protocol holds in memory for this client, apart from the connection's unsent output. */
   evictableBytes?(): number
+  /** The part of the connection's account that open transactions hold. It counts against the client even while the broker slows it. */
+  transactionBytes?(): number
   /** Names the client in the log. */
   evictionName?(): string
   /** The last call. */

@@ -4,6 +4,7 @@
  * While there is room, any account may take any amount. When there is none, the largest holder pays: first a tenant that holds more than the
  * requester's would, then an account of the same tenant that holds more than the requester would. If there is neither, the request is refused.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
 /** The owner of accounts: a connection. */
 export interface MemoryHolder {
@@ -16,6 +17,9 @@ export interface MemoryHolder {
 export const guaranteedBytes = 4096
 
 export const defaultMemoryBytesMax = 256 * 1024 * 1024
+
+/** Answers are not made smaller than this for want of spare memory in the process, so that consumers can still catch up. */
+const spareBytesMin = 512 * 1024
 
 interface TenantUsage {
   bytes: number
@@ -83,7 +87,8 @@ export class MemoryAccount {
   /** What can be taken without evicting anybody: the size for an answer that may be smaller than was asked for. */
   get freeBytes(): number {
     let free = Number.POSITIVE_INFINITY
-    for (const budget of this.budgets) free = Math.min(free, budget.bytesMax() - budget.bytes)
+    for (const budget of this.budgets)
+      free = Math.min(free, budget.bytesMax() - budget.bytes, Math.max(processMemory.spareBytes - budget.bytes, spareBytesMin))
     return Math.max(0, free)
   }
 

@@ -6,7 +6,7 @@ import { defaultConnectionOptions } from "../src/ConnectionOptions.js"
 import type { Carrier } from "../src/internal/Carrier.js"
 import { ConnectionHome } from "../src/internal/ConnectionHome.js"
 import { TickFlush } from "../src/internal/TickFlush.js"
-import { MemoryBudget } from "../src/MemoryBudget.js"
+import { MemoryAccount, MemoryBudget } from "../src/MemoryBudget.js"
 
 const nothing = () => {}
 /** Keeps what it is sent until the test calls `onSent`. */
@@ -169,11 +169,22 @@ describe("the memory budget", () => {
     refill(0)
     connection.home.noteReceived(connection, 1000)
     expect(connection.budget.heldBytes()).toBe(50_000)
-    connection.budget.memory.bytes += 2 ** 20
-    expect(connection.budget.heldBytes(), "what exceeds a request still counts").toBe(150_000)
-    connection.budget.memory.bytes -= 2 ** 20
+    connection.budget.memory.bytes += 2 ** 23
+    expect(connection.budget.heldBytes(), "a request may be large").toBe(50_000)
+    connection.handler.transactionBytes = () => 100_000
+    expect(connection.budget.heldBytes(), "an open transaction still counts").toBe(150_000)
+    connection.budget.memory.bytes -= 2 ** 23
     refill(1000)
     expect(connection.budget.heldBytes()).toBe(150_000)
+  })
+
+  it("makes answers smaller when little resident memory is spare, and refuses no request for that", () => {
+    const mebibyte = 2 ** 20
+    Object.assign(processMemory, { limitBytes: 256 * mebibyte, residentBytes: 210 * mebibyte })
+    onTestFinished(() => void Object.assign(processMemory, { limitBytes: Number.POSITIVE_INFINITY, residentBytes: 0 }))
+    const account = new MemoryAccount([new MemoryBudget(() => 40 * mebibyte)])
+    const freeAfter = (mebibytes: number) => account.take(mebibytes * mebibyte) && account.freeBytes / mebibyte
+    expect([0, 10, 20, 10].map(freeAfter)).toEqual([14, 4, 0.5, 0])
   })
 
   it("reports when shared payloads are sent, but not if the connection closes first", () => {

@@ -39,7 +39,8 @@ it.each([
   }
 })
 
-it("lookups that hang occupy two threads of any larger pool", () => {
+it("lookups that hang occupy a third of a larger pool", () => {
+  expect(poolWith(12, many("lookup")).runningKinds()).toHaveLength(4)
   expect(poolWith(6, many("lookup", "read")).runningKinds()).toEqual(["lookup", "lookup", "read", "read"])
 })
 

@@ -9,9 +9,9 @@ import { MemoryWatch } from "../src/internal/memory/MemoryWatch.js"
 const mebibyte = 1024 * 1024
 
 /** A process of 1,000 MiB, whose mark is at 800 MiB. All figures are in MiB. */
-const watched = () => {
+const watched = ({ canTrim = false } = {}) => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] })
-  const held = { state: 100, garbage: 0, cache: 0, unreturned: 0, collections: 0, movable: 0 }
+  const held = { state: 100, garbage: 0, cache: 0, unreturned: 0, native: 0, collections: 0, movable: 0 }
   const backlogs = new Map<string, number>()
   const told: Array<number | string> = []
   const cache = { bytes: 0, clear: () => void Object.assign(held, { cache: 0 }) }
@@ -26,13 +26,17 @@ const watched = () => {
   processMemory.consumers.add(consumers)
   const measure = () => {
     const used = [...backlogs.values()].reduce((sum, one) => sum + one, held.state + held.garbage + held.cache)
-    return { usedBytes: used * mebibyte, residentBytes: (used + held.unreturned) * mebibyte }
+    return { usedBytes: used * mebibyte, residentBytes: (used + held.unreturned + held.native) * mebibyte }
   }
   const collect = () => void Object.assign(held, { garbage: 0, collections: held.collections + 1 })
+  const trim = () => {
+    if (canTrim) held.unreturned = 0
+    return canTrim
+  }
   const watch = new MemoryWatch(
     1000 * mebibyte,
     80,
-    { measure, collect, nowMs: Date.now, movableBytes: () => held.movable * mebibyte },
+    { measure, collect, trim, nowMs: Date.now, movableBytes: () => held.movable * mebibyte },
     {
       failoverRoomUsedUp: () => {},
       stageChanged: (stage) => told.push(stage),
@@ -115,6 +119,23 @@ it("stops refusing once such memory has stopped growing, and refuses again if it
   held.unreturned = 475
   vi.advanceTimersByTime(60_000)
   expect(processMemory.refusesState).toBe(true)
+})
+
+it("trims the allocator before its free memory leaves no room for a burst, and slows nobody for it", () => {
+  const { held, told } = watched({ canTrim: true })
+  Object.assign(held, { state: 300, unreturned: 540 })
+  vi.advanceTimersByTime(2000)
+  expect([held.unreturned, told, processMemory.spareBytes / mebibyte]).toEqual([0, [], 575])
+})
+
+it("refuses connections while a native library fills the memory, and no longer", () => {
+  const { held } = watched({ canTrim: true })
+  held.native = 840
+  vi.advanceTimersByTime(60_000)
+  expect([processMemory.refusesState, processMemory.isExhausted]).toEqual([true, true])
+  Object.assign(held, { native: 0, unreturned: 840 })
+  vi.advanceTimersByTime(3000)
+  expect([processMemory.stage, processMemory.isExhausted]).toEqual([memoryStage.normal, false])
 })
 
 it("keeps half of the working memory free for the state of a failed node", () => {

@@ -167,6 +167,10 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     for (const channel of waiting.sort((left, right) => left.servedAt - right.servedAt)) channel.resumeConsumers()
   }
 
+  transactionBytes(): number {
+    return [...this.channelsById.values()].reduce((sum, { transaction }) => sum + (transaction?.sizeBytes ?? 0), 0)
+  }
+
   onEvicted(): void {
     this.fail(undefined, noMemory(), undefined)
   }

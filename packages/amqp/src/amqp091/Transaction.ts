@@ -68,7 +68,7 @@ export class Transaction {
   private publishes: Array<Publish> = []
   private diverts: Array<() => Promise<unknown>> = []
   private settled: Array<Settled> = []
-  private sizeBytes = 0
+  sizeBytes = 0
   /** Settled deliveries of consumers: they count towards the channel's prefetch until the commit. */
   consumed = 0
 

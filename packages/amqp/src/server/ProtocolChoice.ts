@@ -59,6 +59,10 @@ export class ProtocolChoice implements ConnectionHandler {
     return this.chosen?.packetSizeAt?.(written, at) ?? 0
   }
 
+  transactionBytes(): number {
+    return this.chosen?.transactionBytes?.() ?? 0
+  }
+
   onEvicted(): void {
     this.chosen?.onEvicted?.()
   }

@@ -32,9 +32,6 @@ const unitsPerCheck = 1024
 /** The budget in a crowded turn. A quiet connection stays below it, and so never queues behind the busy ones. */
 const crowdedUnitsMax = 4 * unitsPerCheck
 
-/** So much of a connection's main account is taken for its incomplete request. The rest is state, such as an open transaction. */
-const oneRequestBytes = 1024 * 1024
-
 type Budgets = ReadonlyArray<MemoryBudget>
 
 const latestByLimit = new WeakMap<MemoryBudget, { readonly outer: Budgets; readonly all: Budgets }>()
@@ -173,10 +170,10 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
 
   heldBytes(): number {
     const { connection } = this
-    const accountBytes = this.memory.bytes - this.unsentBytes
+    const accountBytes = this.memory.bytes - this.unsentBytes + (this.limited?.bytes ?? 0)
     // A publisher that the broker is slowing cannot complete its request any sooner, so that request is not held against it.
     const isSlowed = (connection.pauseBits & waitsForMemory) !== 0
-    const requestBytes = isSlowed ? Math.max(0, accountBytes - oneRequestBytes) : accountBytes + (this.limited?.bytes ?? 0)
+    const requestBytes = isSlowed ? (connection.handler.transactionBytes?.() ?? 0) : accountBytes
     return requestBytes + connection.bufferedBytes() + (connection.handler.evictableBytes?.() ?? 0)
   }
 

@@ -27,6 +27,8 @@ class ProcessMemory {
   workingBytes = Number.POSITIVE_INFINITY
   /** Near the limit, this figure is from the latest garbage collection. */
   usedBytes = 0
+  /** What the system counted at the latest check, including garbage. */
+  residentBytes = 0
   stage: MemoryStage = memoryStage.normal
   /** Refusing new state has not been enough, so new subscriptions and all but a few connections are refused too. */
   isExhausted = false
@@ -64,6 +66,11 @@ class ProcessMemory {
   /** What a burst may still take before relief could act. It is never so little that clients make no progress. */
   get burstBytesMax(): number {
     return Math.max((7 / 8) * this.limitBytes - this.usedBytes, this.workingBytes / 8)
+  }
+
+  /** What a burst may take if nothing is collected meanwhile. Reads that have begun cannot be stopped, so together they stay below it. */
+  get spareBytes(): number {
+    return (7 / 8) * this.limitBytes - this.residentBytes
   }
 
   /** Lowers the limit of one part to a share of the budget. */

@@ -18,15 +18,14 @@ interface Calls {
   readonly waiting: Fifo<() => void>
 }
 
-/** More would gain nothing, and would keep reads waiting while a name server is silent. */
-const lookupsMax = 2
-
 const noCalls = (): Calls => ({ running: 0, waiting: new Fifo() })
 
 export class ThreadPool {
   private running = 0
   private readonly runningMax: number
   private readonly runningPerKindMax: number
+  /** More lookups would keep reads waiting while a name server is silent. */
+  private readonly lookupsMax: number
   private readonly callsByKind = { read: noCalls(), hash: noCalls(), compression: noCalls(), lookup: noCalls() }
   /** The kind that has gone longest without a turn comes first. */
   private readonly turns = Object.values(this.callsByKind)
@@ -34,6 +33,7 @@ export class ThreadPool {
   constructor(threads: number) {
     this.runningMax = Math.max(1, Math.floor(0.75 * threads))
     this.runningPerKindMax = Math.max(1, this.runningMax - 1)
+    this.lookupsMax = Math.max(2, Math.floor(threads / 3))
   }
 
   /** `call` must use one thread at a time, and must not wait for another call of this pool. It begins at once if there is room. */
@@ -50,7 +50,7 @@ export class ThreadPool {
   }
 
   private hasRoomFor(calls: Calls): boolean {
-    if (calls === this.callsByKind.lookup && calls.running >= lookupsMax) return false
+    if (calls === this.callsByKind.lookup && calls.running >= this.lookupsMax) return false
     return this.running < this.runningMax && calls.running < this.runningPerKindMax
   }
 

@@ -5,6 +5,8 @@
  * The appender calls `lend`. An engine calls `giveBack` once it has written a batch and no longer needs it. A reader may hold a batch for any
  * time, so an engine either hands out a copy (`copyLent`) or calls `keep`. A batch that is never given back is left to the collector.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+
 const returned = Symbol("returned")
 
 interface LentBatch extends Uint8Array {
@@ -22,6 +24,7 @@ const isLent = (batch: LentBatch): boolean => batch[returned] !== undefined
 export const copyLent = (batches: ReadonlyArray<Uint8Array>): ReadonlyArray<Uint8Array> => {
   if (!batches.some(isLent)) return batches
   const copy = Buffer.concat(batches)
+  processMemory.allocated(copy.length)
   let at = 0
   return batches.map(({ length }) => copy.subarray(at, (at += length)))
 }

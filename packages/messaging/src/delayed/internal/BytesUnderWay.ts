@@ -2,7 +2,8 @@
  * Bounds the waiting messages that are being published, for all tenants and shard groups of the process together. Storing a message copies it.
  *
  * A store may hold as much as is still free in the common share. So it takes about half at most, and one that is stalled leaves room for the others.
- * Even if the share is used up, each store may hold a few messages. With an unlimited budget, as in a simulation, stores do not affect each other.
+ * If the share is used up, each store may still hold a few messages, and beyond twice the share one message.
+ * With an unlimited budget, as in a simulation, stores do not affect each other.
  */
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
@@ -15,7 +16,8 @@ export class BytesUnderWay {
   private bytes = 0
 
   get isFull(): boolean {
-    return this.bytes > guaranteedBytes && this.bytes > commonShare * processMemory.workingBytes - processBytes
+    const commonBytes = commonShare * processMemory.workingBytes
+    return this.bytes > Math.max(commonBytes - processBytes, processBytes < 2 * commonBytes ? guaranteedBytes : 0)
   }
 
   add(bytes: number): void {

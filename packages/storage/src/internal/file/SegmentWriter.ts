@@ -1,6 +1,7 @@
 /**
  * Adds runs of batches to a segment's files, and makes them count only once they are synced.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { isReadByKey } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
@@ -40,7 +41,7 @@ export class SegmentGrowth {
 }
 
 export class SegmentWriter {
-  /** There are as many as there were writes at once. */
+  /** There are as many as there were writes at once, within a share of the memory budget. */
   readonly #freeSlabs: Array<Buffer> = []
   /** True when files were made since the directory was synced. */
   madeFiles = false
@@ -131,8 +132,10 @@ export class SegmentWriter {
       slab.set(piece, at)
       at += piece.length
     }
+    if (slab !== free) processMemory.allocated(bytes)
     await writeFully(this.disk, file, slab.subarray(0, bytes), position)
-    this.#freeSlabs.push(slab)
+    const freeBytes = this.#freeSlabs.reduce((sum, { length }) => sum + length, slab.length)
+    if (freeBytes <= processMemory.capped(Number.POSITIVE_INFINITY, 1 / 16)) this.#freeSlabs.push(slab)
   }
 
   /** Makes what was written durable; `both` also the index. */

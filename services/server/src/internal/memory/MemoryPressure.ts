@@ -71,6 +71,11 @@ export class MemoryPressure {
     return this.markBytes + this.gapBytes
   }
 
+  /** So much resident memory is not counted, because the partly filled pages of the heap and of the allocator cannot be given back. */
+  get slackBytes(): number {
+    return this.gapBytes / 2
+  }
+
   /** The live bytes above the mark. */
   get excessBytes(): number {
     return Math.max(0, this.liveBytes - this.markBytes)

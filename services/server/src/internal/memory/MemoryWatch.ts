@@ -12,6 +12,8 @@ export interface MemoryProbe {
   /** `usedBytes` is the heap and the buffers, including garbage. `residentBytes` may be too high as long as it is below `exactFromBytes`. */
   measure(exactFromBytes: number): { readonly usedBytes: number; readonly residentBytes: number }
   collect(): void
+  /** Gives the allocator's free memory back to the system. Returns false if that is not possible. */
+  trim?(): boolean
   /** The memory of the state that moves to another node if this one fails. */
   movableBytes?(): number
   nowMs(): number
@@ -36,6 +38,7 @@ export class MemoryWatch {
   private estimatedAtMs = Number.NEGATIVE_INFINITY
   private needsRelief = false
   private isQuiet = true
+  private canTrim: boolean
   private timer: ReturnType<typeof setTimeout> | undefined
 
   constructor(
@@ -45,6 +48,7 @@ export class MemoryWatch {
     private readonly events: MemoryEvents
   ) {
     this.pressure = new MemoryPressure(limitBytes, percent)
+    this.canTrim = probe.trim !== undefined
     Object.assign(processMemory, { limitBytes, workingBytes: this.pressure.workingBytes, check: this.check })
     this.tick()
   }
@@ -52,18 +56,31 @@ export class MemoryWatch {
   stop(): void {
     clearTimeout(this.timer)
     const none = Number.POSITIVE_INFINITY
-    Object.assign(processMemory, { limitBytes: none, workingBytes: none, uncheckedBytesLeft: none })
+    Object.assign(processMemory, { limitBytes: none, workingBytes: none, uncheckedBytesLeft: none, residentBytes: 0 })
     Object.assign(processMemory, { stage: memoryStage.normal, isExhausted: false, lacksFailoverRoom: false })
     this.refill(none)
   }
 
+  /**
+   * Where the allocator can be trimmed, all resident memory counts near the mark. The allocator's free memory then starts a collection as
+   * garbage does, and what a collection leaves includes the memory of native libraries such as OpenSSL.
+   */
+  private sample(): ReturnType<MemoryProbe["measure"]> {
+    const { markBytes, slackBytes } = this.pressure
+    const { residentBytes, usedBytes } = this.probe.measure(markBytes)
+    processMemory.residentBytes = residentBytes
+    const countsResident = this.canTrim && residentBytes >= markBytes
+    return { residentBytes, usedBytes: countsResident ? Math.max(usedBytes, residentBytes - slackBytes) : usedBytes }
+  }
+
   private measure(): void {
     const { pressure, probe } = this
-    const { residentBytes, usedBytes } = probe.measure(pressure.markBytes)
+    const { residentBytes, usedBytes } = this.sample()
     const beganMs = probe.nowMs()
     if (pressure.needsCollection(usedBytes, residentBytes, beganMs)) {
       probe.collect()
-      const [after, nowMs] = [probe.measure(pressure.markBytes), probe.nowMs()]
+      this.canTrim = probe.trim?.() === true
+      const [after, nowMs] = [this.sample(), probe.nowMs()]
       pressure.collected({ liveBytes: after.usedBytes, residentBytes: after.residentBytes, tookMs: nowMs - beganMs }, nowMs)
       this.needsRelief = pressure.excessBytes > 0
     }

@@ -7,6 +7,7 @@ import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { anonymousResidentBytes } from "@effectmq/storage/disk/internal/ResidentMemory"
 import type { MemoryProbe } from "./MemoryWatch.js"
+import { trimAllocator } from "./trimAllocator.js"
 
 /** The memory of Node that is neither heap nor buffers: stacks, compiled code and the young generation. */
 const runtimeBytes = 24 * 1024 * 1024
@@ -52,5 +53,6 @@ export const processProbe: MemoryProbe = {
     // V8 frees dead buffers in the background, and counts them until the next collection begins.
     collector({ type: "minor" })
   },
+  trim: trimAllocator,
   nowMs: () => performance.now()
 }
