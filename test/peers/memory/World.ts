@@ -13,6 +13,7 @@ import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { makeCertificates } from "../../support/Certificates.js"
 import { until } from "../../support/Until.js"
 import { Container, type LimitKind } from "./Container.js"
+import { slowDisk } from "./slowDisk.js"
 
 const host = "127.0.0.1"
 const ignore = () => {}
@@ -22,6 +23,10 @@ const floodMsMax = 15_000
 const refusalsMax = 200
 /** About what a broker needs for a message beside its payload. */
 const overheadBytes = 1000
+
+/** Like Kubernetes' probes, each request has its own connection. A test that is busy for seconds would reuse one that the broker has closed as idle. */
+const fetchAnew = (url: string, { headers, ...options }: Omit<RequestInit, "headers"> & { headers?: object } = {}) =>
+  fetch(url, { ...options, headers: { ...headers, connection: "close" } })
 
 /** Every message begins with its number. */
 export const numberOf = (body: Buffer): number => body.readUInt32BE(0)
@@ -47,7 +52,7 @@ export class World {
     return Math.max(this.messageBytes, 50_000)
   }
 
-  async start(count: number, limit: LimitKind): Promise<void> {
+  async start(count: number, limit: LimitKind, syncMsByNode: ReadonlyArray<number> = []): Promise<void> {
     const ports = await Promise.all(Array.from({ length: count }, freePort))
     const members = ports.map((port, at) => `${at + 1}@${host}:${port}`).join(",")
     for (const [at, port] of ports.entries()) {
@@ -67,7 +72,8 @@ export class World {
         ...(count > 1 && cluster)
       }
       const place = { host, enter: container.enter }
-      this.nodes.push(await BrokerProcess.prepare({ settings, hasAllProtocols: true, place, tls: this.tls }))
+      const environment = at < syncMsByNode.length ? slowDisk(syncMsByNode[at]) : {}
+      this.nodes.push(await BrokerProcess.prepare({ environment, settings, hasAllProtocols: true, place, tls: this.tls }))
       container.watch(this.nodes[at])
     }
     await Promise.all(this.nodes.map((node) => node.start()))
@@ -77,8 +83,10 @@ export class World {
 
   private async probe(node: BrokerProcess): Promise<void> {
     if (node === this.crashed) return
-    const answer = fetch(`${node.adminUrl}/health/live`, { signal: AbortSignal.timeout(10_000) })
-    const outcome = await answer.then((response) => response.text().then(() => String(response.status))).catch(String)
+    const answer = fetchAnew(`${node.adminUrl}/health/live`, { signal: AbortSignal.timeout(10_000) })
+    const outcome = await answer
+      .then((response) => response.text().then(() => String(response.status)))
+      .catch((error) => `${error} (${error.cause})`)
     if (outcome !== "200" && node !== this.crashed) this.failedProbes.push(outcome)
   }
 
@@ -134,14 +142,14 @@ export class World {
     await this.nodes[0].kill9()
     const [, other] = this.nodes
     const isTakenOver = async () => {
-      const answer = await fetch(`${other.adminUrl}/api/v1/cluster/groups`, { headers: other.adminHeaders })
+      const answer = await fetchAnew(`${other.adminUrl}/api/v1/cluster/groups`, { headers: other.adminHeaders })
       const groups = answer.ok ? ((await answer.json()) as Array<{ owner: number; state: string }>) : []
       return groups.length > 0 && groups.every(({ owner, state }) => owner !== 1 && state === "degraded")
     }
     if (other !== undefined) await this.until(isTakenOver, "the other nodes have taken over")
     await this.nodes[0].start()
     this.crashed = undefined
-    const isReady = async () => (await fetch(`${this.nodes[0].adminUrl}/health/ready`)).ok
+    const isReady = async () => (await fetchAnew(`${this.nodes[0].adminUrl}/health/ready`)).ok
     await this.until(isReady, "the node is ready again")
   }
 
@@ -162,7 +170,7 @@ export class World {
   async admin(method: string, path: string, body?: object) {
     const [{ adminHeaders, adminUrl }] = this.nodes
     const headers = { ...adminHeaders, "content-type": "application/json" }
-    const answer = await fetch(`${adminUrl}/api/v1/${path}`, { method, headers, ...(body && { body: JSON.stringify(body) }) })
+    const answer = await fetchAnew(`${adminUrl}/api/v1/${path}`, { method, headers, ...(body && { body: JSON.stringify(body) }) })
     const text = await answer.text()
     if (!answer.ok) throw new Error(`${method} ${path}: ${answer.status} ${text}`)
     return JSON.parse(text || "{}")
@@ -254,7 +262,7 @@ export class World {
     let earlierBytes = 0
     await this.until(async () => {
       await sleep(500)
-      const metrics = await (await fetch(`${adminUrl}/metrics`, { headers })).text()
+      const metrics = await (await fetchAnew(`${adminUrl}/metrics`, { headers })).text()
       const counts = metrics.match(/(?<=^effectmq_network_received_bytes_total\S* )\S+/gm) ?? []
       const newBytes = counts.reduce((sum, count) => sum + Number(count), -earlierBytes)
       earlierBytes += newBytes
@@ -280,7 +288,7 @@ export class World {
       const rocketMq = await this.rocketMq()
       if ((await rocketMq.call(105, { topic: "probe" })).code !== 0) throw new Error("RocketMQ has no route")
       for (const { adminHeaders: headers, adminUrl } of this.nodes) {
-        const { active } = (await (await fetch(`${adminUrl}/api/v1/alarms`, { headers })).json()) as { active: unknown }
+        const { active } = (await (await fetchAnew(`${adminUrl}/api/v1/alarms`, { headers })).json()) as { active: unknown }
         if (JSON.stringify(active).includes("memory-high")) throw new Error(JSON.stringify(active))
       }
       return true

@@ -72,10 +72,13 @@ const setups = [
   { nodes: 3, limitMib: 512, messageBytes: large },
   { nodes: 1, limitMib: 256, messageBytes: small },
   { nodes: 1, limitMib: 256, messageBytes: large },
-  { nodes: 1, limitMib: 256, messageBytes: large, limit: "setting" as const }
-].map((setup) => ({ hasSingleCauses: false, limit: "container" as const, ...setup }))
+  { nodes: 1, limitMib: 256, messageBytes: large, limit: "setting" as const },
+  { nodes: 3, limitMib: 256, messageBytes: small, syncMs: [20, 20, 400] },
+  { nodes: 3, limitMib: 256, messageBytes: large, syncMs: [20, 20, 400] },
+  { nodes: 3, limitMib: 256, messageBytes: large, syncMs: [200, 200, 200] }
+].map((setup) => ({ hasSingleCauses: false, limit: "container" as const, syncMs: [], ...setup }))
 
-describe.each(setups)("$nodes x $limitMib MiB by $limit, messages of $messageBytes bytes", (setup) => {
+describe.each(setups)("$nodes x $limitMib MiB by $limit, messages of $messageBytes bytes, slow syncs $syncMs", (setup) => {
   let running: World | undefined
   const stop = async () => {
     await running?.stop()
@@ -92,7 +95,7 @@ describe.each(setups)("$nodes x $limitMib MiB by $limit, messages of $messageByt
         for (const { output } of world.nodes) console.log(output.replaceAll(/.*"publish refused".*\n/g, "").slice(-4000))
         await stop()
       }, 60_000)
-      if (isNew) await world.start(setup.nodes, setup.limit)
+      if (isNew) await world.start(setup.nodes, setup.limit, setup.syncMs)
       const removeCause = await world.unlessKilled(cause(world))
       await world.unlessKilled(removeCause())
       await world.isServed()
