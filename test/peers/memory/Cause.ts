@@ -37,7 +37,7 @@ export const silentConnections = async (world: World, port: number, bytesOf: (at
   await world.hasReadInput()
   return async () => {
     await destroying(sockets)()
-    await world.isServed()
+    await Promise.all([world.isServed(), world.hasDroppedInput()])
     // Under pressure, the broker may close all connections of one protocol. Without pressure, only invalid input is closed.
     const socket = world.socket(port).resume()
     await written(socket, bytesOf(0))

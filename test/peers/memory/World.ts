@@ -256,15 +256,31 @@ export class World {
     })
   }
 
+  /** The sum of a metric of the first node over its labels. */
+  private async metric(name: string): Promise<number> {
+    const [{ adminHeaders: headers, adminUrl }] = this.nodes
+    const metrics = await (await fetchAnew(`${adminUrl}/metrics`, { headers })).text()
+    const values = metrics.match(new RegExp(`(?<=^${name}(\\{\\S*)? )\\S+`, "gm"))
+    if (values === null) throw new Error(`there is no metric ${name}`)
+    return values.reduce((sum, value) => sum + Number(value), 0)
+  }
+
+  /** A client that hangs up leaves its input in the system's buffers, and the broker sees the end only after it has read that input. */
+  async hasDroppedInput(): Promise<void> {
+    const isDropped = async () => {
+      await this.hasReadInput()
+      const isSlowing = (await this.metric("effectmq_memory_relief_stage")) >= 2
+      return !isSlowing && (await this.metric("effectmq_connections_memory_bytes")) < 4_000_000
+    }
+    await this.until(isDropped, "the node has dropped the input of the clients that have left")
+  }
+
   /** Waits until the first node has taken the input from its sockets' buffers, or reads only slowly. */
   async hasReadInput(): Promise<void> {
-    const [{ adminHeaders: headers, adminUrl }] = this.nodes
     let earlierBytes = 0
     await this.until(async () => {
       await sleep(500)
-      const metrics = await (await fetchAnew(`${adminUrl}/metrics`, { headers })).text()
-      const counts = metrics.match(/(?<=^effectmq_network_received_bytes_total\S* )\S+/gm) ?? []
-      const newBytes = counts.reduce((sum, count) => sum + Number(count), -earlierBytes)
+      const newBytes = (await this.metric("effectmq_network_received_bytes_total")) - earlierBytes
       earlierBytes += newBytes
       return newBytes < 2_000_000
     }, "the node has read its input")

@@ -70,8 +70,9 @@ export const unreadFetches: Cause = async (world) => {
   const [topic, producer] = [world.newName(), await world.producer()]
   await producer.send({ topic, messages: [{ value: "first", partition: 0 }] })
   const count = await produceFlood(world, (messages) => producer.send({ topic, messages }))
+  // The fetches begin at offset 1, because an answer may end after the short first batch.
   const bytesMax = 50 * 1024 * 1024
-  const fetch = request(1, 4, int32(-1, 0, 1, bytesMax), Buffer.of(0), int32(1), string(topic), int32(1, 0, 0, 0, bytesMax))
+  const fetch = request(1, 4, int32(-1, 0, 1, bytesMax), Buffer.of(0), int32(1), string(topic), int32(1, 0, 0, 1, bytesMax))
   const ports = world.nodes.map(({ kafkaPort }) => kafkaPort)
   const hangUp = await unreadResponses(world, ports, Buffer.concat(range(5).map(() => fetch)))
   return async () => {
