@@ -135,6 +135,10 @@ interface Source {
   readonly committed: CommittedReader
   /** Before its next record. */
   cursor: RecordCursor | undefined
+  /** The size of the cursor's batch, decompressed. */
+  cursorBytes: number
+  /** The same for all batches that the last read has visited. */
+  visitedBytes: number
   batches: Array<Uint8Array>
   fetchedUntil: number
   /** Only a read from here can use what was fetched. */
@@ -145,6 +149,8 @@ const sourceOf = (shard: Shard): Source => ({
   shard,
   committed: new CommittedReader(shard),
   cursor: undefined,
+  cursorBytes: 0,
+  visitedBytes: 0,
   batches: [],
   fetchedUntil: -1,
   position: -1
@@ -167,6 +173,16 @@ export class TopicReader {
   hasMore(from: number): boolean {
     const { source } = this
     return source !== undefined && ((from === source.position && from < source.fetchedUntil) || source.committed.hasMore(from))
+  }
+
+  /** The size of the buffers that the records of the last read point into, and of what was fetched beyond them. */
+  get heldBytes(): number {
+    return this.source?.batches.reduce((sum, { length }) => sum + length, this.source.visitedBytes) ?? 0
+  }
+
+  /** Frees what was fetched and is not taken yet. The next read fetches it again. */
+  release(): void {
+    if (this.source !== undefined) Object.assign(this.source, { cursor: undefined, visitedBytes: 0, batches: [], position: -1 })
   }
 
   /** Some records from `from` on; it does not wait for more. Before the start of the partition it fails with `OffsetOutOfRange`. */
@@ -199,6 +215,7 @@ export class TopicReader {
     const records: Array<TopicRecord> = []
     const full = (nextOffset: number): RecordsRead => ({ records, nextOffset, isFull: true })
     let [bytes, visits] = [0, 0]
+    source.visitedBytes = source.cursor === undefined ? 0 : source.cursorBytes
     const takeFrom = (cursor: RecordCursor): RecordsRead | undefined => {
       while (visits < visitsPerTurnMax && cursor.next()) {
         visits += 1 + Math.min(cursor.headerCount, eagerHeadersMax)
@@ -223,8 +240,12 @@ export class TopicReader {
         }
         source.cursor = undefined
         const batch = source.batches.shift()
-        if (batch !== undefined) source.cursor = new RecordCursor(yield* unpacked(batch))
-        else if (end !== undefined && source.fetchedUntil >= end) return full(end)
+        if (batch !== undefined) {
+          const plain = yield* unpacked(batch)
+          source.cursor = new RecordCursor(plain)
+          source.cursorBytes = plain.length
+          source.visitedBytes += plain.length
+        } else if (end !== undefined && source.fetchedUntil >= end) return full(end)
         else if (!source.committed.hasMore(source.fetchedUntil))
           return { records, nextOffset: source.fetchedUntil, isFull: false }
         else {

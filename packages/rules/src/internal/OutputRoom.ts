@@ -1,6 +1,7 @@
 /**
  * The memory that the messages and outputs of one rule take while they are under way. The last one to be admitted may exceed the limit.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { partition } from "effect/Array"
 
 interface Waiter {
@@ -9,14 +10,22 @@ interface Waiter {
   readonly answer: (isAdmitted: boolean) => void
 }
 
+/** The publishers of a rule that holds no more than this are never slowed for the sake of other rules. */
+const guaranteedBytes = 64 * 1024
+
+/** The sum for all rules of the process. */
+let processBytes = 0
+
 export class OutputRoom {
   private usedBytes = 0
   private waiters: Array<Waiter> = []
 
   constructor(private readonly bytesMax: () => number) {}
 
+  /** A rule is also congested once it holds more than all rules have left of their share of the memory budget. */
   get isCongested(): boolean {
-    return this.usedBytes > this.bytesMax() / 4
+    const freeBytes = Math.max(guaranteedBytes, processMemory.workingBytes / 8 - processBytes)
+    return this.usedBytes > Math.min(this.bytesMax() / 4, freeBytes)
   }
 
   /** Returns false if there is no room now. */
@@ -24,7 +33,7 @@ export class OutputRoom {
     // The limit may have been raised.
     this.admitWaiters()
     if (this.usedBytes > this.bytesMax()) return false
-    this.usedBytes += bytes
+    this.add(bytes)
     return true
   }
 
@@ -40,15 +49,20 @@ export class OutputRoom {
   }
 
   giveBack(bytes: number): void {
-    this.usedBytes -= bytes
+    this.add(-bytes)
     this.admitWaiters()
+  }
+
+  private add(bytes: number): void {
+    this.usedBytes += bytes
+    processBytes += bytes
   }
 
   private admitWaiters(): void {
     while (this.waiters.length > 0 && this.usedBytes <= this.bytesMax()) {
       const { answer, bytes, isAbandoned } = this.waiters.shift() as Waiter
       const isAdmitted = !isAbandoned()
-      if (isAdmitted) this.usedBytes += bytes
+      if (isAdmitted) this.add(bytes)
       answer(isAdmitted)
     }
   }

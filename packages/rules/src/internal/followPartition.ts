@@ -9,7 +9,7 @@ import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { streamKeyOf } from "@effectmq/messaging/bound/StreamRecord"
-import { type ReadLimits, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
+import { decodedSizeOf, type ReadLimits, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { TopicHandle } from "@effectmq/metadata/TopicHandle"
 import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
@@ -19,6 +19,7 @@ import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
 import * as Effect from "effect/Effect"
+import { BatchRoom } from "./BatchRoom.js"
 import { type LogRecord, Outage, outageOf, type Sink } from "./Connector.js"
 import { deliverBatch } from "./deliverBatch.js"
 import type { Job } from "./Job.js"
@@ -76,6 +77,8 @@ const batchOf = (reader: TopicReader, topic: Topic, from: number, limits: ReadLi
     ),
     Effect.map(({ isFull, nextOffset, records }) => ({ isFull, until: nextOffset, records: withTopics(records, topic) }))
   )
+
+const sizeOf = (records: ReadonlyArray<LogRecord>): number => records.reduce((sum, record) => sum + decodedSizeOf(record), 0)
 
 const endingAt = ({ records }: { readonly records: ReadonlyArray<LogRecord> }, until: number) => ({
   isFull: true,
@@ -135,11 +138,21 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       yield* Effect.forkScoped(Effect.zipRight(save, trim).pipe(repeatEvery(saveEveryMs)))
 
       const reader = new TopicReader(given, partition, shard)
+      const room = new BatchRoom(job, sink)
+      // A sink that takes turns bounds the memory of its batches itself.
+      const { turns } = sink
+      const limitsNow = () => (turns === undefined ? { recordsMax: sink.recordsMax, bytesMax: room.bytesMax } : sink)
       const readBatch = (limits: ReadLimits) => batchOf(reader, topic(), position.offset, limits)
       let ahead: { readonly from: number; readonly read: Effect.Effect.Success<ReturnType<typeof batchOf>> } | undefined
       // A read that fails here is repeated, and reported, when its turn comes.
       const readAhead = (from: number) =>
-        Effect.ignore(Effect.map(batchOf(reader, topic(), from, sink), (read) => (ahead = { from, read })))
+        Effect.ignore(Effect.map(batchOf(reader, topic(), from, limitsNow()), (read) => (ahead = { from, read })))
+      const release = Effect.sync(() => {
+        ahead = undefined
+        reader.release()
+        room.leave()
+      })
+      yield* Effect.addFinalizer(() => release)
       // Every kind of sink gets its batches from here. The check precedes each read and each attempt to send.
       const admitted = Effect.suspend(() => {
         const refusal = job.refusalOfTopic(topic())
@@ -151,8 +164,9 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
         // The end of a range that was claimed holds even if retention has taken its beginning.
         const from = position.offset
         position.passRemoved()
-        let read = ahead?.from === position.offset ? ahead.read : yield* readBatch(sink)
+        let read = ahead?.from === position.offset ? ahead.read : yield* readBatch(limitsNow())
         ahead = undefined
+        if (turns === undefined) room.hold(sizeOf(read.records), reader.heldBytes)
         if (read.until > position.until) read = endingAt(read, position.until)
         const end = sink.endOf?.(read.records)
         if (end !== undefined) read = endingAt(read, end)
@@ -212,11 +226,13 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       })
       working()
       for (let isBehind = false; ; ) {
+        if (!isBehind || !room.mayStay || (ahead === undefined && !reader.hasMore(position.offset))) yield* release
         if (ahead === undefined) yield* idle
         if (!isBehind && sink.gatherMs !== undefined) yield* Effect.sleep(sink.gatherMs)
         // A sink that takes turns gives up its turn and its batch while it waits.
-        const { turns } = sink
-        isBehind = yield* turns === undefined ? deliver : job.retried(() => turns.run(deliver, job))
+        isBehind = yield* turns === undefined
+          ? Effect.zipRight(room.enter(), deliver)
+          : job.retried(() => turns.run(Effect.ensuring(deliver, release), job))
         yield* commit
         yield* nextTurnOf("rules.follow-partition")
       }
