@@ -5,7 +5,9 @@ import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
-import { afterEach, expect, it, vi } from "vitest"
+import { afterEach, expect, it, onTestFinished, vi } from "vitest"
+import type { ClientConnection } from "../src/core/ClientConnection.js"
+import { inboundUseBytes } from "../src/core/InboundQos2.js"
 import { carriedMessageOf, messageOf } from "../src/internal/handover/CarriedDeliveries.js"
 import type { Packet } from "./support/MemoryConnection.js"
 import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
@@ -68,6 +70,39 @@ it.each([
   reader.cut()
   expect(copied).toHaveBeenCalledTimes(count)
   copied.mockRestore()
+})
+
+it("a QoS 2 identifier that waits for PUBREL keeps no topic, and counts against a clean session's client", async () => {
+  const world = await MqttWorld.make({ sources: 1 })
+  world.connect("kept", { clean: false, version: 4 }).publish("a", "x", { qos: 2, messageId: 1 })
+  world.connect("clean", { version: 4 }).publish("a", "x", { qos: 2, messageId: 1 })
+  world.settle()
+  const [kept, clean] = ["kept", "clean"].map((clientId) => world.tenant.registry.get(clientId))
+  expect(kept?.inbound.get(1)).toMatchObject({ settled: true, topic: undefined })
+  const clients = [kept?.client, clean?.client] as Array<ClientConnection>
+  expect(clients.map((client) => client.evictableBytes())).toEqual([0, inboundUseBytes])
+  expect(world.tenant.counters.unreleased).toBe(2)
+  for (const clientId of ["kept", "clean"]) world.connect(clientId)
+  world.settle()
+  expect(world.tenant.counters.unreleased).toBe(0)
+})
+
+it("a persistent session of MQTT 3 must release its QoS 2 identifiers once they fill their share of memory", async () => {
+  processMemory.workingBytes = 8 * inboundUseBytes * 1030
+  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  const world = await MqttWorld.make({ sources: 1 })
+  const connect = (clientId: string) => world.connect(clientId, { clean: false, version: 4 })
+  const receivedCount = (client: ReturnType<typeof connect>, from: number, until: number) => {
+    const answers: Array<Packet> = []
+    for (let messageId = from; messageId < until; messageId++) answers.push(...client.publish("a", "x", { qos: 2, messageId }))
+    return answers.filter(({ cmd }) => cmd === "pubrec").length
+  }
+  expect(receivedCount(connect("hoarder"), 1, 1032)).toBe(1030)
+  expect(world.tenant.registry.get("hoarder")?.client).toBeUndefined()
+  expect(receivedCount(connect("other"), 1, 4)).toBe(3)
+  const back = connect("hoarder")
+  for (let messageId = 1; messageId <= 10; messageId++) back.send({ cmd: "pubrel", messageId })
+  expect(receivedCount(back, 1031, 1032)).toBe(1)
 })
 
 const large = "x".repeat(5000)

@@ -170,9 +170,10 @@ const unreleasingPublisher = (world: World, clientId: string) => {
 /** The payload is freed at PUBREC, so the topics are long instead. */
 export const unreleasedPublishes: Cause = async (world) => {
   const prefix = world.newName()
+  await world.admin("PUT", "config/mqtt.topicLengthMax", { value: 65_535 })
   const reader = await stalledSubscriber(world, `${prefix}/#`, 1, persistent(prefix))
-  const [publishers, filling] = [range(20).map((at) => unreleasingPublisher(world, prefix + at)), "x".repeat(4000)]
-  const acknowledged = await world.repeat(500, Number.POSITIVE_INFINITY, async (number) => {
+  const [publishers, filling] = [range(20).map((at) => unreleasingPublisher(world, prefix + at)), "x".repeat(60_000)]
+  const acknowledged = await world.repeat(100, Number.POSITIVE_INFINITY, async (number) => {
     await publishers[number % 20](`${prefix}/${number}/${filling}`, int32(number))
     return filling.length
   })
@@ -181,5 +182,6 @@ export const unreleasedPublishes: Cause = async (world) => {
     for (const at of range(20)) await (await world.mqtt({ clientId: prefix + at })).endAsync()
     await comeBack(reader.on("message", (_, body) => received.add(body)))
     await received.all()
+    await world.admin("DELETE", "config/mqtt.topicLengthMax")
   }
 }

@@ -20,6 +20,7 @@ import { handleConnect } from "./packets/Connect.js"
 import { handleDisconnect } from "./packets/Disconnect.js"
 import { handlePuback } from "./packets/Puback.js"
 import { handlePubcomp } from "./packets/Pubcomp.js"
+import { inboundUseBytes } from "./InboundQos2.js"
 import { handlePublish, type RemainingWork } from "./packets/Publish.js"
 import { handlePubrec } from "./packets/Pubrec.js"
 import { handlePubrel } from "./packets/Pubrel.js"
@@ -83,12 +84,13 @@ export class ClientConnection extends ConnectionMachine {
     if (deferredBytes > ownMax || this.context.packetLimits.deferredBytes > node) this.connection.pause(pauseFor.move)
   }
 
-  /** A persistent session keeps its small messages in flight when its client is disconnected, so they do not count. */
+  /** A persistent session keeps its small messages in flight and its QoS 2 identifiers without a client, so they do not count. */
   evictableBytes(): number {
     if (this.session === undefined) return 0
     const { feed, inflight, queue } = this.session.outbound
     const inflightBytes = this.session.durable ? inflight?.unloadableBytes : inflight?.bytes
-    return (queue?.sizeBytes ?? 0) + (feed?.queuedBytes ?? 0) + (inflightBytes ?? 0)
+    const inboundBytes = this.session.durable ? 0 : inboundUseBytes * this.session.inboundCount
+    return (queue?.sizeBytes ?? 0) + (feed?.queuedBytes ?? 0) + (inflightBytes ?? 0) + inboundBytes
   }
 
   evictionName(): string {

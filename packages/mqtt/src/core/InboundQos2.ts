@@ -10,7 +10,7 @@
  * A use is durable before its message is written to bound topics and queues. If a restart finds it pending, the client's retry continues it,
  * so that they recognise the repeat.
  *
- * Invariant: at most the receive maximum of identifiers; the caller checks `size` before `begin`.
+ * Invariant: the caller checks `size` before `begin`. MQTT 5 allows the receive maximum of identifiers, and older versions allow all 65,535.
  */
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { WaitingOrder } from "@effectmq/messaging/WaitingOrder"
@@ -37,7 +37,7 @@ export interface InboundUse extends StoredUse {
   isStoredInPart?: boolean | undefined
   /** True from a failure until the client sends the PUBLISH again. */
   awaitsRetry?: boolean | undefined
-  /** The topic of the latest attempt. It is set only in a persistent session, and is not stored. */
+  /** The topic of the latest attempt. It is set only in a persistent session until the message is accepted, and is not stored. */
   topic?: string | undefined
   /** The session's `retryCount` when the latest attempt began. */
   retriesBefore?: number | undefined
@@ -55,6 +55,9 @@ const storedFailedUsesMax = 64
 const retryWindowMs = 60_000
 /** Use numbers follow the clock, so that a restore from a backup does not bring a number back. */
 const usesPerMs = 1000
+
+/** About the memory of an identifier that waits for its PUBREL. */
+export const inboundUseBytes = 150
 
 export class InboundQos2 {
   /** How often a publish has failed that the client will send again. */
@@ -75,6 +78,15 @@ export class InboundQos2 {
   private readonly waitingWrites = new Fifo<() => void>()
   /** Messages that live subscribers are to get, in the order in which they came. */
   private readonly deliveries = new WaitingOrder<() => void>((deliver) => deliver())
+  private countedSize = 0
+
+  /** `all` has the sum of `size` over the sessions that have not ended. */
+  constructor(private all?: { unreleased: number }) {}
+
+  private recount(size = this.size): void {
+    if (this.all !== undefined) this.all.unreleased += size - this.countedSize
+    this.countedSize = size
+  }
 
   get size(): number {
     return this.usesByPacketId.size
@@ -109,6 +121,7 @@ export class InboundQos2 {
       settled: false
     }
     this.usesByPacketId.set(packetId, use)
+    this.recount()
     return use
   }
 
@@ -129,6 +142,7 @@ export class InboundQos2 {
   /** The message is where it must be. A refused message may be the repeat of an earlier refused one, so it does not end the retries. */
   accept(use: InboundUse): void {
     use.received = true
+    if (use.topic !== undefined) use.topic = undefined
     if (use.isNew === true) this.hasMovedOn = true
   }
 
@@ -145,6 +159,8 @@ export class InboundQos2 {
 
   /** The session has ended, so its client cannot send any message again. */
   end(): void {
+    this.recount(0)
+    this.all = undefined
     while (this.waitingWrites.length > 0) this.waitingWrites.shift()?.()
   }
 
@@ -156,7 +172,9 @@ export class InboundQos2 {
 
   /** PUBREL, or a PUBLISH that was refused: the identifier is free again. */
   release(packetId: number): boolean {
-    return this.usesByPacketId.delete(packetId)
+    const wasInUse = this.usesByPacketId.delete(packetId)
+    this.recount()
+    return wasInUse
   }
 
   /**
@@ -178,6 +196,7 @@ export class InboundQos2 {
     this.next = nextUse
     for (const { packetId, use, received } of uses)
       this.usesByPacketId.set(packetId, { packetId, use, received, settled: received })
+    this.recount()
   }
 
   /** The log holds a message of this use. Uses of one session may come in any order, because they stand in several sources. */
@@ -201,6 +220,7 @@ export class InboundQos2 {
       this.interruptedByPacketId ??= new Map()
       this.interruptedByPacketId.set(use.packetId, use)
     }
+    this.recount()
   }
 
   /** The uses that a restart must know. */

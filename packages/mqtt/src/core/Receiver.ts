@@ -2,7 +2,7 @@
 import type { Delivery } from "./Delivery.js"
 import type { SessionCounters } from "./SessionPorts.js"
 
-export type DropCounter = Exclude<keyof SessionCounters, "droppedExpired" | "resent" | "totals">
+export type DropCounter = Exclude<keyof SessionCounters, "droppedExpired" | "resent" | "totals" | "unreleased">
 
 /** The option by which a session's queue is full. */
 export type QueueLimit = "queueMax" | "queueBytesMax" | "waitingBytesMax"

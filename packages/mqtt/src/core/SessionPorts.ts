@@ -84,6 +84,8 @@ export class SessionCounters {
   resent = 0
   /** The sums of `inflightCount` and `queuedCount` over all sessions. */
   readonly totals: DeliveryTotals = { inflight: 0, queued: 0 }
+  /** The QoS 2 identifiers that clients have published under and not released. */
+  unreleased = 0
 }
 
 export interface DeliveryTotals {

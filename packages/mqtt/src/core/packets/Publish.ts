@@ -6,6 +6,7 @@
 import { reserveReached } from "@effectmq/storage/disk/withinReserve"
 import { isUtf8 } from "node:buffer"
 import { crc32c } from "@effectmq/bytes/Crc32c"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Message } from "@effectmq/messaging/Message"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Refusal } from "@effectmq/messaging/pipeline/Draft"
@@ -18,6 +19,7 @@ import { receivedFrame } from "../../codec/PublishEncoder.js"
 import { ReasonCode } from "../../codec/ReasonCode.js"
 import type { Admission } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
+import { inboundUseBytes } from "../InboundQos2.js"
 import type { Session } from "../Session.js"
 import { originOf } from "../SessionRecords.js"
 import { reportCheck } from "../accessEvents.js"
@@ -160,6 +162,8 @@ const publishQos2 = (
     return
   }
   if (known === undefined && !hasRoom(machine)) return
+  if (known === undefined && owesTooManyPubrels(machine, session))
+    return machine.end(ReasonCode.quotaExceeded, "the server is short of memory, and too many QoS 2 messages wait for PUBREL")
   const token = machine.answers.begin(packetId, "pubrec")
   if (reasonCode !== 0) {
     if (known !== undefined) machine.answers.drop(token)
@@ -195,6 +199,15 @@ const hasRoom = (machine: ConnectionMachine): boolean => {
   machine.protocolError("receive maximum exceeded", ReasonCode.receiveMaximumExceeded)
   return false
 }
+
+/**
+ * A persistent session of MQTT 3 keeps its identifiers without a connection, so it must not take more. Reading less would not help, because
+ * its PUBRELs come behind this PUBLISH. After a reconnect, the client sends those and the message again [MQTT-4.4.0-1].
+ */
+const owesTooManyPubrels = ({ answers, options }: ConnectionMachine, { context, durable, inboundCount }: Session): boolean =>
+  durable &&
+  inboundCount - answers.owed >= options.receiveMaximum &&
+  inboundUseBytes * context.counters.unreleased >= processMemory.movableLimit(processMemory.workingBytes / 8)
 
 const resolveAlias = (machine: ConnectionMachine, publish: ParsedPublish): string | undefined => {
   const topic = machine.resolveAlias(publish.topicAlias, publish.topic)
