@@ -1,7 +1,9 @@
 /**
  * What one client may cost: counts in requests, work per turn, and memory.
  */
-import { afterEach, describe, expect, it } from "vitest"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
+import { afterEach, describe, expect, it, onTestFinished } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { defaultGroupLimits } from "../src/groups/GroupCoordinator.js"
 import { limits } from "../src/internal/limits.js"
@@ -81,6 +83,18 @@ describe("a batch that unpacks to much", () => {
     await until(() => shard.committedOffset() === 3)
     const stored = await world.run(shard.read(1, { bytesMax: mebibyte }))
     expect(stored.batches.map(({ length }) => length)).toEqual(batches.map(({ length }) => length))
+  })
+
+  it("is refused beyond an eighth of the working memory, but a stored one is still read", async () => {
+    const client = await open()
+    const produce = async (sizeBytes: number) =>
+      (await client.call("Produce", 9, produceOf("t", zstdOf(sizeBytes)))).responses[0].partitionResponses[0].errorCode
+    expect(await produce(12 * mebibyte)).toBe(0)
+    processMemory.workingBytes = 80 * mebibyte
+    onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+    expect([await produce(12 * mebibyte), await produce(8 * mebibyte)]).toEqual([ErrorCode.messageTooLarge, 0])
+    const { batches } = await world.run((await world.shard("t")).read(0, { bytesMax: 1 }))
+    expect((await decompressBatchAsync(batches[0])).length).toBeGreaterThan(12 * mebibyte)
   })
 
   it("is refused beyond 64 MiB", async () => {

@@ -1,8 +1,9 @@
 /**
  * Share groups through the server.
  */
+import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
-import { afterEach, expect, it } from "vitest"
+import { afterEach, expect, it, onTestFinished } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { decodeShare, encodeShare } from "../src/groups/internal/core/shareText.js"
 import { KafkaServer } from "../src/KafkaServer.js"
@@ -63,6 +64,30 @@ it("only its holder settles a record, and a closed connection gives its records 
   const waiting = b.fetch(longPoll)
   ;(a.client as TestClient).socket.end()
   expect(await waiting).toEqual(["0-0#2", "2-2#2"])
+})
+
+it("the memory budget limits the unsettled records, but leaves a few to each partition", async () => {
+  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  const [a, b] = await start({}, { limits: { memoryBytesMax: 2 ** 20 } })
+  await produce(200)
+  const fetchWithRoomFor = (member: ShareMember, count: number) => {
+    processMemory.workingBytes = 4 * 150 * count
+    return member.fetch()
+  }
+  expect([await fetchWithRoomFor(a, 100), await b.fetch()]).toEqual([["0-99#1"], []])
+  await a.acknowledge(["accept", 0, 99])
+  expect(await fetchWithRoomFor(b, 10)).toEqual(["100-115#1"])
+})
+
+it("a batch for which there is no memory is not leased, and the memory of a fetch is given back", async () => {
+  const [a] = await start({}, { limits: { memoryBytesMax: 2 ** 20 } })
+  const relieve = () => void Object.assign(processMemory, { workingBytes: Number.POSITIVE_INFINITY, stage: memoryStage.normal })
+  onTestFinished(relieve)
+  for (let count = 0; count < 8; count++) await admin.produce("t", ["v".repeat(300_000)])
+  Object.assign(processMemory, { workingBytes: 400_000, stage: memoryStage.reclaiming })
+  expect(await a.fetch({ maxWaitMs: 20 })).toEqual([])
+  relieve()
+  for (let offset = 0; offset < 8; offset++) expect(await a.fetch()).toEqual([`${offset}-${offset}#1`])
 })
 
 it("no more records are outstanding than the group allows", async () => {

@@ -52,7 +52,7 @@ it("consumers that come before a load begins share it", async () => {
 
 it("an acknowledgement does not share a waiting store of the state that a load has replaced", async () => {
   const { enter, runNext, share, waiting } = start()
-  const wish = { holder: "holder", recordsMax: 1, isExact: true, bytesMax: 1000, isFirst: true }
+  const wish = { holder: "holder", recordsMax: 1, isExact: true, bytesMax: 1000, isFirst: true, reserve: () => true }
   const acquire = () => Effect.runPromise(share.acquire(wish, settings, Effect.void))
   const accept = () => share.acknowledge("holder", [{ from: 0, to: 1, outcome: "settle" }], settings) ?? Effect.void
   enter()

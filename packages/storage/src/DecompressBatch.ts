@@ -2,6 +2,7 @@
  * Makes the records of a compressed batch readable. All functions throw `BytesError` where they cannot be unpacked.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { batchCompression, batchHeaderSizeBytes, batchSizeBytes, type Compression } from "@effectmq/schemas/record/RecordBatch"
 import { codecOf } from "./batches/internal/Codecs.js"
 import { withPackedRecords } from "./batches/internal/withPackedRecords.js"
@@ -15,6 +16,12 @@ export const unpackedInlineBytesMax = 4 * 1024 * 1024
 const recordsOf = (batch: Uint8Array): Buffer =>
   Buffer.from(batch.buffer, batch.byteOffset + batchHeaderSizeBytes, batchSizeBytes(batch) - batchHeaderSizeBytes)
 
+/** A small batch can make a large buffer, which the count of received bytes does not show. */
+const reported = (unpacked: Buffer | undefined): Buffer | undefined => {
+  if (unpacked !== undefined) processMemory.allocated(unpacked.length)
+  return unpacked
+}
+
 const unreadable = (batch: Uint8Array, error: unknown): BytesError =>
   error instanceof BytesError
     ? error
@@ -24,7 +31,7 @@ const unreadable = (batch: Uint8Array, error: unknown): BytesError =>
 export const unpackRecords = (batch: Uint8Array, bytesMax: number): Buffer | undefined => {
   const compression = batchCompression(batch)
   try {
-    return compression === "none" ? recordsOf(batch) : codecOf(compression).unpack(recordsOf(batch), bytesMax)
+    return compression === "none" ? recordsOf(batch) : reported(codecOf(compression).unpack(recordsOf(batch), bytesMax))
   } catch (error) {
     throw unreadable(batch, error)
   }
@@ -54,16 +61,16 @@ export const unpackBytesAsync = async (
   bytesMax: number
 ): Promise<Buffer | undefined> => {
   try {
-    return await codecOf(compression).unpackAsync(packed, bytesMax)
+    return reported(await codecOf(compression).unpackAsync(packed, bytesMax))
   } catch (error) {
     throw new BytesError(`cannot decompress ${compression}: ${String(error)}`)
   }
 }
 
-/** Decompresses the records of a batch on the thread pool, up to `unpackedBytesMax`. */
-export const unpackRecordsAsync = async (batch: Uint8Array): Promise<Buffer | undefined> => {
+/** Decompresses the records of a batch on the thread pool, or returns undefined if they could exceed `bytesMax`. */
+export const unpackRecordsAsync = async (batch: Uint8Array, bytesMax: number = unpackedBytesMax): Promise<Buffer | undefined> => {
   try {
-    return await codecOf(batchCompression(batch)).unpackAsync(recordsOf(batch), unpackedBytesMax)
+    return reported(await codecOf(batchCompression(batch)).unpackAsync(recordsOf(batch), bytesMax))
   } catch (error) {
     throw unreadable(batch, error)
   }

@@ -34,6 +34,8 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "AMQP 1.0 receivers do not settle": amqp.unsettledAmqp10,
   "Kafka consumers do not read their fetches": kafka.unreadFetches,
   "Kafka share consumers neither read nor acknowledge": kafka.unreadShareFetches,
+  "Kafka share groups leave many records unsettled": kafka.unsettledShareRecords,
+  "Kafka batches decompress to many times their size": connectors.compressedBatches,
   "Kafka transactions stay open": kafka.openKafkaTransaction,
   "Kafka offsets pile up, and the node crashes": kafka.committedOffsets,
   "Kafka members of groups pile up": kafka.groupMembers,

@@ -3,6 +3,7 @@
  */
 import { type Request, webhookServer } from "../../support/Pipelines.js"
 import { type Cause, int32, range, receipts } from "./Cause.js"
+import { produceCompressed } from "./kafkaCauses.js"
 
 /** A rule fills a topic, and twelve webhooks begin on its backlog while their server does not answer. The first must catch up. */
 export const stalledWebhooks: Cause = async (world) => {
@@ -35,5 +36,30 @@ export const stalledWebhooks: Cause = async (world) => {
     for (const path of paths.slice(1)) await world.admin("DELETE", path)
     await received.all()
     for (const path of [paths[0], `rules/${topic}`, `topics/${topic}`]) await world.admin("DELETE", path)
+  }
+}
+
+/** A webhook has to decompress the batches of all partitions, while its server fails. */
+export const compressedBatches: Cause = async (world) => {
+  const [topic, partitions] = [world.newName(), 36]
+  await world.admin("PUT", `topics/${topic}`, { partitions })
+  const count = await produceCompressed(world, topic, partitions)
+  let isStalled = true
+  const keys = new Set<unknown>()
+  const { host } = await webhookServer(({ headers }) => {
+    if (!isStalled) keys.add(headers["idempotency-key"])
+    return isStalled ? 503 : 204
+  })
+  const path = `connectors/${topic}`
+  await world.admin("PUT", path, { type: "webhook", topic, start: "earliest", url: `http://${host}/`, body: "${offset}" })
+  await world.until(async () => /503/.test((await world.admin("GET", path)).status?.problem ?? ""), "the webhook has failed")
+  await world.isServed()
+  return async () => {
+    isStalled = false
+    await world.until(
+      () => keys.size === count,
+      () => `all ${count} acknowledged records arrive, but only ${keys.size} did`
+    )
+    for (const one of [path, `topics/${topic}`]) await world.admin("DELETE", one)
   }
 }

@@ -1,6 +1,7 @@
 /**
  * The ways in which Kafka clients make a broker hold memory. The requests that no ordinary client would repeat fast enough are written out.
  */
+import { CompressionTypes } from "kafkajs"
 import { expect } from "vitest"
 import { ShareMember } from "../../../packages/kafka/test/support/ShareMember.js"
 import type { Fields } from "../../conformance/RawKafkaClient.js"
@@ -133,6 +134,39 @@ export const unreadShareFetches: Cause = async (world) => {
     await acceptAll(world, new ShareMember(await world.rawKafka(port), member.identity, member.place), count)
     await world.admin("DELETE", `topics/${topic}`)
   }
+}
+
+/** Each group acquires as many records as its limit allows. The broker's memory for a record does not depend on the record's size. */
+export const unsettledShareRecords: Cause = async (world) => {
+  const [topic, producer, count] = [world.newName(), await world.producer(), 2000]
+  await producer.send({ topic, messages: [{ value: "first", partition: 0 }] })
+  const groups = (await groupsOfFirstNode(world, 500)).slice(0, 500)
+  const consumers: Array<Awaited<ReturnType<typeof shareMember>>> = []
+  for (const at of range(10))
+    consumers.push(...(await Promise.all(groups.slice(50 * at, 50 * (at + 1)).map((group) => shareMember(world, group, topic)))))
+  await producer.send({ topic, messages: range(count).map(() => ({ value: "x", partition: 0 })) })
+  for (const { member } of consumers) expect(await member.fetch({ maxRecords: count })).not.toEqual([])
+  return async () => {
+    await destroying(consumers.map(({ leader }) => leader.socket))()
+    await world.isServed()
+    const [{ member, port }] = consumers.slice(-1)
+    await acceptAll(world, new ShareMember(await world.rawKafka(port), member.identity, member.place), count)
+    await world.admin("DELETE", `topics/${topic}`)
+  }
+}
+
+/** Stores a compressed batch of 8 MiB in each partition, after larger ones that a small node may refuse. Returns the number of records. */
+export const produceCompressed = async (world: World, topic: string, partitions: number): Promise<number> => {
+  const [producer, value] = [await world.producer(), Buffer.alloc(1024 * 1024, "x")]
+  let count = 0
+  const send = async (partition: number, mib: number) => {
+    await producer.send({ topic, compression: CompressionTypes.GZIP, messages: range(mib).map(() => ({ value, partition })) })
+    count += mib
+  }
+  for (const mib of [60, 60, 60, 30, 30, 30])
+    await send(0, mib).catch((error) => expect(error).toMatchObject({ type: "MESSAGE_TOO_LARGE" }))
+  for (const partition of range(partitions)) await send(partition, 8)
+  return count
 }
 
 export const openKafkaTransaction: Cause = async (world) => {

@@ -11,6 +11,7 @@ import { array, bool, int16, int32, int64, int8, nullable, optional, records, si
 import { failed, type Outcome, succeeded } from "../admin/internal/Administration.js"
 import { logged } from "../requests/internal/logged.js"
 import { acknowledgedTopics } from "../shares/internal/core/settlements.js"
+import { AnswerMemory } from "../shares/internal/AnswerMemory.js"
 import { type Polled, pollShares } from "../shares/internal/pollShares.js"
 import { Acquired } from "../shares/internal/SharePartition.js"
 import { placeKey, type SharePlace, ShareSession, sessionEpochs, sessionOf } from "../shares/internal/ShareSession.js"
@@ -120,7 +121,8 @@ export const shareFetch = api(
         recordsMax: request.maxRecords,
         isExact: request.shareAcquireMode === recordLimitMode,
         bytesMax: withinQuota(call, Math.min(request.maxBytes, options.current.fetchBytesMax)),
-        waitMs: Math.min(request.maxWaitMs, waitMsMax)
+        waitMs: Math.min(request.maxWaitMs, waitMsMax),
+        memory: new AnswerMemory(call.session.budget.memory)
       }
 
       return Effect.gen(function* () {
@@ -159,7 +161,7 @@ export const shareFetch = api(
         const throttleTimeMs = throttleReading(call, sizeBytes)
         const responses = yield* responsesOf(call, table, [...answers.values()])
         return { ...succeeded, throttleTimeMs, acquisitionLockTimeoutMs: settings.lockMs, responses }
-      })
+      }).pipe(Effect.ensuring(Effect.sync(() => poll.memory.shrinkTo(0))))
     }
     return handler
   })

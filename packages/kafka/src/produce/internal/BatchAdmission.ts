@@ -11,7 +11,6 @@ import { batchCompression, batchRecordCount, validateBatch } from "@effectmq/sch
 import {
   decompressBatchAsync,
   repackBatch,
-  unpackedBytesMax,
   unpackedInlineBytesMax,
   unpackRecords,
   unpackRecordsAsync,
@@ -27,6 +26,7 @@ import type { HoldDelayed } from "./DelayedRecords.js"
 import { batchOfMessageSet } from "./batchOfMessageSet.js"
 import { isMessageSet } from "../../codec/internal/MessageSet.js"
 import { passBatch, PassedBatch } from "./passBatch.js"
+import { producedBytesMax } from "./producedBytesMax.js"
 import { RecordCheck } from "./RecordCheck.js"
 
 /** undefined: the batch is ready to be appended as it came. */
@@ -42,10 +42,10 @@ export interface BatchTarget {
 }
 
 const damaged = { errorCode: ErrorCode.corruptMessage, message: "the batch has an invalid checksum" }
-const tooLarge = {
+const tooLarge = () => ({
   errorCode: ErrorCode.messageTooLarge,
-  message: `the batch decompresses to more than ${unpackedBytesMax} bytes`
-}
+  message: `the batch decompresses to more than ${producedBytesMax()} bytes`
+})
 const tooLargeAsStored = {
   errorCode: ErrorCode.messageTooLarge,
   message: "with the topic's compression.type the batch exceeds the topic's size limit"
@@ -237,9 +237,9 @@ export class BatchAdmission {
 
   private checkLarge(batch: Buffer, topic: Topic, target: BatchTarget, call: Call): Promise<Verdict> {
     const begun = this.unpacking
-      .then(() => unpackRecordsAsync(batch))
+      .then(() => unpackRecordsAsync(batch, producedBytesMax()))
       .then((records) => ({
-        verdict: records === undefined ? refusal(batch, tooLarge) : this.admit(batch, records, topic, target, call)
+        verdict: records === undefined ? refusal(batch, tooLarge()) : this.admit(batch, records, topic, target, call)
       }))
     const verdict = begun.then((one) => one.verdict).catch((error) => unreadable(batch, error))
     // Other producers must not wait for a slow interceptor. The records count against the memory budget while it runs.

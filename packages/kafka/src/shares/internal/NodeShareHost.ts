@@ -18,7 +18,7 @@ export interface ShareNode {
   store(call: StoreShareCall): Effect.Effect<StoredShare>
   run(effect: Effect.Effect<unknown>): RuntimeFiber<unknown>
   expireSoon(expire: () => void): void
-  countUnsettled(tenant: string, more: number): number
+  countUnsettled(tenant: string, more: number, own: number): number
   readonly dropped: { value: number }
   forget(partition: Partition, groupId: string): void
 }
@@ -64,8 +64,8 @@ export class NodeShareHost implements ShareHost {
     this.node.expireSoon(expire)
   }
 
-  count(more: number): number {
-    return this.node.countUnsettled(this.tenant, more)
+  count(more: number, own: number): number {
+    return this.node.countUnsettled(this.tenant, more, own)
   }
 
   dropped(count: number): void {

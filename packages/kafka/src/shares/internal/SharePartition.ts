@@ -31,8 +31,8 @@ export interface ShareHost {
   run(effect: Effect.Effect<unknown>): void
   /** Runs the task now, or in a later turn if the locks of very many partitions have run out together. */
   expireSoon(expire: () => void): void
-  /** So many more records are outstanding. Answers how many more the tenant has room for. */
-  count(more: number): number
+  /** So many more records are outstanding. Returns how many more this partition has room for, which has `own` of them. */
+  count(more: number, own: number): number
   dropped(count: number): void
   /** Nobody uses it, and all is stored. */
   forget(): void
@@ -46,6 +46,8 @@ export interface Wish {
   readonly bytesMax: number
   /** It may have one batch that is larger than `bytesMax`. */
   readonly isFirst: boolean
+  /** Is called before a batch is leased, with the size of all batches so far. False: there is no memory for it. */
+  reserve(sizeBytes: number): boolean
 }
 
 export class Acquired {
@@ -213,6 +215,7 @@ export class SharePartition {
       leases.skip(passedOffset, from)
       passedOffset = to
       if (acquired.sizeBytes + batch.length > wish.bytesMax && !(wish.isFirst && acquired.count === 0)) return false
+      if (!wish.reserve(acquired.sizeBytes + batch.length)) return false
       this.recordBytes = batch.length / (to - from)
       const isAlone = leases.isLastAttemptNext
       if (isAlone && acquired.count > 0) return false
@@ -229,7 +232,8 @@ export class SharePartition {
   }
 
   private limit(leases: Leases, { deliveryCountMax, locksMax }: ShareSettings): void {
-    leases.limits = { deliveryCountMax, outstandingMax: Math.min(locksMax, this.countedOutstanding + this.host.count(0)) }
+    const own = this.countedOutstanding
+    leases.limits = { deliveryCountMax, outstandingMax: Math.min(locksMax, own + this.host.count(0, own)) }
   }
 
   private firstOffset({ start }: ShareSettings): Effect.Effect<number, StorageError | OffsetOutOfRange> {
@@ -312,7 +316,7 @@ export class SharePartition {
   private follow(): void {
     const { host, leases } = this
     const { droppedCount = 0, outstandingCount = 0, wakeMs = Number.POSITIVE_INFINITY } = leases ?? {}
-    host.count(outstandingCount - this.countedOutstanding)
+    host.count(outstandingCount - this.countedOutstanding, outstandingCount)
     this.countedOutstanding = outstandingCount
     if (leases === undefined) return
     if (droppedCount > 0) host.dropped(droppedCount)

@@ -2,6 +2,7 @@
  * Share groups on this node: the share partitions that it leads, and the calls between those and the coordinators of their groups.
  */
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
@@ -45,8 +46,13 @@ export class Shares extends Context.Tag("@effectmq/kafka/Shares")<Shares, Shares
 /** The measured memory of a partition in a session that waits for records. `kafka.groups.unsettledRecordsMax` limits that of its records. */
 const sharePartitionBytes = 2048
 const earlierSharePartitionBytes = 1024
+/** About the memory of an unsettled record. */
+const unsettledRecordBytes = 150
+/** A partition may have this many unsettled records even if other groups have used up the memory for them. */
+const guaranteedRecords = 16
 const expiriesPerTurnMax = 500
 const tooManyUnsettled = "share groups get no new records until they settle some: see kafka.groups.unsettledRecordsMax"
+const noMemoryForUnsettled = "share groups get few new records until they settle some: see node.memoryBytes"
 
 const orUnavailable = <A, E>(call: Effect.Effect<A, E>): Effect.Effect<A | "unavailable"> =>
   Effect.orElseSucceed(Timeouts.timeout(call, callTimeoutMs), () => "unavailable" as const)
@@ -115,15 +121,20 @@ const make = Effect.gen(function* () {
   const settings: SharesService["settings"] = (tenant, groupId) => shareSettings(groupTexts(metadata.image(), tenant, groupId))
 
   const warnings = new ClientLines(() => performance.now())
-  /** Returns how many more records the tenant may have unsettled. */
-  const countUnsettled = (tenant: string, more: number): number => {
+  let nodeOutstanding = 0
+  /** Returns how many more records a partition of the tenant may have unsettled, which has `own` now. */
+  const countUnsettled = (tenant: string, more: number, own: number): number => {
+    nodeOutstanding += more
     const outstanding = (outstandingByTenant.get(tenant) ?? 0) + more
     if (outstanding === 0) outstandingByTenant.delete(tenant)
     else outstandingByTenant.set(tenant, outstanding)
     const { unsettledRecordsMax: max = limits.shareRecordsMax } = options.current
     if (outstanding >= max && warnings.take(tooManyUnsettled, tenant) > 0)
       run(Effect.annotateLogs(Effect.logWarning(tooManyUnsettled), { tenant, max }))
-    return Math.max(0, max - outstanding)
+    const fitting = Math.floor(processMemory.workingBytes / 4 / unsettledRecordBytes) - nodeOutstanding
+    if (fitting <= 0 && warnings.take(noMemoryForUnsettled, tenant) > 0)
+      run(Effect.annotateLogs(Effect.logWarning(noMemoryForUnsettled), { tenant, unsettled: outstanding }))
+    return Math.max(0, Math.min(max - outstanding, Math.max(fitting, guaranteedRecords - own)))
   }
 
   const node: ShareNode = {

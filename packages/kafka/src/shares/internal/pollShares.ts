@@ -13,6 +13,7 @@ import { failed, type Outcome } from "../../admin/internal/Administration.js"
 import type { ShareSettings } from "../../groups/internal/groupConfigs.js"
 import { limits } from "../../internal/limits.js"
 import { charge } from "../../requests/internal/turns.js"
+import type { AnswerMemory } from "./AnswerMemory.js"
 import { Acquired, type SharePartition } from "./SharePartition.js"
 import type { SharePlace, ShareSession } from "./ShareSession.js"
 
@@ -21,6 +22,8 @@ export interface Poll {
   readonly isExact: boolean
   readonly bytesMax: number
   readonly waitMs: number
+  /** The caller gives it back once the answer is complete. */
+  readonly memory: AnswerMemory
 }
 
 export interface Polled {
@@ -80,6 +83,7 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
     const pass = Effect.gen(function* () {
       let { recordsMax } = poll
       let bytesMax = Math.min(poll.bytesMax, Math.floor(memory.freeBytes * freeMemoryShare))
+      let answerBytes = 0
       let isDue = false
       hasChanged = false
       const [keys, places] = [[...session.fetched.keys()], [...session.fetched.values()]]
@@ -105,17 +109,23 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
         if (!watched.has(share)) share.watch(watcher)
         watched.add(share)
         if (!share.hasMore(settings)) continue
+        bytesMax = Math.min(bytesMax, memory.freeBytes)
+        if (!poll.memory.growTo(answerBytes + bytesMax)) break
+        let hasRoom = true
         const wish = {
           holder: session.holder,
           recordsMax,
           isExact: poll.isExact,
           bytesMax,
-          isFirst: recordsMax === poll.recordsMax
+          isFirst: recordsMax === poll.recordsMax,
+          reserve: (sizeBytes: number) => (hasRoom = poll.memory.growTo(answerBytes + sizeBytes))
         }
         const result = yield* Effect.match(share.acquire(wish, settings, charge(call)), {
           onFailure: (error) => failed(storageErrorCode(error), error.message),
           onSuccess: (acquired) => (typeof acquired === "string" ? refusals[acquired] : acquired)
         })
+        if (result instanceof Acquired) answerBytes += result.sizeBytes
+        poll.memory.shrinkTo(answerBytes)
         // A failure of the group's state waits for the deadline, so that the client does not ask in a loop.
         if (!(result instanceof Acquired)) polled.set(key, { place, result })
         else if (result.count > 0) {
@@ -127,7 +137,7 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
           recordsMax -= result.count
           bytesMax -= result.sizeBytes
           if (recordsMax <= 0 || bytesMax <= 0) break
-        } else hasChanged ||= share.hasMore(settings)
+        } else hasChanged ||= hasRoom && share.hasMore(settings)
       }
       return isDue
     })

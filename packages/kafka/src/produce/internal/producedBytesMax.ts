@@ -1,0 +1,8 @@
+/**
+ * The maximum decompressed size of a produced batch. A reader needs two or three times as much to decompress it again, so a small node accepts
+ * less. Batches that are already stored are read up to `unpackedBytesMax` on every node.
+ */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { unpackedBytesMax } from "@effectmq/storage/DecompressBatch"
+
+export const producedBytesMax = (): number => processMemory.capped(unpackedBytesMax, 1 / 8)
