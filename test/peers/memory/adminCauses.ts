@@ -2,8 +2,16 @@
  * The ways in which clients of the admin API make a broker hold memory. They stay below `admin.connectionsMax`, which the probes share.
  */
 import { request } from "node:http"
-import { type Cause, unreadResponses } from "./Cause.js"
+import { type Cause, destroying, range, unreadResponses, written } from "./Cause.js"
 import { hasMoreThan, produceFlood } from "./kafkaCauses.js"
+
+export const unfinishedHeaders: Cause = async (world) => {
+  const beginning = Buffer.from(`GET /api/v1/clients/${"x".repeat(250_000)}`)
+  const sockets = range(480).map(() => world.socket(world.nodes[0].adminPort).resume())
+  await Promise.all(sockets.map((socket) => written(socket, beginning)))
+  await world.hasReadInput()
+  return destroying(sockets)
+}
 
 export const unfinishedBodies: Cause = async (world) => {
   const [topic, [{ adminHeaders, adminUrl }]] = [world.newName(), world.nodes]

@@ -45,6 +45,7 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "RocketMQ gRPC consumers neither read nor acknowledge": rocketMq.unreadReceives,
   "RocketMQ gRPC calls stay unfinished": mqtt.besideBacklog(rocketMq.unfinishedGrpcCalls),
   "webhooks behind a rule get no answer": connectors.stalledWebhooks,
+  "admin headers stay unfinished": mqtt.besideBacklog(admin.unfinishedHeaders),
   "admin requests stay unfinished": admin.unfinishedBodies,
   "admin clients do not read their responses": admin.unreadRecords,
   "requests of every protocol stay unfinished": together(

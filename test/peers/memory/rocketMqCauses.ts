@@ -72,9 +72,9 @@ const grpcMessage = (...fields: ReadonlyArray<Buffer>): Buffer => {
   return Buffer.concat([Buffer.of(0), int32(content.length), content])
 }
 
-const openCall = (session: ClientHttp2Session, method: string) => {
+const openCall = (session: ClientHttp2Session, method: string, more: Record<string, string> = {}) => {
   const headers = { ":method": "POST", ":path": `/apache.rocketmq.v2.MessagingService/${method}`, "x-mq-client-id": "stalled" }
-  return session.request(headers).on("error", ignore)
+  return session.request({ ...headers, ...more }).on("error", ignore)
 }
 
 /** The heartbeat logs the client in, so that the connect timeout does not end the connection. */
@@ -90,10 +90,10 @@ export const unreadReceives: Cause = async (world) => {
   const { areStored, topic } = await sendFlood(world, {}, {}, 1 / 4)
   const sessions = await Promise.all(world.rocketMqPorts.flatMap((port) => range(60).map(() => grpcSession(world, port))))
   const [batchOf1024, invisibleForAMinute] = [Buffer.of(32, 128, 8), field(5, Buffer.of(8, 60))]
-  const calls = sessions.flatMap((session, at) => {
+  const calls = range(5 * sessions.length).map((at) => {
     const [group, queue] = [field(1, field(2, topic + at)), field(2, field(1, field(2, topic)))]
     const request = grpcMessage(group, queue, batchOf1024, invisibleForAMinute)
-    return range(10).map(() => openCall(session, "ReceiveMessage").end(request))
+    return openCall(sessions[at % sessions.length], "ReceiveMessage").end(request)
   })
   await Promise.all(calls.map((call) => new Promise((resolve) => call.once("response", resolve).once("close", resolve))))
   await world.until(() => calls.some((call) => call.readableLength > 1000), "messages are received")
@@ -111,10 +111,15 @@ const streamBytes = 3000
 export const unfinishedGrpcCalls: Cause = async (world) => {
   const sessions = await Promise.all(range(100).map(() => grpcSession(world, world.rocketMqPorts[0])))
   const beginning = grpcMessage(Buffer.alloc(world.messageBytes)).subarray(0, -1)
-  await world.repeat(50, 100_000, async (at) => {
-    await new Promise((resolve) => openCall(sessions[at % 100], "SendMessage").write(beginning, resolve))
-    return beginning.length + streamBytes
-  })
+  const padding = "x".repeat(3000)
+  const headers = Object.fromEntries(range(10).map((at) => [`x-padding-${at}`, padding]))
+  const stall = (bytes: Buffer, more: Record<string, string>) =>
+    world.repeat(50, 100_000, async (at) => {
+      await new Promise((resolve) => openCall(sessions[at % 100], "SendMessage", more).write(bytes, resolve))
+      return bytes.length + Object.values(more).join("").length + streamBytes
+    })
+  await stall(beginning, {})
+  await stall(beginning.subarray(0, 1), headers)
   await world.hasReadInput()
   return destroying(sessions)
 }
