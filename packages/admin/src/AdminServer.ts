@@ -38,6 +38,7 @@ import { addressOf, type Gate, guard, type SignInOptions } from "./callers/Admin
 import * as Dashboard from "./Dashboard.js"
 import { AdminError, bodyBytesMax, errorResponse, headerBytesMax } from "./http/AdminRequest.js"
 import * as Health from "./monitoring/Health.js"
+import { HttpConnection } from "./http/internal/HttpConnection.js"
 import { sendLongAnswer } from "./http/internal/sendLongAnswer.js"
 import * as Scrape from "./monitoring/Scrape.js"
 import { SignIns } from "./callers/SignIns.js"
@@ -106,6 +107,7 @@ export class AdminServer extends Context.Tag("@effectmq/server/AdminServer")<Adm
 
 const apiPrefix = "/api/v1/"
 const tooManyConnections = "an HTTP connection is refused: see admin.connectionsMax"
+const tooLittleMemory = "an HTTP connection is closed to free memory"
 
 const notServing = new AdminError({ status: 503, error: "NotServing", message: "the node is starting or stopping" })
 
@@ -139,11 +141,11 @@ interface Bound {
   readonly title?: string
   readonly timeouts: AdminTimeouts
   readonly connectionsMax: number
-  /** Is called for each connection beyond that limit. */
-  readonly onDrop: (listener: string) => void
+  /** Is called for each connection beyond that limit, and for each that is closed to free memory. */
+  readonly onDrop: (listener: string, message: string) => void
 }
 
-const bound = (at: Bound, make: (options: ServerOptions) => Server) => {
+const bound = (at: Bound, handler: RequestListener, make: (options: ServerOptions) => Server = createServer) => {
   const { connectionsMax, host, onDrop, port, setting, timeouts, title = "the admin API" } = at
   const { closeMs, headersMs, requestMs } = timeouts
   return Effect.acquireRelease(
@@ -155,7 +157,8 @@ const bound = (at: Bound, make: (options: ServerOptions) => Server) => {
         connectionsCheckingInterval: Math.min(headersMs, 1000)
       })
       server.maxConnections = connectionsMax
-      server.on("drop", () => onDrop(setting))
+      server.on("drop", () => onDrop(setting, tooManyConnections))
+      HttpConnection.serve(server, handler, () => onDrop(setting, tooLittleMemory))
       server.once("error", (error: Error & { readonly code?: string }) => {
         const isTaken = error.code === "EADDRINUSE"
         const why = isTaken ? `the port is taken (EADDRINUSE); ${setting}.port chooses another` : error.message
@@ -185,8 +188,8 @@ const boundWithTls = (at: Bound, certificates: TlsOptions, handler: RequestListe
       ({ message }) => new AdminListenError({ message: `the admin API cannot use TLS: ${message}` })
     )
     ;(yield* NodeState).certificates?.push(reload)
-    return yield* bound(at, (options) => {
-      server = createTlsServer({ ...options, ...first }, handler)
+    return yield* bound(at, handler, (options) => {
+      server = createTlsServer({ ...options, ...first })
       return server
     })
   })
@@ -198,9 +201,9 @@ const make = (options: AdminServerOptions) =>
     const { connectionsMax = 512, host, port, timeouts = defaultAdminTimeouts, tls } = options
     const run = Runtime.runFork(yield* Effect.runtime<never>())
     const lines = new ClientLines(() => performance.now())
-    const onDrop = (listener: string): void => {
-      const count = lines.take(tooManyConnections, listener)
-      if (count > 0) run(Effect.annotateLogs(Effect.logWarning(tooManyConnections), { listener, count }))
+    const onDrop = (listener: string, message: string): void => {
+      const count = lines.take(message, listener)
+      if (count > 0) run(Effect.annotateLogs(Effect.logWarning(message), { listener, count }))
     }
     const limits = { timeouts, connectionsMax, onDrop }
     const gate: Gate = {
@@ -230,7 +233,7 @@ const make = (options: AdminServerOptions) =>
     )
     const handler = yield* NodeHttpServer.makeHandler(HttpMiddleware.withLoggerDisabled(limited))
     // Only now: a request that arrives before there is a handler is never answered.
-    const server = yield* bound({ host, port, setting: "admin.http", ...limits }, (options) => createServer(options, handler))
+    const server = yield* bound({ host, port, setting: "admin.http", ...limits }, handler)
     const tlsServer = tls && (yield* boundWithTls({ ...tls, setting: "admin.tls", ...limits }, tls.certificates, handler))
     const address = server.address() as AddressInfo
     const tlsAddress = tlsServer?.address() as AddressInfo | undefined
@@ -238,9 +241,7 @@ const make = (options: AdminServerOptions) =>
     const listen: AdminServerService["listen"] = ({ isTls, name, ...where }, title, answer) =>
       Effect.gen(function* () {
         const at = { ...where, setting: name, title, ...limits }
-        const opened = isTls
-          ? tls && (yield* boundWithTls(at, tls.certificates, answer))
-          : yield* bound(at, (options) => createServer(options, answer))
+        const opened = isTls ? tls && (yield* boundWithTls(at, tls.certificates, answer)) : yield* bound(at, answer)
         if (opened === undefined) return
         const { address: host, port } = opened.address() as AddressInfo
         state.listeners.push({ name, host, port })

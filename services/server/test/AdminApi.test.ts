@@ -3,6 +3,7 @@ import { Message } from "@effectmq/messaging/Message"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { userOf } from "@effectmq/metadata/core/Image"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { request as httpRequest } from "node:http"
@@ -247,6 +248,22 @@ describe("what topics hold", () => {
       expect((yield* api("/topics/sensors", { method: "DELETE" })).status).toBe(204)
       yield* api("/topics/sensors", put({ ...bound, mqttFilter: undefined }))
       expect((yield* api("/topics/sensors/partitions")).body).toMatchObject([{ endOffset: 0, sizeBytes: 0 }])
+    }).pipe(Effect.provide(layer()))
+  )
+
+  it.scoped("are read in shorter pages on a small node", () =>
+    Effect.gen(function* () {
+      const space = yield* Effect.flatMap(Messaging, (messaging) => messaging.space("default"))
+      yield* api("/topics/sensors", put({ engine: "memory", durability: "os", mqttFilter: "sensors/#" }))
+      yield* eventually("/topics/sensors/partitions", ({ body }) => {
+        space.publish(message("sensors/1", "x".repeat(400_000), false))
+        return body[0].endOffset >= 5
+      })
+      const pageLength = Effect.map(api("/topics/sensors/records?limit=5"), ({ body }) => body.records.length)
+      expect(yield* pageLength).toBe(5)
+      yield* Effect.addFinalizer(() => Effect.sync(() => (processMemory.workingBytes = Number.POSITIVE_INFINITY)))
+      processMemory.workingBytes = 80 * 1024 * 1024
+      expect(yield* pageLength).toBe(3)
     }).pipe(Effect.provide(layer()))
   )
 })

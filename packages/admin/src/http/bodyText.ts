@@ -5,12 +5,16 @@
  * - Node destroys an unread body when its client disconnects. That does not interrupt a change, or any code outside a route.
  * - A router with a prefix gives its routes a copy of the request, which does not know that the body was already read.
  */
+import { IncomingMessage } from "node:http"
 import { finished, Readable } from "node:stream"
 import { RequestError } from "@effect/platform/HttpServerError"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import { currentRequester, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberId from "effect/FiberId"
+import * as FiberRef from "effect/FiberRef"
+import { HttpConnection } from "./internal/HttpConnection.js"
 
 type Read = Effect.Effect<string, RequestError>
 
@@ -19,7 +23,7 @@ const readsBySource = new WeakMap<Readable, Read>()
 const tooLarge = (request: HttpServerRequest) => new RequestError({ request, reason: "Decode" })
 
 /** The rest of a body that is too large is discarded until the connection closes. */
-const startReading = (request: HttpServerRequest, source: Readable, bytesMax: number): Read => {
+const startReading = (request: HttpServerRequest, source: Readable, bytesMax: number, requester: Requester): Read => {
   const text = Deferred.unsafeMake<string, RequestError>(FiberId.none)
   const chunks: Array<Buffer> = []
   let sizeBytes = 0
@@ -34,6 +38,7 @@ const startReading = (request: HttpServerRequest, source: Readable, bytesMax: nu
     else chunks.push(chunk)
   }
   source.on("data", take)
+  if (source instanceof IncomingMessage) HttpConnection.of(source.socket)?.paceBody(source, bytesMax, requester)
   finished(source, (cause) =>
     end(
       cause
@@ -46,12 +51,12 @@ const startReading = (request: HttpServerRequest, source: Readable, bytesMax: nu
 
 /** Fails if the body exceeds `bytesMax`, or if the client disconnects before it is read. A later call returns the text of the first. */
 export const bodyText = (request: HttpServerRequest, bytesMax: number): Read =>
-  Effect.suspend(() => {
+  Effect.flatMap(FiberRef.get(currentRequester), (requester) => {
     const { source } = request
     // The request of a view or of another node has its body in memory.
     if (!(source instanceof Readable)) return request.text
     if (source.readableAborted) return Effect.fail(new RequestError({ request, reason: "Transport", cause: source.errored }))
-    const read = readsBySource.get(source) ?? startReading(request, source, bytesMax)
+    const read = readsBySource.get(source) ?? startReading(request, source, bytesMax, requester)
     readsBySource.set(source, read)
     return read
   }).pipe(

@@ -7,6 +7,8 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { type ReadHeader, RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { headerName, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { forEachInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { shardFinder, shardOf } from "@effectmq/topics/TopicReader"
 import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
@@ -18,6 +20,7 @@ import * as StoredShards from "@effectmq/storage/topics/TopicShards"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import { AdminError, badRequest } from "../http/AdminRequest.js"
+import { freeHttpBytes } from "../http/internal/HttpConnection.js"
 
 const readBytesMax = 256 * 1024
 /** For one answer: who looks for a rare key asks again. */
@@ -25,9 +28,16 @@ const readsMax = 200
 /** A partition on another node takes a round trip, so several are asked for together. */
 const partitionsAtOnceMax = 16
 const noKey = new Uint8Array(0)
-/** Of one answer; a record that is larger comes alone. */
 const headerOverheadBytes = 64
-const answerBytesMax = 4 * 1024 * 1024
+const fullAnswerBytes = 4 * 1024 * 1024
+
+/** A larger record comes alone. Answers get shorter as unsent ones fill the memory. */
+const answerBytesMaxNow = (): number => Math.max(64 * 1024, Math.min(fullAnswerBytes, freeHttpBytes() / 16))
+
+/** Building an answer takes several times its size. */
+const turns = new FairQueue({
+  runningMax: () => Math.max(4, processMemory.capped(Number.POSITIVE_INFINITY, 1 / 4 / fullAnswerBytes))
+})
 
 const refused = (error: StorageError) => new AdminError({ status: 503, error: error._tag, message: error.message })
 
@@ -117,6 +127,7 @@ export const read = (
     const wishedOffset = from.last === undefined ? from.offset : endOffset - from.last
     let nextOffset = Math.max(wishedOffset, shard?.startOffset() ?? 0)
     let bytes = 0
+    const answerBytesMax = answerBytesMaxNow()
     const keyPatterns = from.key === undefined ? undefined : [from.key]
     const isWanted = keyPatterns === undefined ? () => true : keyTest(keyPatterns)
     const isRoom = () => records.length < from.limit && bytes < answerBytesMax
@@ -146,8 +157,9 @@ export const read = (
         }
       }
     }
+    processMemory.allocated(bytes)
     return { records, nextOffset, endOffset }
-  })
+  }).pipe((answer) => turns.runForCurrent(answer))
 
 /** Removes all that is stored under the name of the topic. Moving groups see to that themselves. */
 export const remove = (topic: StoredShards.StoredTopic): Effect.Effect<void, AdminError, ShardEngines> =>

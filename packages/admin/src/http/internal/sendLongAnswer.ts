@@ -13,6 +13,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { disconnect } from "../../callers/AdminGuard.js"
 import { AdminError, errorResponse } from "../AdminRequest.js"
+import { HttpConnection } from "./HttpConnection.js"
 import { type LazyFragment, longBodyOf, unreadMsMax, wholeResponseOf } from "../../watches/internal/Portion.js"
 
 const failed = new AdminError({ status: 500, error: "Internal", message: "the request failed: see the log of the broker" })
@@ -33,6 +34,7 @@ export const sendLongAnswer = (response: HttpServerResponse, waitMsMax = unreadM
     const write = (take: LazyFragment) =>
       Effect.async<void, Error>((resume) => {
         outgoing.write(take(), (error) => resume(error ? Effect.fail(error) : Effect.void))
+        HttpConnection.of(outgoing.req.socket)?.noteWritten()
       })
     return Stream.runForEach(body, (take) => Timeouts.timeout(write(take), waitMsMax)).pipe(
       Effect.interruptible,

@@ -1,0 +1,193 @@
+/**
+ * Bounds the memory that the clients of all HTTP ports make the process hold. Without a memory budget, nothing is bounded.
+ *
+ * - The requests of one connection are answered one at a time, so it holds at most one response.
+ * - Long bodies are read in turns. A turn lasts until the response, because handling a body takes several times its size.
+ * - Headers, short bodies and unsent responses share one limit. Above it, the connections that have been silent for longest are closed.
+ *   A `MemoryBudget` would close the largest ones, so that many small stalled clients could lock out a larger request.
+ */
+import type { IncomingMessage, RequestListener, Server, ServerResponse } from "node:http"
+import type { Socket } from "node:net"
+import { Server as TlsServer } from "node:tls"
+import { guaranteedBytes } from "@effectmq/network/MemoryBudget"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
+
+/** A sign-in is never longer, so only authenticated clients take turns. Node buffers about as much of a body that waits. */
+export const shortBodyBytesMax = 128 * 1024
+/** A client that is silent for so long in its turn is disconnected, if others wait. */
+export const silentTurnMsMax = 5000
+/** About what the objects of a request and its response take. */
+const requestBytes = 2048
+
+const unlimited = Number.POSITIVE_INFINITY
+
+const connectionsBySocket = new WeakMap<Socket, HttpConnection>()
+/** The connections that hold more than is guaranteed, in the order of their latest activity. */
+const holders = new Set<HttpConnection>()
+let heldBytes = 0
+let longBodyBytes = 0
+
+const heldBytesMax = (): number => Math.min(processMemory.capped(unlimited, 1 / 4), processMemory.burstBytesMax)
+
+/** The last body that is admitted may exceed the limit, so a body of any size gets its turn. */
+const longBodies = new FairQueue({ runningMax: () => (longBodyBytes < processMemory.capped(unlimited, 1 / 16) ? unlimited : 0) })
+
+/** What can be held without disconnecting a client: for an answer that may be shorter than was asked for. */
+export const freeHttpBytes = (): number => Math.max(0, heldBytesMax() - heldBytes)
+
+/** It is infinite for a body that is sent in chunks. */
+const bodyLengthOf = ({ headers }: IncomingMessage): number =>
+  headers["transfer-encoding"] === undefined ? Number(headers["content-length"] ?? 0) : unlimited
+
+/** With generous room for the separators. */
+const headBytesOf = ({ rawHeaders, url = "" }: IncomingMessage): number =>
+  rawHeaders.reduce((sum, text) => sum + text.length + 4, url.length + 32)
+
+export class HttpConnection {
+  /** This connection's part of `heldBytes`. */
+  private bytes = 0
+  /** Of the request that Node has not parsed completely. */
+  private headBytes = 0
+  private openBytes = 0
+  private openCount = 0
+  private latest: IncomingMessage | undefined
+  private endTurn: (() => void) | undefined
+  private silence: ReturnType<typeof setTimeout> | undefined
+
+  constructor(
+    private readonly socket: Socket,
+    private readonly onEvicted: () => void
+  ) {
+    socket.prependListener("data", (chunk: Buffer) => this.received(chunk.length))
+    socket.once("close", () => this.release())
+  }
+
+  static of(socket: Socket): HttpConnection | undefined {
+    return connectionsBySocket.get(socket)
+  }
+
+  /** Passes the server's requests to `handler`. `onEvicted` is called for each connection that is closed to free memory. */
+  static serve(server: Server, handler: RequestListener, onEvicted: () => void): void {
+    server.on(server instanceof TlsServer ? "secureConnection" : "connection", (socket: Socket) => {
+      if (Number.isFinite(processMemory.workingBytes)) connectionsBySocket.set(socket, new HttpConnection(socket, onEvicted))
+    })
+    server.on("request", (request, response) => {
+      const connection = HttpConnection.of(request.socket)
+      if (connection === undefined) handler(request, response)
+      else connection.accept(request, response, () => handler(request, response))
+    })
+  }
+
+  /** Call it when reading a body begins. A long body is paused until its turn. One without a length is long once it has become so. */
+  paceBody(request: IncomingMessage, bytesMax: number, requester: Requester): void {
+    const bodyBytes = Math.min(bodyLengthOf(request), bytesMax)
+    if (bodyBytes <= shortBodyBytesMax) return
+    let shortBytesLeft = bodyLengthOf(request) === unlimited ? shortBodyBytesMax / 2 : 0
+    const count = ({ length }: Buffer): void => {
+      shortBytesLeft -= length
+      if (shortBytesLeft > 0) return
+      request.off("data", count)
+      if (!this.socket.destroyed) this.waitForTurn(request, bodyBytes, requester)
+    }
+    request.on("data", count)
+  }
+
+  private waitForTurn(request: IncomingMessage, bodyBytes: number, requester: Requester): void {
+    let takenBytes = 0
+    this.endTurn?.()
+    request.pause()
+    const leave = longBodies.enter(requester, () => {
+      takenBytes = bodyBytes
+      longBodyBytes += bodyBytes
+      this.silence = setTimeout(() => {
+        if (request.complete) return
+        if (longBodies.waitingCount > 0) this.evict()
+        else this.silence?.refresh()
+      }, silentTurnMsMax).unref()
+      request.resume()
+    })
+    this.endTurn = () => {
+      this.endTurn = undefined
+      clearTimeout(this.silence)
+      this.silence = undefined
+      longBodyBytes -= takenBytes
+      leave()
+    }
+  }
+
+  /** Counts the output that the socket has not sent yet. */
+  noteWritten(): void {
+    processMemory.allocated(this.socket.writableLength)
+    this.recount()
+  }
+
+  private received(bytes: number): void {
+    processMemory.allocated(bytes)
+    this.silence?.refresh()
+    if (this.latest?.complete !== false) this.headBytes += bytes
+    this.recount()
+  }
+
+  private accept(request: IncomingMessage, response: ServerResponse, handle: () => void): void {
+    const [headBytes, bodyBytes] = [headBytesOf(request), bodyLengthOf(request)]
+    const bytes = requestBytes + headBytes + Math.min(bodyBytes, shortBodyBytesMax)
+    this.latest = request
+    this.headBytes = Math.max(0, this.headBytes - headBytes - bodyBytes)
+    this.openBytes += bytes
+    this.openCount++
+    processMemory.allocated(requestBytes)
+    this.recount()
+    if (this.socket.destroyed) return
+    response.once("prefinish", () => {
+      this.endTurn?.()
+      this.noteWritten()
+    })
+    response.once("close", () => {
+      if (this.latest === request && request.complete) this.latest = undefined
+      this.openBytes -= bytes
+      this.openCount--
+      this.recount()
+    })
+    // Node gives a response the socket once the previous one has been sent.
+    if (response.socket === null) response.once("socket", () => this.socket.destroyed || handle())
+    else handle()
+  }
+
+  /** Closing a connection whose only request is being handled would free nothing. */
+  private get waitsForClient(): boolean {
+    return this.headBytes > 0 || this.latest?.complete === false || this.openCount > 1 || this.socket.writableLength > 0
+  }
+
+  private recount(): void {
+    if (this.socket.destroyed) return
+    const bytesMax = heldBytesMax()
+    // A response of any size can be sent, beside other requests.
+    const bytes = this.headBytes + this.openBytes + Math.min(this.socket.writableLength, Math.floor(bytesMax / 2))
+    const hasGrown = bytes > this.bytes
+    this.hold(bytes > guaranteedBytes ? bytes : 0)
+    if (!hasGrown || this.bytes === 0) return
+    for (const holder of holders) {
+      if (heldBytes <= bytesMax) return
+      if (holder.waitsForClient) holder.evict()
+    }
+  }
+
+  private hold(bytes: number): void {
+    heldBytes += bytes - this.bytes
+    this.bytes = bytes
+    holders.delete(this)
+    if (bytes > 0) holders.add(this)
+  }
+
+  private evict(): void {
+    this.socket.destroy()
+    this.release()
+    this.onEvicted()
+  }
+
+  private release(): void {
+    this.hold(0)
+    this.endTurn?.()
+  }
+}
