@@ -5,6 +5,7 @@
  * `drainTimeoutMs` for them to end, and destroys the rest. Errors of single connections never end it.
  */
 import { Meters } from "@effectmq/metrics/Meters"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
@@ -51,6 +52,9 @@ export interface BoundListener {
   /** Reads the certificates again for all handshakes to come; what cannot be used leaves the old ones. Without TLS: nothing. */
   readonly reloadCertificates: Effect.Effect<void, ListenError>
 }
+
+/** About what a socket takes while it waits for its handshake. */
+const arrivalBytes = 4096
 
 /** Whole milliseconds of a clock that does not jump. */
 const nowMs = (): number => Math.floor(performance.now())
@@ -125,7 +129,7 @@ export const listen = (
       refusals,
       options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs,
       nowMs,
-      options.handshakesMax ?? Number.POSITIVE_INFINITY
+      options.handshakesMax ?? processMemory.capped(Number.POSITIVE_INFINITY, 1 / 8 / arrivalBytes)
     )
     const home = new ConnectionHome(
       kind,

@@ -1,16 +1,25 @@
 import type { Socket } from "node:net"
 import { PassThrough } from "node:stream"
 import { setImmediate as nextTurn } from "node:timers/promises"
-import { expect, it } from "vitest"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { expect, it, onTestFinished } from "vitest"
 import type { Arrival } from "../src/internal/AcceptGate.js"
-import { HandshakeLine, orderlyWaitMsMax, promptHandshakesMax } from "../src/internal/HandshakeLine.js"
+import {
+  crowdedHandshakeMsMax,
+  handshakeBytes,
+  HandshakeLine,
+  orderlyWaitMsMax,
+  promptHandshakesMax
+} from "../src/internal/HandshakeLine.js"
 
 /** A line at which clients have arrived in one turn. Each has sent its number as its first message. Number 0 is the last that need not wait. */
 const lineOf = async (count: number) => {
   const [begun, tasks, clock] = [[] as Array<string>, [] as Array<() => void>, { nowMs: 0 }]
   const begin = (socket: Socket) => void begun.push(String(socket.read()))
   const line = new HandshakeLine(begin, tasks.push.bind(tasks), () => clock.nowMs)
-  for (let at = 1; at < promptHandshakesMax; at++) line.enter(new PassThrough() as unknown as Socket, {} as Arrival)
+  const refused: Array<number> = []
+  for (let at = 1; at < promptHandshakesMax; at++)
+    line.enter(new PassThrough() as unknown as Socket, { gate: { refuse: () => refused.push(at) } } as unknown as Arrival)
   expect(begun.splice(0)).toHaveLength(promptHandshakesMax - 1)
   const sockets = Array.from({ length: count }, (_, at) => {
     const socket = new PassThrough()
@@ -24,7 +33,7 @@ const lineOf = async (count: number) => {
     while (tasks.length > 0) tasks.shift()?.()
     return begun.join("")
   }
-  return { begun, clock, finish, sockets }
+  return { begun, clock, finish, refused, sockets }
 }
 
 it("begins the first handshakes of a burst at once, and the others in order with their first bytes", async () => {
@@ -44,4 +53,17 @@ it("serves the newest clients first once the wait is long", async () => {
   const { clock, finish } = await lineOf(7)
   clock.nowMs = orderlyWaitMsMax + 1
   expect(finish()).toBe("0654321")
+})
+
+it("lets clients wait for the memory of unfinished handshakes, and ends a slow one for the newest client", async () => {
+  processMemory.workingBytes = 8 * (promptHandshakesMax + 1.5) * handshakeBytes
+  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  const { clock, finish, refused, sockets } = await lineOf(7)
+  expect(finish()).toBe("01")
+  sockets[0].destroy()
+  await nextTurn()
+  expect([finish(), refused]).toEqual(["012", []])
+  clock.nowMs = crowdedHandshakeMsMax
+  await expect.poll(finish).toBe("0126543")
+  expect(refused).toEqual([1, 2, 3, 4])
 })

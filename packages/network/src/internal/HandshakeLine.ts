@@ -4,9 +4,12 @@
  * Node accepts one connection in each turn of the event loop. If every turn also computed a handshake, the clients would queue in the kernel,
  * where their age is unknown, and the node would end up working only for clients that have given up. So connections are accepted first, and wait
  * here. A client that hangs up leaves the line at no cost. Once the wait is long, the newest client goes first, because it has time to finish.
+ *
+ * Clients also wait while the unfinished handshakes fill their share of the memory budget.
  */
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Arrival } from "./AcceptGate.js"
 
 /** Up to this wait, clients are served in the order of their arrival. */
@@ -21,6 +24,11 @@ const acceptingMsMax = 10
 const handshakesPerTurn = 4
 /** A client's first message is far shorter. One that sends more is not read from until its turn. */
 const helloBytesMax = 16 * 1024
+/** About what OpenSSL takes for a connection. */
+export const handshakeBytes = 40 * 1024
+/** After this time, an unfinished handshake gives its memory to a client that waits for it. */
+export const crowdedHandshakeMsMax = 5000
+const recheckMs = 250
 
 interface Waiting {
   readonly sinceMs: number
@@ -30,6 +38,9 @@ interface Waiting {
 
 export class HandshakeLine {
   private waiting: Array<Waiting> = []
+  /** When each unfinished handshake began, oldest first. */
+  private readonly begunAtMs = new Map<Arrival, number>()
+  private recheck: ReturnType<typeof setTimeout> | undefined
   private leftCount = 0
   private isScheduled = false
   private hasNewArrival = false
@@ -45,11 +56,36 @@ export class HandshakeLine {
 
   enter(socket: Socket, arrival: Arrival): void {
     if (!this.isScheduled) this.arrivalCount = 0
-    const isBusy = ++this.arrivalCount > promptHandshakesMax
+    const isBusy = ++this.arrivalCount > promptHandshakesMax || this.isFull
     this.hasNewArrival = true
     this.plan()
     if (isBusy) this.park(socket, arrival)
-    else this.begin(socket)
+    else this.start(socket, arrival)
+  }
+
+  finished(arrival: Arrival): void {
+    if (this.begunAtMs.delete(arrival) && this.waiting.length > 0) this.plan()
+  }
+
+  private get isFull(): boolean {
+    return this.begunAtMs.size >= Math.max(1, processMemory.capped(Number.POSITIVE_INFINITY, 1 / 8 / handshakeBytes))
+  }
+
+  private start(socket: Socket, arrival: Arrival): void {
+    this.begunAtMs.set(arrival, this.nowMs())
+    socket.on("close", this.finished.bind(this, arrival))
+    processMemory.allocated(handshakeBytes)
+    this.begin(socket)
+  }
+
+  /** Returns whether another handshake may begin. */
+  private makeRoom(): boolean {
+    if (!this.isFull) return true
+    const [[oldest, sinceMs]] = this.begunAtMs
+    if (this.servedAtMs - sinceMs < crowdedHandshakeMsMax) return false
+    this.begunAtMs.delete(oldest)
+    oldest.gate.refuse(oldest, "handshakes-limit")
+    return true
   }
 
   /** The socket is read from, so that its end is seen. It joins the line with its first bytes. */
@@ -60,9 +96,10 @@ export class HandshakeLine {
       socket.off("data", onData).off("end", onEnd).off("close", onClose).pause()
       socket.unshift(hello)
       arrival.gate.setQueued(arrival, false)
-      this.begin(socket)
+      this.start(socket, arrival)
     }
     const onData = (chunk: Buffer) => {
+      processMemory.allocated(chunk.length)
       hello = hello === undefined ? chunk : Buffer.concat([hello, chunk])
       if (hello.length > helloBytesMax) socket.pause()
       if (place !== undefined) return
@@ -92,15 +129,20 @@ export class HandshakeLine {
   private readonly next = (): void => {
     const { hasNewArrival } = this
     this.isScheduled = this.hasNewArrival = false
-    if (!hasNewArrival || this.nowMs() - this.servedAtMs >= acceptingMsMax) this.serve()
-    if (hasNewArrival || this.waiting.length > 0) this.plan()
+    const isServing = !hasNewArrival || this.nowMs() - this.servedAtMs >= acceptingMsMax
+    const lacksRoom = isServing && !this.serve()
+    clearTimeout(this.recheck)
+    if (lacksRoom) this.recheck = setTimeout(() => this.plan(), recheckMs).unref()
+    else if (hasNewArrival || this.waiting.length > 0) this.plan()
   }
 
-  private serve(): void {
+  /** Returns false if a client must wait for memory. */
+  private serve(): boolean {
     const { waiting } = this
     this.servedAtMs = this.nowMs()
     for (let count = 0; count < handshakesPerTurn && waiting.length > 0; ) {
       const isOrderly = waiting[0].begin === undefined || this.servedAtMs - waiting[0].sinceMs <= orderlyWaitMsMax
+      if (waiting.at(isOrderly ? 0 : -1)?.begin !== undefined && !this.makeRoom()) return false
       const place = (isOrderly ? waiting.shift() : waiting.pop()) as Waiting
       const { begin } = place
       place.begin = undefined
@@ -108,5 +150,6 @@ export class HandshakeLine {
       else count++
       begin?.()
     }
+    return true
   }
 }

@@ -82,6 +82,7 @@ export class TlsStage {
         socket.destroy()
         return
       }
+      this.line.finished(arrival)
       const presented = asks === "none" ? undefined : socket.getPeerX509Certificate()
       // A session that TLS 1.3 resumes counts as authorized also where its client has never shown a certificate.
       const ifMissing = asks === "required" ? "none presented" : undefined
