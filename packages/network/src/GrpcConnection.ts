@@ -1,11 +1,12 @@
 /**
  * gRPC on an accepted `Connection`, so that it has the listener's TLS, limits and memory budget. HTTP/2 is Node's. Messages are bytes.
  */
-import { createServer, type IncomingHttpHeaders, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2"
+import { constants, createServer, type IncomingHttpHeaders, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2"
 import { Duplex } from "node:stream"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Connection, ConnectionHandler } from "./Connection.js"
 import { budgetOf } from "./ConnectionBudget.js"
-import type { MemoryAccount } from "./MemoryBudget.js"
+import { MemoryAccount, MemoryBudget } from "./MemoryBudget.js"
 
 /** How every HTTP/2 connection begins. */
 export const http2Preface = "PRI "
@@ -41,6 +42,14 @@ const prefixBytes = 5
 const streamsMax = 1024
 const windowBytes = 4 * 1024 * 1024
 const readPause = 1 << 15
+/** About what an open call takes beside its headers and messages. */
+export const callBytes = 8 * 1024
+
+/** The open calls of the process. Long polls keep many open, so they do not count against `limits.memoryBytesMax`, which does not grow with the node. */
+const openCalls = new MemoryBudget(() => processMemory.capped(Number.POSITIVE_INFINITY, 1 / 4))
+
+const sizeOf = (headers: IncomingHttpHeaders): number =>
+  Object.entries(headers).reduce((sum, [name, value]) => sum + name.length + String(value).length, 0)
 
 class Call implements GrpcCall {
   readonly path: string
@@ -57,7 +66,6 @@ class Call implements GrpcCall {
   ) {
     this.path = String(headers[":path"])
     const handler = service.accept(this)
-    stream.on("error", () => undefined)
     stream.on("data", (chunk: Buffer) => this.read(chunk, handler))
     stream.on("end", () => handler.onEnd())
     stream.on("close", () => {
@@ -78,6 +86,7 @@ class Call implements GrpcCall {
       this.refuse(grpcStatus.resourceExhausted, "no memory for the answer")
       return false
     }
+    processMemory.allocated(sizeBytes)
     const framed = Buffer.allocUnsafe(sizeBytes)
     framed[0] = 0
     framed.writeUInt32BE(message.length, 1)
@@ -119,7 +128,8 @@ class Call implements GrpcCall {
       if (length > this.service.messageBytesMax) return this.refuse(grpcStatus.resourceExhausted, `a request of ${length} bytes`)
       const end = prefixBytes + length
       const isWhole = bytes.length >= end
-      this.chunks = [isWhole ? bytes.subarray(end) : bytes]
+      // Even an empty rest would keep the whole message in memory.
+      this.chunks = bytes.length === end ? [] : [isWhole ? bytes.subarray(end) : bytes]
       this.wantedBytes = isWhole ? prefixBytes : end
       if (!isWhole) return
       this.chunkBytes -= end
@@ -131,6 +141,7 @@ class Call implements GrpcCall {
 
 export class GrpcConnection implements ConnectionHandler {
   private readonly pipe: Duplex
+  private readonly calls: MemoryAccount
   private session: ServerHttp2Session | undefined
   private resumeWriting: (() => void) | undefined
 
@@ -138,7 +149,16 @@ export class GrpcConnection implements ConnectionHandler {
     private readonly connection: Connection,
     private readonly service: GrpcService
   ) {
-    const { memory } = budgetOf(connection)
+    const budget = budgetOf(connection)
+    this.calls = new MemoryAccount([openCalls], {
+      get tenant() {
+        return budget.tenant
+      },
+      evicted: () => {
+        service.refused("its open calls take too much memory")
+        this.pipe.destroy()
+      }
+    })
     this.pipe = new Duplex({
       read: () => connection.resume(readPause),
       write: (chunk: Buffer, _, done) => {
@@ -159,8 +179,22 @@ export class GrpcConnection implements ConnectionHandler {
       service.refused(error.message)
       connection.close("protocol-error")
     })
-    server.on("stream", (stream, headers) => new Call(stream, headers, service, memory))
+    server.on("stream", (stream, headers) => this.open(stream, headers, budget.memory))
     server.emit("connection", this.pipe)
+  }
+
+  private open(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, memory: MemoryAccount): void {
+    const bytes = callBytes + sizeOf(headers)
+    processMemory.allocated(bytes)
+    stream.on("error", () => undefined)
+    if (this.calls.take(bytes)) {
+      stream.on("close", () => this.calls.give(bytes))
+      new Call(stream, headers, this.service, memory)
+    } else {
+      this.service.refused("no memory for another call")
+      // This code tells the client that it may repeat the call (RFC 9113, section 8.7).
+      stream.close(constants.NGHTTP2_REFUSED_STREAM)
+    }
   }
 
   onData(chunk: Buffer): void {
@@ -174,6 +208,7 @@ export class GrpcConnection implements ConnectionHandler {
   }
 
   onClose(): void {
+    this.calls.close()
     this.session?.destroy()
     this.pipe.destroy()
     this.service.onClose()

@@ -118,8 +118,8 @@ export const unfinishedGrpcCalls: Cause = async (world) => {
       await new Promise((resolve) => openCall(sessions[at % 100], "SendMessage", more).write(bytes, resolve))
       return bytes.length + Object.values(more).join("").length + streamBytes
     })
-  await stall(beginning, {})
   await stall(beginning.subarray(0, 1), headers)
+  await stall(beginning, {})
   await world.hasReadInput()
   return destroying(sessions)
 }

@@ -34,6 +34,7 @@ import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { admitCall, type SlotCall } from "../internal/admitCall.js"
 import { LeaseHandover } from "../internal/LeaseHandover.js"
+import { paced } from "../internal/paced.js"
 import { type Calls, type ConsumerPorts, type ConsumerRules, refused, unavailable } from "./ConsumerPorts.js"
 import { Coordinator, type GroupCall } from "./Coordinator.js"
 import { Cursors } from "./Cursors.js"
@@ -61,6 +62,8 @@ export const pollMsMax = fetchWaitMsMax
 
 /** From one shard group of another node at once. */
 const remoteReadsMax = (): number => Math.max(2, processMemory.capped(16, 1 / 16 / (1024 * 1024)))
+/** For the `SharedReader`s of this node, from one shard group at once. */
+const sharedReadsMax = (): number => Math.max(2, processMemory.capped(Number.POSITIVE_INFINITY, 1 / 32 / (1024 * 1024)))
 const repeats = Schedule.intersect(Schedule.spaced(100), Schedule.recurs(25))
 
 type NodeParts = Omit<ConsumerPorts, "ownership" | "run">
@@ -214,7 +217,17 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
         turnsByShardGroup.set(shardGroupId, turns)
         return turns(read(call))
       })
-    const { calls, homes } = yield* serve({ rules, metadata, writers, Read })
+    const sharedTurnsByShardGroup = new Map<number | undefined, InTurn>()
+    /** Any number of groups may read at once. The intake is checked in a read's turn, so that the reads before it have been counted. */
+    const sharedRead: typeof Read = (call) =>
+      Effect.suspend(() => {
+        if (call.bytesMax === 0) return Read(call)
+        const shardGroupId = byPartition(call)
+        const turns = sharedTurnsByShardGroup.get(shardGroupId) ?? inTurns(sharedReadsMax())
+        sharedTurnsByShardGroup.set(shardGroupId, turns)
+        return turns(paced(0, Read(call)))
+      })
+    const { calls, homes } = yield* serve({ rules, metadata, writers, Read: sharedRead })
     callsAt = yield* shardGroupCalls({
       local: calls,
       serve: Effect.flatMap(Layer.build(ConsumerRpcs.toLayer(calls)), (context) =>

@@ -28,6 +28,8 @@ export interface Cursor extends CursorPlace {
   /** `end` is -1 while the group has no position. Outdated while there are `leases`. */
   state: LeasesState
   leases: Leases | undefined
+  /** Its part of the total that `outstandingBeside` uses. */
+  countedLeases: number
   lockedBy: string | undefined
   /** Uptime of the lock's last renewal. */
   lockedAtMs: number
@@ -53,7 +55,15 @@ export const moveCursor = (cursor: Cursor, offset: number): Cursor => {
 
 const newCursor = ({ group, partition, topic, topicId }: CursorPlace): Cursor => {
   const place = { group, topic, topicId, partition }
-  return { ...place, key: keyOf(place), state: noPosition, leases: undefined, lockedBy: undefined, lockedAtMs: 0 }
+  return {
+    ...place,
+    key: keyOf(place),
+    state: noPosition,
+    leases: undefined,
+    countedLeases: 0,
+    lockedBy: undefined,
+    lockedAtMs: 0
+  }
 }
 
 const codec: StateCodec<Cursor> = {
@@ -74,6 +84,7 @@ const codec: StateCodec<Cursor> = {
 export class Cursors {
   /** How often `findOrAdd` has found no room. The reader resets it. */
   refusedCount = 0
+  private outstandingCount = 0
   private readonly byKey = new Map<string, Cursor>()
   private readonly byGroup = new Map<string, Set<Cursor>>()
   private readonly waitingByKey = new Map<string, Array<Done>>()
@@ -121,6 +132,12 @@ export class Cursors {
     return undefined
   }
 
+  /** The unsettled records in the leases of all other cursors, as of their latest `save` or `saveLazily`. */
+  outstandingBeside(cursor: Cursor): number {
+    this.count(cursor)
+    return this.outstandingCount - cursor.countedLeases
+  }
+
   /** Takes effect with the next `save`. */
   remove(cursor: Cursor): void {
     cursor.leases = undefined
@@ -137,23 +154,31 @@ export class Cursors {
         if (error !== undefined) resume(Effect.fail(unavailable(error)))
         else if (--left === 0) resume(Effect.void)
       }
-      for (const { key } of cursors) {
+      for (const cursor of cursors) {
         left++
-        this.enqueue(key).push(done)
+        this.count(cursor)
+        this.enqueue(cursor.key).push(done)
       }
       if (left === 0) resume(Effect.void)
     })
   }
 
   /** It is stored with the next `flush`. */
-  saveLazily({ key }: Cursor): void {
-    this.lazyKeys.add(key)
+  saveLazily(cursor: Cursor): void {
+    this.count(cursor)
+    this.lazyKeys.add(cursor.key)
   }
 
   flush(): void {
     for (const key of this.lazyKeys) this.enqueue(key)
     this.lazyKeys.clear()
     this.write()
+  }
+
+  private count(cursor: Cursor): void {
+    const count = this.byKey.get(cursor.key) === cursor ? (cursor.leases?.outstandingCount ?? 0) : 0
+    this.outstandingCount += count - cursor.countedLeases
+    cursor.countedLeases = count
   }
 
   private enqueue(key: string): Array<Done> {

@@ -12,6 +12,8 @@ import type { CallOf, ConsumerRefused, Receipt } from "@effectmq/schemas/rpc/Con
 import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
 import * as Effect from "effect/Effect"
 import { noRoom } from "../internal/noRoom.js"
+import { isIntakeLimited } from "../internal/paced.js"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { type ConsumerPorts, endsOnly, placeOf, refused, unavailable } from "./ConsumerPorts.js"
 import { deadLetterIdOf } from "../internal/deadLetterIdOf.js"
@@ -36,8 +38,13 @@ interface Harvest {
   failure: ConsumerRefused | undefined
 }
 
-const answerBytesMax = 2 * 1024 * 1024
+/** Each call whose client stops reading holds an answer, so a small node gives shorter ones. */
+const answerBytesMaxNow = (): number => processMemory.capped(2 * 1024 * 1024, 1 / 512)
 const readBytesMax = 256 * 1024
+/** About what an unsettled record takes in `Leases`. */
+export const leaseBytes = 256
+/** However many records others leave unsettled, a group may have so many in each partition. */
+export const outstandingMin = 32
 const watchMs = 10_000
 const againMs = 500
 const deadLetterMsMax = 30_000
@@ -130,7 +137,7 @@ export class SharedReader {
     if (cursor === undefined || cursor.state.end < 0) return
     const nowMs = uptimeMs()
     const byOffset = new Map(leases.map(([offset, holder, leftMs]) => [offset, { holder, dueMs: nowMs + leftMs }]))
-    cursor.leases = new Leases(cursor.state, this.limits, byOffset)
+    cursor.leases = new Leases(cursor.state, this.limitsOf(cursor), byOffset)
   }
 
   private placeOf(partition: number) {
@@ -138,8 +145,11 @@ export class SharedReader {
   }
 
   /** The delivery limit is applied here, since `Leases` would drop the record. */
-  private get limits() {
-    return { deliveryCountMax: Number.POSITIVE_INFINITY, outstandingMax: this.ports.rules.unacknowledgedMax?.() ?? 10_000 }
+  private limitsOf(cursor: Cursor) {
+    const allBytesMax = processMemory.stateLimit(processMemory.capped(Number.POSITIVE_INFINITY, 1 / 16))
+    const room = Math.max(outstandingMin, allBytesMax / leaseBytes - this.cursors.outstandingBeside(cursor))
+    const outstandingMax = Math.min(room, this.ports.rules.unacknowledgedMax?.() ?? 10_000)
+    return { deliveryCountMax: Number.POSITIVE_INFINITY, outstandingMax }
   }
 
   private allLeases(): ReadonlyArray<Leases> {
@@ -181,6 +191,8 @@ export class SharedReader {
       for (let at = 0; at < partitions && !harvest.isOver; at++) {
         const result = yield* Effect.either(this.take((first + at) % partitions, call, matches, harvest))
         if (result._tag === "Left") harvest.failure = result.left
+        // A further read may have to wait, and leased records must not wait until their client has given up.
+        if (harvest.deliveries.length > 0 && isIntakeLimited()) break
       }
       // Other members sleep until a time that does not count with the new leases.
       if (harvest.deliveries.length > 0) this.wake()
@@ -198,7 +210,7 @@ export class SharedReader {
       // The log has lost its end, or, in memory, all of it.
       if (cursor.state.end > ends.endOffset) moveCursor(cursor, ends.startOffset)
       yield* this.cursors.save([cursor])
-      cursor.leases = new Leases(cursor.state, this.limits)
+      cursor.leases = new Leases(cursor.state, this.limitsOf(cursor))
       return [cursor, cursor.leases] as const
     })
   }
@@ -208,12 +220,16 @@ export class SharedReader {
       const [cursor, leases] = yield* this.open(partition)
       const { deliveryCountMax, isOrdered } = this.ports.rules.policyOf(this.topic.tenant, this.group)
       if (leases.expire(uptimeMs())) this.cursors.saveLazily(cursor)
-      leases.limits = this.limits
+      leases.limits = this.limitsOf(cursor)
       const from = leases.nextOffset()
       if (from === undefined) this.ports.rules.onTooManyUnacknowledged?.(this.topic.tenant)
       if (from === undefined || this.watched.get(partition) === from || (isOrdered && leases.leasedCount > 0)) return
-      const read = yield* this.ports.Read({ ...placeOf(this.topic, partition), from, bytesMax: readBytesMax, waitMs: 0 })
+      const answerBytesMax = answerBytesMaxNow()
+      const bytesMax = Math.min(readBytesMax, answerBytesMax)
+      const read = yield* this.ports.Read({ ...placeOf(this.topic, partition), from, bytesMax, waitMs: 0 })
       if (cursor.leases !== leases || this.hasLeft) return
+      // Other groups may have taken leases during the read.
+      leases.limits = this.limitsOf(cursor)
       if (from > read.endOffset) return void Object.assign(cursor, { state: leases.state(), leases: undefined })
       if (from >= read.startOffset && read.nextOffset === from) return this.watch(partition, from)
       leases.skip(0, read.startOffset)
@@ -231,6 +247,7 @@ export class SharedReader {
             const packed = packRecord(record)
             harvest.deliveries.push({ receipt: { partition, offset, deliveryCount, life: this.life }, record: packed })
             harvest.sizeBytes += packed.length
+            processMemory.copied(packed.length)
           }
         }
         const isFull = harvest.deliveries.length >= call.countMax || harvest.sizeBytes >= answerBytesMax

@@ -18,6 +18,7 @@ import { filterOf, filterText } from "../core/Filter.js"
 import { fromRecord, identified } from "../core/Message.js"
 import { groupOfRetryTopic } from "../core/names.js"
 import { Refusal, refuse } from "../core/Refusal.js"
+import { isIntakeLimited, paced } from "../paced.js"
 import { checkPartition, checkRead } from "../Topics.js"
 import { type Handler, type Request, responseCode, success } from "./Request.js"
 
@@ -54,26 +55,6 @@ const turnOfLongAnswer = (broker: Request["broker"]): Effect.Effect<void> => {
   longAnswersByBroker.set(broker, inTurn)
   return inTurn(nextTurnOf("rocketmq.pull"))
 }
-
-const isIntakeLimited = (): boolean => Number.isFinite(processMemory.intakeBytes)
-
-/** While memory is short, answers are made only as fast as clients may send. */
-const pace = (bytes: number): Effect.Effect<void> =>
-  Effect.suspend(() => {
-    if (processMemory.intakeBytes > 0) {
-      processMemory.noteRead(bytes)
-      return Effect.void
-    }
-    const refill = Effect.async<void>((resume) => processMemory.whenReadable(() => resume(Effect.void)))
-    return Effect.zipRight(refill, pace(bytes))
-  })
-
-/** A read returns at least one whole batch, which can be far larger than the estimate. */
-const paced = <E>(expectedBytes: number, read: Effect.Effect<AnswerOf<"Read">, E>) =>
-  Effect.tap(Effect.zipRight(pace(expectedBytes), read), ({ batches }) => {
-    const readBytes = batches.reduce((sum, batch) => sum + batch.length, 0)
-    processMemory.noteRead(Math.max(0, readBytes - expectedBytes))
-  })
 
 /** Not an Effect: most pulls are answered at once, from the rest of an earlier read. For one that must read it answers how to cancel it. */
 export const pull = (request: Request, done: (result: Outgoing | Refusal) => void): (() => void) | undefined => {

@@ -1,0 +1,62 @@
+/** The memory of open gRPC calls. */
+import { once } from "node:events"
+import { type ClientHttp2Session, connect, constants } from "node:http2"
+import { type AddressInfo, createServer } from "node:net"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { callBytes, GrpcConnection, type GrpcService } from "../src/GrpcConnection.js"
+
+/** A server with room for ten calls with short headers. It never answers. */
+const serve = async () => {
+  processMemory.workingBytes = 4 * 10.5 * callBytes
+  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  const calls = { open: 0, connections: 0 }
+  const service: GrpcService = {
+    messageBytesMax: 100,
+    accept: () => {
+      calls.open++
+      return { onMessage: () => {}, onEnd: () => {}, onClose: () => calls.open-- }
+    },
+    refused: () => {},
+    onClose: () => calls.connections--
+  }
+  const server = createServer((socket) => {
+    calls.connections++
+    const connection = { write: (bytes: Buffer) => socket.write(bytes), close: () => socket.destroy(), pause() {}, resume() {} }
+    const grpc = new GrpcConnection(connection as never, service)
+    socket.on("data", (chunk) => grpc.onData(chunk)).on("close", () => grpc.onClose())
+    socket.on("error", () => {})
+  })
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  const sessions: Array<ClientHttp2Session> = []
+  onTestFinished(async () => {
+    server.close()
+    for (const session of sessions) session.destroy()
+    await vi.waitFor(() => expect(calls).toEqual({ open: 0, connections: 0 }))
+  })
+  const open = (count: number, padding = "") => {
+    const session = connect(`http://127.0.0.1:${(server.address() as AddressInfo).port}`).on("error", () => {})
+    sessions.push(session)
+    const request = () => session.request({ ":method": "POST", padding }).on("error", () => {})
+    return { session, streams: Array.from({ length: count }, request) }
+  }
+  return { calls, open }
+}
+
+it.each([
+  { headerBytes: 0, callsMax: 10 },
+  { headerBytes: callBytes, callsMax: 5 }
+])("refuses more than $callsMax open calls with headers of $headerBytes bytes", async ({ callsMax, headerBytes }) => {
+  const { calls, open } = await serve()
+  const { streams } = open(callsMax + 1, "x".repeat(headerBytes))
+  await expect.poll(() => streams[callsMax].rstCode).toBe(constants.NGHTTP2_REFUSED_STREAM)
+  expect(calls.open).toBe(callsMax)
+})
+
+it("closes the connection with the most calls for the call of another", async () => {
+  const { calls, open } = await serve()
+  const { session } = open(10)
+  await expect.poll(() => calls.open).toBe(10)
+  open(2)
+  await expect.poll(() => [session.destroyed, calls.open]).toEqual([true, 2])
+})

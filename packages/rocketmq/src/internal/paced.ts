@@ -1,0 +1,25 @@
+/**
+ * While memory is short, consumers' records are read only as fast as clients may send.
+ */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import * as Effect from "effect/Effect"
+
+export const isIntakeLimited = (): boolean => Number.isFinite(processMemory.intakeBytes)
+
+const pace = (bytes: number): Effect.Effect<void> =>
+  Effect.suspend(() => {
+    if (processMemory.intakeBytes > 0) {
+      processMemory.noteRead(bytes)
+      return Effect.void
+    }
+    const refill = Effect.async<void>((resume) => processMemory.whenReadable(() => resume(Effect.void)))
+    return Effect.zipRight(refill, pace(bytes))
+  })
+
+/** A read returns at least one whole batch, which can be far larger than the estimate. */
+export const paced = <E>(expectedBytes: number, read: Effect.Effect<AnswerOf<"Read">, E>) =>
+  Effect.tap(Effect.zipRight(pace(expectedBytes), read), ({ batches }) => {
+    const readBytes = batches.reduce((sum, batch) => sum + batch.length, 0)
+    processMemory.noteRead(Math.max(0, readBytes - expectedBytes))
+  })

@@ -1,0 +1,58 @@
+/** What gRPC consumers can make a process with a small memory budget hold. */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { ManualShard } from "@effectmq/testing/ManualShard"
+import * as Effect from "effect/Effect"
+import { afterEach, expect, it } from "vitest"
+import { Cursors } from "../src/consumers/Cursors.js"
+import { leaseBytes, outstandingMin, SharedReader } from "../src/consumers/SharedReader.js"
+
+afterEach(() => {
+  processMemory.workingBytes = processMemory.intakeBytes = Number.POSITIVE_INFINITY
+})
+
+/** Every partition has the same records. */
+const groupsOf = (count: number, recordBytes: number, partitions = 1) => {
+  const builder = new RecordBatchBuilder()
+  for (let at = 0; at < count; at++) builder.append(1, undefined, Buffer.alloc(recordBytes))
+  const read = { batches: [builder.finish()], nextOffset: count, startOffset: 0, endOffset: count, sizeBytes: 1 }
+  const rules = { policyOf: () => ({ isOrdered: false, deliveryCountMax: 5 }), filterOf: () => () => true, firstOffset: () => 0 }
+  const cursors = Effect.runSync(Cursors.open(new ManualShard()))
+  const save = cursors.save.bind(cursors)
+  cursors.save = (changed) => Effect.asVoid(Effect.sync(() => Effect.runFork(save(changed))))
+  const topic = { tenant: "default", name: "orders", topicId: 7, partitions }
+  return (group: string) => {
+    const reader = new SharedReader(topic as never, group, cursors, { rules, Read: () => Effect.succeed(read) } as never)
+    const call = { holder: "c", filter: "", countMax: 1024, leaseMs: 60_000, waitMs: 0 }
+    const receive = async () => (await Effect.runPromise(reader.receive(call as never))).map(({ receipt }) => receipt)
+    const receiveAll = async (): ReturnType<typeof receive> => {
+      const receipts = await receive()
+      return receipts.length === 0 ? [] : [...receipts, ...(await receiveAll())]
+    }
+    const accept = (receipts: unknown) => Effect.runPromise(reader.settle({ receipts, outcome: "accept" } as never))
+    return { accept, receive, receiveAll }
+  }
+}
+
+it("gives shorter answers on a small node", async () => {
+  const group = groupsOf(30, 100_000)
+  expect(await group("large").receive()).toHaveLength(21)
+  processMemory.workingBytes = 80 * 1024 * 1024
+  expect(await group("small").receive()).toHaveLength(2)
+})
+
+it("answers with what it has instead of waiting for another paced read", async () => {
+  const group = groupsOf(3, 1, 2)
+  expect(await group("free").receive()).toHaveLength(6)
+  processMemory.intakeBytes = 1000
+  expect(await group("paced").receive()).toHaveLength(3)
+})
+
+it("limits the unsettled records of all groups together, but leaves each group a few", async () => {
+  processMemory.workingBytes = 16 * 200 * leaseBytes
+  const [first, second] = ["first", "second"].map(groupsOf(500, 1))
+  const receipts = await first.receiveAll()
+  expect([receipts.length, (await second.receiveAll()).length]).toEqual([200, outstandingMin])
+  await first.accept(receipts)
+  expect(await second.receiveAll()).toHaveLength(200 - outstandingMin)
+})
