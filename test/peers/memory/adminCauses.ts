@@ -41,6 +41,16 @@ export const unfinishedBodies: Cause = async (world) => {
   }
 }
 
+/** Each body has nearly 12 MiB. */
+export const largestPublishes: Cause = async (world) => {
+  const queue = world.newName()
+  await (await world.amqp()).assertQueue(queue)
+  const message = { exchange: "", routingKey: queue, payload: Buffer.alloc(9_000_000).toString("base64") }
+  await world.admin("POST", "amqp/publish", message)
+  await Promise.allSettled(range(8).map(() => world.admin("POST", "amqp/publish", message)))
+  return async () => (await world.amqp()).deleteQueue(queue)
+}
+
 export const unreadRecords: Cause = async (world) => {
   const [topic, producer] = [world.newName(), await world.producer()]
   await producer.send({ topic, messages: [{ value: "first", partition: 0 }] })

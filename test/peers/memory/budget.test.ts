@@ -47,6 +47,7 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "webhooks behind a rule get no answer": connectors.stalledWebhooks,
   "admin headers stay unfinished": mqtt.besideBacklog(admin.unfinishedHeaders),
   "admin requests stay unfinished": admin.unfinishedBodies,
+  "admin requests of the largest size arrive together": admin.largestPublishes,
   "admin clients do not read their responses": admin.unreadRecords,
   "requests of every protocol stay unfinished": together(
     mqtt.unfinishedPublishes,
