@@ -2,6 +2,7 @@
  * The admin HTTP server. It is the first thing that runs and the last that stops: health and metrics answer while the node
  * recovers and while it drains. `/api` answers once the parts behind it are there and `mount` was called.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { createServer, type RequestListener, type Server, type ServerOptions } from "node:http"
 import { createServer as createTlsServer, type Server as TlsServer } from "node:https"
 import type { AddressInfo } from "node:net"
@@ -157,6 +158,7 @@ const bound = (at: Bound, handler: RequestListener, make: (options: ServerOption
         connectionsCheckingInterval: Math.min(headersMs, 1000)
       })
       server.maxConnections = connectionsMax
+      server.on("connection", (socket) => processMemory.sockets?.limitOutput(socket))
       server.on("drop", () => onDrop(setting, tooManyConnections))
       HttpConnection.serve(server, handler, () => onDrop(setting, tooLittleMemory))
       server.once("error", (error: Error & { readonly code?: string }) => {

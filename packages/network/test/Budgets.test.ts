@@ -180,8 +180,8 @@ describe("the memory budget", () => {
 
   it("makes answers smaller when little resident memory is spare, and refuses no request for that", () => {
     const mebibyte = 2 ** 20
-    Object.assign(processMemory, { limitBytes: 256 * mebibyte, residentBytes: 210 * mebibyte })
-    onTestFinished(() => void Object.assign(processMemory, { limitBytes: Number.POSITIVE_INFINITY, residentBytes: 0 }))
+    processMemory.spareBytes = 14 * mebibyte
+    onTestFinished(() => void Object.assign(processMemory, { spareBytes: Number.POSITIVE_INFINITY }))
     const account = new MemoryAccount([new MemoryBudget(() => 40 * mebibyte)])
     const freeAfter = (mebibytes: number) => account.take(mebibytes * mebibyte) && account.freeBytes / mebibyte
     expect([0, 10, 20, 10].map(freeAfter)).toEqual([14, 4, 0.5, 0])

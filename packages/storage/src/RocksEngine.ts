@@ -4,6 +4,7 @@
  *
  * It needs the package @nxtedition/rocksdb, which is loaded when the engine is opened.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
@@ -63,7 +64,7 @@ const logOptions = (options: RocksEngineOptions): RocksLogOptions => ({
   batchBytesMax: options.batchBytesMax ?? 16 * mebibyte,
   gatheredBytesMax: options.gatheredBytesMax ?? 64 * mebibyte,
   groupBytesMax: options.groupBytesMax ?? 4 * mebibyte,
-  tailBytesMax: options.tailBytesMax ?? 64 * mebibyte,
+  tailBytesMax: options.tailBytesMax ?? processMemory.capped(64 * mebibyte, 1 / 8),
   runBytes: options.runBytes ?? mebibyte,
   syncIntervalMs: options.syncIntervalMs ?? 100
 })
@@ -94,7 +95,10 @@ export const make = (given: Options<RocksEngineOptions>) =>
     const options = live.current
     const clock = yield* nodeClock
     const now = () => clock.nowMs()
-    const databaseOptions = { directory: options.directory, cacheBytes: options.cacheBytes ?? 64 * mebibyte }
+    const databaseOptions = {
+      directory: options.directory,
+      cacheBytes: options.cacheBytes ?? processMemory.capped(64 * mebibyte, 1 / 16)
+    }
     const damage = markedDamage(options.directory)
     if (damage !== undefined) return yield* definiteError({ reason: "corrupt", message: damage })
     const reserve = yield* DiskReserve

@@ -11,7 +11,7 @@ const mebibyte = 1024 * 1024
 /** A process of 1,000 MiB, whose mark is at 800 MiB. All figures are in MiB. */
 const watched = ({ canTrim = false } = {}) => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] })
-  const held = { state: 100, garbage: 0, cache: 0, unreturned: 0, native: 0, collections: 0, movable: 0 }
+  const held = { state: 100, garbage: 0, cache: 0, unreturned: 0, native: 0, sockets: 0, collections: 0, movable: 0 }
   const backlogs = new Map<string, number>()
   const told: Array<number | string> = []
   const cache = { bytes: 0, clear: () => void Object.assign(held, { cache: 0 }) }
@@ -36,7 +36,14 @@ const watched = ({ canTrim = false } = {}) => {
   const watch = new MemoryWatch(
     1000 * mebibyte,
     80,
-    { measure, collect, trim, nowMs: Date.now, movableBytes: () => held.movable * mebibyte },
+    {
+      measure,
+      collect,
+      trim,
+      socketBytes: () => held.sockets * mebibyte,
+      nowMs: Date.now,
+      movableBytes: () => held.movable * mebibyte
+    },
     {
       failoverRoomUsedUp: () => {},
       stageChanged: (stage) => told.push(stage),
@@ -125,7 +132,7 @@ it("trims the allocator before its free memory leaves no room for a burst, and s
   const { held, told } = watched({ canTrim: true })
   Object.assign(held, { state: 300, unreturned: 540 })
   vi.advanceTimersByTime(2000)
-  expect([held.unreturned, told, processMemory.spareBytes / mebibyte]).toEqual([0, [], 575])
+  expect([held.unreturned, told, processMemory.spareBytes / mebibyte]).toEqual([0, [], 600])
 })
 
 it("refuses connections while a native library fills the memory, and no longer", () => {
@@ -136,6 +143,24 @@ it("refuses connections while a native library fills the memory, and no longer",
   Object.assign(held, { native: 0, unreturned: 840 })
   vi.advanceTimersByTime(3000)
   expect([processMemory.stage, processMemory.isExhausted]).toEqual([memoryStage.normal, false])
+})
+
+it("collects no more often when native memory keeps the process just below the mark", () => {
+  const { held } = watched({ canTrim: true })
+  Object.assign(held, { state: 400, native: 398 })
+  for (let step = 0; step < 20; step++) {
+    held.garbage += 3
+    vi.advanceTimersByTime(1000)
+  }
+  expect(held.collections).toBeLessThanOrEqual(2)
+})
+
+it("counts the system's buffers of sockets, and sheds the client that fills them", () => {
+  const { backlogs, held, told } = watched()
+  backlogs.set("small", 50)
+  held.sockets = 660
+  vi.advanceTimersByTime(5000)
+  expect(told.slice(0, 4)).toEqual([memoryStage.reclaiming, memoryStage.slowing, memoryStage.shedding, "small"])
 })
 
 it("keeps half of the working memory free for the state of a failed node", () => {

@@ -45,9 +45,10 @@ describe.runIf(isBuilt)("the image", () => {
     await client.endAsync()
   })
 
-  it("has the operator where the chart starts it, and QUIC's binary", () => {
+  it("has the operator where the chart starts it, and the optional binaries", () => {
     const { stderr, stdout } = buildah(...run("node", "/opt/effectmq/operator.mjs"))
     expect(stdout + stderr).toContain("KUBERNETES_SERVICE_HOST")
     expect(buildah(...run("node", "-e", 'require("/opt/effectmq/node_modules/@matrixai/quic-linux-x64")')).status).toBe(0)
+    expect(buildah(...run("node", "-e", 'require("/opt/effectmq/node_modules/@koromix/koffi-linux-x64")')).status).toBe(0)
   })
 })

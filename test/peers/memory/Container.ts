@@ -24,6 +24,8 @@ const createGroup = (limitBytes: number): string | undefined => {
     // Node 20 reads the soft limit of version 1.
     const files = first ? ["memory.limit_in_bytes", "memory.soft_limit_in_bytes"] : ["memory.max"]
     for (const file of files) writeFileSync(join(group, file), String(limitBytes), { flag: "r+" })
+    // Version 1 counts the buffers of sockets apart from the other memory, and only once they have a limit.
+    if (first) writeFileSync(join(group, "memory.kmem.tcp.limit_in_bytes"), String(16 * limitBytes), { flag: "r+" })
     return group
   } catch {
     if (existsSync(group)) rmdirSync(group)
@@ -32,7 +34,7 @@ const createGroup = (limitBytes: number): string | undefined => {
 }
 
 export class Container {
-  /** The highest resident memory that `watch` has seen, without the pages of files. */
+  /** The highest resident memory that `watch` has seen, without the pages of files and with the buffers of sockets. */
   peakBytes = 0
   private readonly group: string | undefined
   private timer: ReturnType<typeof setInterval> | undefined
@@ -54,11 +56,17 @@ export class Container {
     return ["sh", "-c", `${join}while [ "$2" != start ]; do shift; done; exec "$@"`, "sh"]
   }
 
+  /** Version 2 of control groups kills a broker for these buffers too, and version 1 only counts them. */
+  private socketBytes(): number {
+    const path = join(this.group ?? "", "memory.kmem.tcp.usage_in_bytes")
+    return existsSync(path) ? Number(readFileSync(path, "utf8")) : 0
+  }
+
   watch(broker: BrokerProcess): void {
     this.timer = setInterval(() => {
       try {
         const kibibytes = /RssAnon:\s+(\d+)/.exec(readFileSync(`/proc/${broker.pid}/status`, "utf8"))?.[1] ?? 0
-        this.peakBytes = Math.max(this.peakBytes, 1024 * Number(kibibytes))
+        this.peakBytes = Math.max(this.peakBytes, 1024 * Number(kibibytes) + this.socketBytes())
       } catch {
         // The broker is being restarted.
       }

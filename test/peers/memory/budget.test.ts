@@ -36,6 +36,7 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "Kafka share consumers neither read nor acknowledge": kafka.unreadShareFetches,
   "Kafka share groups leave many records unsettled": kafka.unsettledShareRecords,
   "Kafka batches decompress to many times their size": connectors.compressedBatches,
+  "Kafka producers fill a topic in RocksDB": kafka.rocksBacklog,
   "Kafka transactions stay open": kafka.openKafkaTransaction,
   "Kafka offsets pile up, and the node crashes": kafka.committedOffsets,
   "Kafka members of groups pile up": kafka.groupMembers,

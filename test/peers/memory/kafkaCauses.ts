@@ -169,6 +169,14 @@ export const produceCompressed = async (world: World, topic: string, partitions:
   return count
 }
 
+/** The memory of RocksDB is neither heap nor buffers. */
+export const rocksBacklog: Cause = async (world) => {
+  const [topic, producer] = [world.newName(), await world.producer()]
+  await world.admin("PUT", `topics/${topic}`, { partitions: 1, engine: "rocksdb" })
+  const count = await produceFlood(world, (messages) => producer.send({ topic, messages }))
+  return () => hasMoreThan(world, topic, count - 1)
+}
+
 export const openKafkaTransaction: Cause = async (world) => {
   const topic = world.newName()
   await (await world.producer()).send({ topic, messages: [{ value: "first", partition: 0 }] })

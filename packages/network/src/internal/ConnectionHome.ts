@@ -129,6 +129,17 @@ export class ConnectionHome {
     return processMemory.stage >= memoryStage.slowing && this.memoryBudgets.length > 0
   }
 
+  /** For a socket that has just been accepted. */
+  limitSystemOutput(socket: object): void {
+    if (this.memoryBudgets.length > 0) processMemory.sockets?.limitOutput(socket)
+  }
+
+  /** For a socket that is about to be aborted. While memory is short, the system must not keep the output that its client has not read. */
+  discardSystemOutput(connection: StreamConnection, socket: object): void {
+    if (processMemory.isShort && this.memoryBudgets.length > 0 && connection.bufferedBytes() > 0)
+      processMemory.sockets?.discardOutput(socket)
+  }
+
   noteReceived(connection: StreamConnection, bytes: number): void {
     this.receivedBytes.value += bytes
     processMemory.allocated(bytes)

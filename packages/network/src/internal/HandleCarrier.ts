@@ -39,7 +39,7 @@ class CarriedHandle implements HandleOwner {
 
   constructor(
     private readonly site: HandleSite,
-    private readonly handle: TcpHandle,
+    readonly handle: TcpHandle,
     peer: PeerAddress
   ) {
     site.handles.own(handle, this)
@@ -146,7 +146,10 @@ export const handleCarrier: Carrier = {
     return true
   },
   end: (connection) => carriedOf(connection).end(),
-  abort: (connection) => carriedOf(connection).close(),
+  abort(connection) {
+    connection.home.discardSystemOutput(connection, carriedOf(connection).handle)
+    carriedOf(connection).close()
+  },
   pauseReading: (connection) => carriedOf(connection).pause(),
   resumeReading: (connection) => carriedOf(connection).resume()
 }

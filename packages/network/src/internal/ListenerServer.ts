@@ -62,6 +62,7 @@ export class ListenerServer {
   }
 
   private onAccepted(socket: Socket): void {
+    this.home.limitSystemOutput(socket)
     const arrival = this.gate.enter(socket)
     if (arrival !== undefined) this.firstStage(socket, arrival)
   }
@@ -74,6 +75,7 @@ export class ListenerServer {
       const [remote, local] = handles.addressesOf(handle)
       const remoteAddress = clientAddress(remote.address)
       if (!gate.takePlaces(remoteAddress)) return handles.close(handle)
+      home.limitSystemOutput(handle)
       // Connections to the same local address share one string.
       const address = local.address && clientAddress(local.address)
       if (address !== localAddress) localAddress = address

@@ -55,6 +55,7 @@ export const socketCarrier: Carrier = {
     ;(connection.socket as Duplex).end()
   },
   abort(connection) {
+    connection.home.discardSystemOutput(connection, connection.socket as Duplex)
     ;(connection.socket as Duplex).destroy()
   },
   pauseReading(connection) {

@@ -4,7 +4,7 @@
  * Invariant: input that arrives while the protocol has yielded (chunks, the peer's end) is replayed in order after it has resumed. A client that
  * sends and hangs up loses nothing by a yield.
  */
-import type { MemoryConsumer } from "@effectmq/runtime/memory/ProcessMemory"
+import { type MemoryConsumer, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ConnectionHandler } from "../Connection.js"
 import { type ConnectionBudget, indirectWork } from "../ConnectionBudget.js"
 import { MemoryAccount, type MemoryBudget, type MemoryHolder } from "../MemoryBudget.js"
@@ -18,6 +18,7 @@ interface BudgetedConnection extends HeldBack {
   readonly remotePort: number
   readonly localPort: number
   readonly pauseBits: number
+  readonly saturated: boolean
   bufferedBytes(): number
   /** Runs protocol code as `onData` is run. */
   runHandler(task: () => void): void
@@ -174,7 +175,8 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
     // A publisher that the broker is slowing cannot complete its request any sooner, so that request is not held against it.
     const isSlowed = (connection.pauseBits & waitsForMemory) !== 0
     const requestBytes = isSlowed ? (connection.handler.transactionBytes?.() ?? 0) : accountBytes
-    return requestBytes + connection.bufferedBytes() + (connection.handler.evictableBytes?.() ?? 0)
+    const systemBytes = connection.saturated ? (processMemory.sockets?.outputBytesMax ?? 0) : 0
+    return requestBytes + connection.bufferedBytes() + systemBytes + (connection.handler.evictableBytes?.() ?? 0)
   }
 
   describe(): string {

@@ -118,6 +118,7 @@ const webSocketCarrier: Carrier = {
     linkOn(connection).end()
   },
   abort(connection) {
+    connection.home.discardSystemOutput(connection, linkOn(connection).socket)
     linkOn(connection).socket.destroy()
   },
   pauseReading(connection) {

@@ -18,6 +18,15 @@ export interface MemoryConsumer {
   shed(): void
 }
 
+/** Bounds the system's memory for a client. `socket` is one of Node's sockets, or its handle. */
+export interface SocketLimits {
+  /** About what the system holds for a client that does not read. */
+  readonly outputBytesMax: number
+  limitOutput(socket: object): void
+  /** Makes the coming close reset the connection. The system would otherwise keep the unsent output for minutes. */
+  discardOutput(socket: object): void
+}
+
 /** About what the objects of a buffer and of its message take beside the bytes. */
 const copyOverheadBytes = 512
 
@@ -27,8 +36,10 @@ class ProcessMemory {
   workingBytes = Number.POSITIVE_INFINITY
   /** Near the limit, this figure is from the latest garbage collection. */
   usedBytes = 0
-  /** What the system counted at the latest check, including garbage. */
-  residentBytes = 0
+  /** What a burst may take if nothing is collected meanwhile. Reads that have begun cannot be stopped, so together they stay below it. */
+  spareBytes = Number.POSITIVE_INFINITY
+  /** Present in a container, whose limit includes the buffers of its sockets. */
+  sockets: SocketLimits | undefined = undefined
   stage: MemoryStage = memoryStage.normal
   /** Refusing new state has not been enough, so new subscriptions and all but a few connections are refused too. */
   isExhausted = false
@@ -66,11 +77,6 @@ class ProcessMemory {
   /** What a burst may still take before relief could act. It is never so little that clients make no progress. */
   get burstBytesMax(): number {
     return Math.max((7 / 8) * this.limitBytes - this.usedBytes, this.workingBytes / 8)
-  }
-
-  /** What a burst may take if nothing is collected meanwhile. Reads that have begun cannot be stopped, so together they stay below it. */
-  get spareBytes(): number {
-    return (7 / 8) * this.limitBytes - this.residentBytes
   }
 
   /** Lowers the limit of one part to a share of the budget. */

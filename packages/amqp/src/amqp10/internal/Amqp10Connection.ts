@@ -265,6 +265,10 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
     this.output.close("idle-timeout")
   }
 
+  transactionBytes(): number {
+    return [...this.transactionsById.values()].reduce((sum, { work }) => sum + work.sizeBytes, 0)
+  }
+
   onEvicted(): void {
     this.failConnection(asAmqp10Error(noMemory()))
   }

@@ -4,6 +4,7 @@
  * Its writes hold up the thread that calls them until the disk has answered, and while RocksDB slows writers down. So a thread of its own
  * does them; this one opens the database and reads.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { createRequire } from "node:module"
 import { Worker } from "node:worker_threads"
 import { definiteError } from "../../shards/WriteOutcome.js"
@@ -152,6 +153,13 @@ const load = (): { readonly module: RocksModule; readonly path: string } => {
 export const isDamageText = (text: string): boolean =>
   /corrupt|no such file.*(\.sst|\.blob|MANIFEST)|existing log file/i.test(text)
 
+/** By default, RocksDB keeps two tables of 64 MiB in memory. The binding accepts another size only together with a style of compaction. */
+const memtableOptions = () => {
+  const usualBytes = 128 * 1024 * 1024
+  const memtableMemoryBudget = processMemory.capped(usualBytes, 1 / 8)
+  return memtableMemoryBudget < usualBytes ? { compaction: "level", memtableMemoryBudget } : {}
+}
+
 /** Opens the database of a directory, making it where there is none. Rejects with `StorageError`. */
 export const openRocks = async (
   options: RocksDatabaseOptions
@@ -162,6 +170,7 @@ export const openRocks = async (
     keyEncoding: "buffer",
     valueEncoding: "buffer",
     cacheSize: options.cacheBytes,
+    ...memtableOptions(),
     compression: false,
     walCompression: false
   })

@@ -76,6 +76,11 @@ export class MemoryPressure {
     return this.gapBytes / 2
   }
 
+  /** A burst may take resident memory up to this figure. */
+  get burstTopBytes(): number {
+    return Math.max((7 / 8) * this.limitBytes, this.fullMarkBytes + this.gapBytes, this.acceptedResidentBytes + this.gapBytes / 8)
+  }
+
   /** The live bytes above the mark. */
   get excessBytes(): number {
     return Math.max(0, this.liveBytes - this.markBytes)

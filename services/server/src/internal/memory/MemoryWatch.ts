@@ -14,6 +14,8 @@ export interface MemoryProbe {
   collect(): void
   /** Gives the allocator's free memory back to the system. Returns false if that is not possible. */
   trim?(): boolean
+  /** The system's buffers of sockets, where they count against the limit. undefined if they cannot be read now. */
+  socketBytes?(): number | undefined
   /** The memory of the state that moves to another node if this one fails. */
   movableBytes?(): number
   nowMs(): number
@@ -36,6 +38,8 @@ export class MemoryWatch {
   private toldStage: MemoryStage = memoryStage.normal
   private surveyedAtMs = Number.NEGATIVE_INFINITY
   private estimatedAtMs = Number.NEGATIVE_INFINITY
+  private socketBytes = 0
+  private socketsReadAtMs = Number.NEGATIVE_INFINITY
   private needsRelief = false
   private isQuiet = true
   private canTrim: boolean
@@ -56,7 +60,7 @@ export class MemoryWatch {
   stop(): void {
     clearTimeout(this.timer)
     const none = Number.POSITIVE_INFINITY
-    Object.assign(processMemory, { limitBytes: none, workingBytes: none, uncheckedBytesLeft: none, residentBytes: 0 })
+    Object.assign(processMemory, { limitBytes: none, workingBytes: none, uncheckedBytesLeft: none, spareBytes: none })
     Object.assign(processMemory, { stage: memoryStage.normal, isExhausted: false, lacksFailoverRoom: false })
     this.refill(none)
   }
@@ -66,10 +70,16 @@ export class MemoryWatch {
    * garbage does, and what a collection leaves includes the memory of native libraries such as OpenSSL.
    */
   private sample(): ReturnType<MemoryProbe["measure"]> {
-    const { markBytes, slackBytes } = this.pressure
-    const { residentBytes, usedBytes } = this.probe.measure(markBytes)
-    processMemory.residentBytes = residentBytes
-    const countsResident = this.canTrim && residentBytes >= markBytes
+    const { pressure, probe } = this
+    if (probe.socketBytes !== undefined && probe.nowMs() - this.socketsReadAtMs >= estimateMs) {
+      this.socketsReadAtMs = probe.nowMs()
+      this.socketBytes = probe.socketBytes() ?? this.socketBytes
+    }
+    const { slackBytes, watchedBytes } = pressure
+    const own = probe.measure(watchedBytes + slackBytes - this.socketBytes)
+    const [residentBytes, usedBytes] = [own.residentBytes + this.socketBytes, own.usedBytes + this.socketBytes]
+    processMemory.spareBytes = pressure.burstTopBytes - residentBytes
+    const countsResident = this.canTrim && residentBytes - slackBytes >= watchedBytes
     return { residentBytes, usedBytes: countsResident ? Math.max(usedBytes, residentBytes - slackBytes) : usedBytes }
   }
 

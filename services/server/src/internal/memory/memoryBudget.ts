@@ -11,8 +11,10 @@ import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
 import { OtherProcesses } from "../../OtherProcesses.js"
 import { failoverGauge } from "../MemoryMeters.js"
+import { koffiPackage } from "./cLibrary.js"
 import { type MemoryEvents, type MemoryProbe, MemoryWatch } from "./MemoryWatch.js"
-import { machineBytes, processProbe } from "./processProbe.js"
+import { isInContainer, machineBytes, processProbe } from "./processProbe.js"
+import { findSocketCounter, socketLimitsFor } from "./socketMemory.js"
 
 const mebibyte = 1024 * 1024
 
@@ -37,6 +39,7 @@ const watchAgain = (): void => {
   watch?.stop()
   const [server] = [...servers].sort((one, other) => one.limitBytes - other.limitBytes)
   watch = server && new MemoryWatch(server.limitBytes, server.live.current["alarms.memoryPercent"], server.probe, server.events)
+  processMemory.sockets = server?.probe.socketBytes && socketLimitsFor(server.limitBytes)
 }
 
 /** The used memory at which the relief begins, or undefined without a budget. */
@@ -52,6 +55,8 @@ const linesByStage: Record<MemoryStage, string> = {
 
 const failoverLine =
   "new persistent sessions, retained messages, delayed messages and consumer groups are refused, because the rest of the memory is kept for a failover"
+
+const noKoffiLine = `the optional package ${koffiPackage} is not available, so clients that do not read can fill the container's memory`
 
 /** Under lasting load, the first stages come and go several times a second. */
 const repeatMs = 60_000
@@ -102,10 +107,20 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
           run(Effect.annotateLogs(line, { count: holdings.length, largest: largest.join("; "), ...figures() }))
         }
       }
-      const probe = { ...processProbe, movableBytes: () => meters.value(failoverGauge) || 0 }
+      const socketCounter = isInContainer() ? findSocketCounter() : undefined
+      const socketBytes = () => {
+        const containerBytes = socketCounter?.()
+        return containerBytes && containerBytes / count
+      }
+      const probe = {
+        ...processProbe,
+        movableBytes: () => meters.value(failoverGauge) || 0,
+        ...(socketCounter && { socketBytes })
+      }
       const server = { limitBytes: budgetBytesOf(live.current["node.memoryBytes"] || machineBytes(), count), live, probe, events }
       servers.add(server)
       watchAgain()
+      if (socketCounter !== undefined && processMemory.sockets === undefined) yield* Effect.logWarning(noKoffiLine)
       const stopFollowing = live.map((now) => now["alarms.memoryPercent"]).onChange(watchAgain)
       yield* Effect.addFinalizer(() =>
         Effect.sync(() => {

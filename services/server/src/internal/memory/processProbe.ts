@@ -6,14 +6,16 @@ import process from "node:process"
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { anonymousResidentBytes } from "@effectmq/storage/disk/internal/ResidentMemory"
+import { trimAllocator } from "./cLibrary.js"
 import type { MemoryProbe } from "./MemoryWatch.js"
-import { trimAllocator } from "./trimAllocator.js"
 
 /** The memory of Node that is neither heap nor buffers: stacks, compiled code and the young generation. */
 const runtimeBytes = 24 * 1024 * 1024
 
 /** The limit of the container, or else the memory of the machine. */
 export const machineBytes = (): number => Math.min(totalmem(), process.constrainedMemory?.() || Number.POSITIVE_INFINITY)
+
+export const isInContainer = (): boolean => machineBytes() < totalmem()
 
 type Collector = (options?: { readonly type: "minor" }) => void
 
