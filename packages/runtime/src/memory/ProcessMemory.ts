@@ -60,6 +60,11 @@ class ProcessMemory {
   bytesUntilBurst = Number.POSITIVE_INFINITY
   onBurst: () => void = () => {}
 
+  /** With a budget of 2 GiB or more, or none, the bounds that only a small node needs are off, at least until memory is short. */
+  get isAmple(): boolean {
+    return this.limitBytes >= 2 * 1024 ** 3
+  }
+
   /** Whether bytes that are also on a disk should be read from there. */
   get isShort(): boolean {
     return this.stage >= memoryStage.reclaiming
