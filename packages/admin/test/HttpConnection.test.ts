@@ -2,25 +2,27 @@
 import { once } from "node:events"
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http"
 import { type AddressInfo, connect, type Socket } from "node:net"
-import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import { fromWeb, HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { headerBytesMax, publishBytesMax } from "../src/http/AdminRequest.js"
+import { body, headerBytesMax, publishBytesMax } from "../src/http/AdminRequest.js"
 import { bodyText } from "../src/http/bodyText.js"
-import { freeHttpBytes, HttpConnection, silentTurnMsMax } from "../src/http/internal/HttpConnection.js"
+import { freeHttpBytes, HttpConnection, openRequestsMax, silentTurnMsMax } from "../src/http/internal/HttpConnection.js"
 
 const mebibyte = 1024 * 1024
 const heldBytesMax = 4 * mebibyte
 const unsendable = Buffer.alloc(32 * mebibyte)
 
-/** `/long` gets more than a socket's buffers take, and `/never` no response. Any other request gets the length of its body. */
-const serve = async () => {
-  processMemory.workingBytes = 4 * heldBytesMax
+/** `/long` gets more than a socket's buffers take, `/early` an immediate response, and `/never` none. Others get the length of their body. */
+const serve = async (limitBytes = 256 * mebibyte) => {
+  Object.assign(processMemory, { limitBytes, workingBytes: 4 * heldBytesMax })
   const seen = { evictions: 0, requests: [] as Array<IncomingMessage>, sockets: [] as Array<Socket> }
   const handler = (source: IncomingMessage, response: ServerResponse) => {
     seen.requests.push(source)
     if (source.url === "/long") response.end(unsendable)
+    else if (source.url === "/early") response.end()
     else if (source.url !== "/never") {
       const text = bodyText({ source } as unknown as HttpServerRequest, publishBytesMax)
       Effect.runFork(Effect.map(text, ({ length }) => response.end(String(length))))
@@ -34,7 +36,7 @@ const serve = async () => {
     vi.useRealTimers()
     server.close().closeAllConnections()
     await vi.waitFor(() => expect(freeHttpBytes()).toBe(heldBytesMax))
-    processMemory.workingBytes = Number.POSITIVE_INFINITY
+    processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY
   })
   const send = (text: string) => {
     const socket = connect(port, "127.0.0.1").on("error", () => {})
@@ -55,6 +57,7 @@ const headOf = (bodyBytes: number) => `POST / HTTP/1.1\r\nhost: a\r\ncontent-len
 it.each([
   ["headers", `GET /${"x".repeat(100_000)}`],
   ["headers behind a whole request", `${get("/")}GET /${"x".repeat(100_000)}`],
+  ["bodies after their response", `POST /early HTTP/1.1\r\nhost: a\r\nx: ${"x".repeat(100_000)}\r\ncontent-length: 9\r\n\r\n`],
   ["short bodies", headOf(100_000)]
 ])("closes the oldest connections with unfinished %s, and serves a larger request", async (_, beginning) => {
   const { post, seen, send } = await serve()
@@ -104,8 +107,57 @@ it("answers pipelined requests one at a time", async () => {
 
 it("closes a connection whose pipelined requests exceed the limit", async () => {
   const { seen, send } = await serve()
-  send(get("/never").repeat(5000))
+  send(get("/never").repeat(openRequestsMax + 2))
   await expect.poll(() => seen.evictions).toBe(1)
+})
+
+it("leaves connections to Node if the budget is ample", async () => {
+  const { seen, send } = await serve(2048 * mebibyte)
+  send(get("/never").repeat(openRequestsMax + 2))
+  await expect.poll(() => seen.requests.length).toBe(openRequestsMax + 2)
+  expect(HttpConnection.of(seen.sockets[0])).toBeUndefined()
+})
+
+it("counts unfinished trailers, until their request ends", async () => {
+  const { seen, send } = await serve()
+  const client = send("POST /early HTTP/1.1\r\nhost: a\r\ntransfer-encoding: chunked\r\n\r\n0\r\n")
+  await once(client, "data")
+  const freeBytes = freeHttpBytes()
+  client.write(`x: ${"x".repeat(200_000)}`)
+  await expect.poll(freeHttpBytes).toBeLessThan(freeBytes - 200_000)
+  client.write("\r\n\r\n")
+  await expect.poll(freeHttpBytes).toBe(heldBytesMax)
+  expect(seen.sockets[0].destroyed).toBe(false)
+})
+
+it("keeps bodies that wait for their turn, in up to half of the limit", async () => {
+  const { post, seen, send } = await serve()
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
+  const uploader = send(`${headOf(mebibyte)}x`)
+  await vi.waitUntil(() => seen.requests[0]?.readableDidRead, { interval: 1 })
+  for (let at = 1; at < 50; at++) {
+    uploader.write("x")
+    send(`${headOf(mebibyte)}x`)
+    await vi.waitUntil(() => seen.requests[at]?.isPaused(), { interval: 1 })
+  }
+  expect(seen.sockets.findIndex(({ destroyed }) => destroyed)).toBe(17)
+  expect(await post("x".repeat(120_000))).toBe(120_000)
+})
+
+it.each([
+  ["bytes", JSON.stringify("x".repeat(3 * mebibyte))],
+  ["values", JSON.stringify(Array(90_000).fill(0))]
+])("refuses an import with more %s than a small node can parse", async (_, text) => {
+  await serve()
+  const read = () =>
+    body(Schema.Unknown, { bytesMax: 64 * mebibyte, setting: "admin.importBytesMax" }).pipe(
+      Effect.provideService(HttpServerRequest, fromWeb(new Request("http://a/", { method: "POST", body: text }))),
+      Effect.match({ onSuccess: () => "read", onFailure: ({ message, status }) => `${status} ${message}` }),
+      Effect.runPromise
+    )
+  expect(await read()).toMatch(/^413 .*: see node.memoryBytes$/)
+  processMemory.limitBytes = 2048 * mebibyte
+  expect(await read()).toBe("read")
 })
 
 it("accepts simultaneous long bodies, up to the largest size", async () => {

@@ -19,6 +19,7 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Data from "effect/Data"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as FiberRef from "effect/FiberRef"
 import * as ParseResult from "effect/ParseResult"
@@ -132,8 +133,15 @@ export interface BodyOptions {
 
 const adviceOf = (setting: string | undefined): string => (setting === undefined ? "" : `: see ${setting}`)
 
+/** Lowers a limit that comes from a setting to what a small node can parse. One unit of the limit takes about `costBytes`. */
+const fitted = (max: number, setting: string | undefined, costBytes: number): readonly [number, string | undefined] => {
+  const fittingMax = setting === undefined || processMemory.isAmple ? max : processMemory.capped(max, 1 / costBytes)
+  return [fittingMax, fittingMax < max ? "node.memoryBytes" : setting]
+}
+
 /** The text of a body, or the refusal 413. `checkLength` refuses a body by its declared length, and does not read it. */
-export const limitedBody = (request: HttpServerRequest.HttpServerRequest, bytesMax: number, setting?: string) => {
+export const limitedBody = (request: HttpServerRequest.HttpServerRequest, wantedBytesMax: number, wantedBy?: string) => {
+  const [bytesMax, setting] = fitted(wantedBytesMax, wantedBy, 8)
   const tooLarge = () => {
     const message = `the body has more than ${bytesMax} bytes, or could not be read${adviceOf(setting)}`
     return new AdminError({ status: 413, error: "BodyTooLarge", message })
@@ -155,9 +163,15 @@ export const body = <A, I>(
 ): Effect.Effect<A, AdminError, HttpServerRequest.HttpServerRequest> =>
   Effect.gen(function* () {
     const text = yield* limitedBody(yield* HttpServerRequest.HttpServerRequest, bytesMax, setting).text
+    const [fittingMax, limitedBy] = fitted(valuesMax, setting, 256)
+    const limits = { ...bodyLimits, valuesMax: fittingMax }
     const content = yield* Effect.mapError(
-      parseInSlices(text.trim() === "" ? "{}" : text, { ...bodyLimits, valuesMax }, hasBigInts ? parseWithBigInts : JSON.parse),
-      (fault) => badRequest(`the body ${fault}${fault.includes("values") ? adviceOf(setting) : ""}`)
+      parseInSlices(text.trim() === "" ? "{}" : text, limits, hasBigInts ? parseWithBigInts : JSON.parse),
+      (fault) => {
+        if (!fault.includes("values")) return badRequest(`the body ${fault}`)
+        const message = `the body ${fault}${adviceOf(limitedBy)}`
+        return fittingMax < valuesMax ? new AdminError({ status: 413, error: "BodyTooLarge", message }) : badRequest(message)
+      }
     )
     return yield* decoded(schema, content, ignoresOthers)
   })

@@ -36,7 +36,7 @@ const answerBytesMaxNow = (): number => Math.max(64 * 1024, Math.min(fullAnswerB
 
 /** Building an answer takes several times its size. */
 const turns = new FairQueue({
-  runningMax: () => Math.max(4, processMemory.capped(Number.POSITIVE_INFINITY, 1 / 4 / fullAnswerBytes))
+  runningMax: () => Math.max(4, processMemory.cappedIfScarce(Number.POSITIVE_INFINITY, 1 / 4 / fullAnswerBytes))
 })
 
 const refused = (error: StorageError) => new AdminError({ status: 503, error: error._tag, message: error.message })

@@ -70,6 +70,11 @@ class ProcessMemory {
     return this.stage >= memoryStage.reclaiming
   }
 
+  /** Whether the bounds for a small node apply now. */
+  get isScarce(): boolean {
+    return !this.isAmple || this.isShort
+  }
+
   get refusesState(): boolean {
     return this.stage === memoryStage.refusing
   }
@@ -87,6 +92,10 @@ class ProcessMemory {
   /** Lowers the limit of one part to a share of the budget. */
   capped(bytesMax: number, share: number): number {
     return Math.min(bytesMax, Math.floor(share * this.workingBytes))
+  }
+
+  cappedIfScarce(bytesMax: number, share: number): number {
+    return this.isScarce ? this.capped(bytesMax, share) : bytesMax
   }
 
   /** The limit for one kind of state. While new state is refused, only a kind that holds little may still grow. */

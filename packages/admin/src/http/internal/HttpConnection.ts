@@ -1,5 +1,5 @@
 /**
- * Bounds the memory that the clients of all HTTP ports make the process hold. Without a memory budget, nothing is bounded.
+ * Bounds the memory that the clients of all HTTP ports make the process hold. With an ample budget, nothing is bounded.
  *
  * - The requests of one connection are answered one at a time, so it holds at most one response.
  * - Long bodies are read in turns. A turn lasts until the response, because handling a body takes several times its size.
@@ -17,6 +17,10 @@ import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue
 export const shortBodyBytesMax = 128 * 1024
 /** A client that is silent for so long in its turn is disconnected, if others wait. */
 export const silentTurnMsMax = 5000
+/** Node stops reading only while output waits, and a request that waits for an earlier one writes none. */
+export const openRequestsMax = 500
+/** Node applies the limit on headers to trailers too. */
+const trailerBytesMax = 256 * 1024
 /** About what the objects of a request and its response take. */
 const requestBytes = 2048
 
@@ -51,6 +55,10 @@ export class HttpConnection {
   private headBytes = 0
   private openBytes = 0
   private openCount = 0
+  /** Node does not show unfinished trailers, so this counts the bytes of chunked requests that have not been read as their body. */
+  private trailerBytes = 0
+  /** The body waits for its turn, so the silence is not the client's. */
+  private isQueued = false
   private latest: IncomingMessage | undefined
   private endTurn: (() => void) | undefined
   private silence: ReturnType<typeof setTimeout> | undefined
@@ -70,7 +78,7 @@ export class HttpConnection {
   /** Passes the server's requests to `handler`. `onEvicted` is called for each connection that is closed to free memory. */
   static serve(server: Server, handler: RequestListener, onEvicted: () => void): void {
     server.on(server instanceof TlsServer ? "secureConnection" : "connection", (socket: Socket) => {
-      if (Number.isFinite(processMemory.workingBytes)) connectionsBySocket.set(socket, new HttpConnection(socket, onEvicted))
+      if (!processMemory.isAmple) connectionsBySocket.set(socket, new HttpConnection(socket, onEvicted))
     })
     server.on("request", (request, response) => {
       const connection = HttpConnection.of(request.socket)
@@ -81,9 +89,11 @@ export class HttpConnection {
 
   /** Call it when reading a body begins. A long body is paused until its turn. One without a length is long once it has become so. */
   paceBody(request: IncomingMessage, bytesMax: number, requester: Requester): void {
+    const isChunked = bodyLengthOf(request) === unlimited
+    if (isChunked) request.on("data", ({ length }: Buffer) => (this.trailerBytes = Math.max(0, this.trailerBytes - length)))
     const bodyBytes = Math.min(bodyLengthOf(request), bytesMax)
     if (bodyBytes <= shortBodyBytesMax) return
-    let shortBytesLeft = bodyLengthOf(request) === unlimited ? shortBodyBytesMax / 2 : 0
+    let shortBytesLeft = isChunked ? shortBodyBytesMax / 2 : 0
     const count = ({ length }: Buffer): void => {
       shortBytesLeft -= length
       if (shortBytesLeft > 0) return
@@ -97,7 +107,12 @@ export class HttpConnection {
     let takenBytes = 0
     this.endTurn?.()
     request.pause()
+    // Half of the limit stays available for other requests.
+    this.isQueued = longBodies.waitingCount * shortBodyBytesMax < heldBytesMax() / 2
     const leave = longBodies.enter(requester, () => {
+      this.isQueued = false
+      // The silence starts anew.
+      this.hold(this.bytes)
       takenBytes = bodyBytes
       longBodyBytes += bodyBytes
       this.silence = setTimeout(() => {
@@ -109,6 +124,7 @@ export class HttpConnection {
     })
     this.endTurn = () => {
       this.endTurn = undefined
+      this.isQueued = false
       clearTimeout(this.silence)
       this.silence = undefined
       longBodyBytes -= takenBytes
@@ -126,10 +142,12 @@ export class HttpConnection {
     processMemory.allocated(bytes)
     this.silence?.refresh()
     if (this.latest?.complete !== false) this.headBytes += bytes
+    else if (bodyLengthOf(this.latest) === unlimited) this.trailerBytes += bytes
     this.recount()
   }
 
   private accept(request: IncomingMessage, response: ServerResponse, handle: () => void): void {
+    if (this.openCount >= openRequestsMax && !this.socket.destroyed) this.evict()
     const [headBytes, bodyBytes] = [headBytesOf(request), bodyLengthOf(request)]
     const bytes = requestBytes + headBytes + Math.min(bodyBytes, shortBodyBytesMax)
     this.latest = request
@@ -143,12 +161,14 @@ export class HttpConnection {
       this.endTurn?.()
       this.noteWritten()
     })
-    response.once("close", () => {
-      if (this.latest === request && request.complete) this.latest = undefined
+    const forget = (): void => {
+      if (this.latest === request) this.latest = undefined
       this.openBytes -= bytes
       this.openCount--
       this.recount()
-    })
+    }
+    // After an early response, Node keeps the request until it has discarded the rest of the body.
+    response.once("close", () => (request.complete ? forget() : request.once("end", forget)))
     // Node gives a response the socket once the previous one has been sent.
     if (response.socket === null) response.once("socket", () => this.socket.destroyed || handle())
     else handle()
@@ -156,14 +176,17 @@ export class HttpConnection {
 
   /** Closing a connection whose only request is being handled would free nothing. */
   private get waitsForClient(): boolean {
-    return this.headBytes > 0 || this.latest?.complete === false || this.openCount > 1 || this.socket.writableLength > 0
+    const waitsForBody = this.latest?.complete === false && !this.isQueued
+    return this.headBytes > 0 || waitsForBody || this.openCount > 1 || this.socket.writableLength > 0
   }
 
   private recount(): void {
     if (this.socket.destroyed) return
     const bytesMax = heldBytesMax()
+    this.trailerBytes = Math.min(this.trailerBytes, this.openCount * trailerBytesMax)
     // A response of any size can be sent, beside other requests.
-    const bytes = this.headBytes + this.openBytes + Math.min(this.socket.writableLength, Math.floor(bytesMax / 2))
+    const unsentBytes = Math.min(this.socket.writableLength, Math.floor(bytesMax / 2))
+    const bytes = this.headBytes + this.openBytes + this.trailerBytes + unsentBytes
     const hasGrown = bytes > this.bytes
     this.hold(bytes > guaranteedBytes ? bytes : 0)
     if (!hasGrown || this.bytes === 0) return
