@@ -6,7 +6,7 @@ import { Duplex } from "node:stream"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Connection, ConnectionHandler } from "./Connection.js"
 import { budgetOf } from "./ConnectionBudget.js"
-import { MemoryAccount, MemoryBudget } from "./MemoryBudget.js"
+import { guaranteedBytes, MemoryAccount, MemoryBudget } from "./MemoryBudget.js"
 
 /** How every HTTP/2 connection begins. */
 export const http2Preface = "PRI "
@@ -45,7 +45,7 @@ const readPause = 1 << 15
 /** About what an open call takes beside its headers and messages. */
 export const callBytes = 8 * 1024
 
-/** The open calls of the process. Long polls keep many open, so they do not count against `limits.memoryBytesMax`, which does not grow with the node. */
+/** The calls that were opened while memory was scarce. Long polls keep many open, so they do not count against `limits.memoryBytesMax`, which does not grow with the node. */
 const openCalls = new MemoryBudget(() => processMemory.capped(Number.POSITIVE_INFINITY, 1 / 4))
 
 const sizeOf = (headers: IncomingHttpHeaders): number =>
@@ -142,6 +142,7 @@ class Call implements GrpcCall {
 export class GrpcConnection implements ConnectionHandler {
   private readonly pipe: Duplex
   private readonly calls: MemoryAccount
+  private hasFreeCall = true
   private session: ServerHttp2Session | undefined
   private resumeWriting: (() => void) | undefined
 
@@ -184,17 +185,25 @@ export class GrpcConnection implements ConnectionHandler {
   }
 
   private open(stream: ServerHttp2Stream, headers: IncomingHttpHeaders, memory: MemoryAccount): void {
-    const bytes = callBytes + sizeOf(headers)
-    processMemory.allocated(bytes)
     stream.on("error", () => undefined)
-    if (this.calls.take(bytes)) {
-      stream.on("close", () => this.calls.give(bytes))
-      new Call(stream, headers, this.service, memory)
-    } else {
+    if (!processMemory.isScarce || this.charge(stream, sizeOf(headers))) new Call(stream, headers, this.service, memory)
+    else {
       this.service.refused("no memory for another call")
       // This code tells the client that it may repeat the call (RFC 9113, section 8.7).
       stream.close(constants.NGHTTP2_REFUSED_STREAM)
     }
+  }
+
+  /** One call with short headers is free, so that idle connections cannot lock out other clients. Returns false if there is no room. */
+  private charge(stream: ServerHttp2Stream, headerBytes: number): boolean {
+    const bytes = callBytes + headerBytes
+    processMemory.allocated(bytes)
+    if (this.hasFreeCall && headerBytes <= guaranteedBytes) {
+      this.hasFreeCall = false
+      stream.on("close", () => (this.hasFreeCall = true))
+    } else if (this.calls.take(bytes)) stream.on("close", () => this.calls.give(bytes))
+    else return false
+    return true
   }
 
   onData(chunk: Buffer): void {

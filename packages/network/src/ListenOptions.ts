@@ -42,7 +42,7 @@ interface CommonListenOptions extends Partial<ConnectionOptions> {
   readonly rate?: ConnectionRate | undefined
   /** How long PROXY header, TLS handshake and WebSocket request may take together. Default 10 s. */
   readonly handshakeTimeoutMs?: number | undefined
-  /** How many may be in them; with one more, the one that takes longest is ended. The default follows from the memory budget. */
+  /** How many may be in them; with one more, the one that takes longest is ended. Default: no limit, except with a small memory budget. */
   readonly handshakesMax?: number | undefined
   /** Told of each connection that is refused before its protocol hears of it, besides the log. */
   readonly onRefused?: ((reason: RefusalReason, address: string, detail: string) => void) | undefined

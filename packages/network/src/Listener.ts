@@ -56,6 +56,9 @@ export interface BoundListener {
 /** About what a socket takes while it waits for its handshake. */
 const arrivalBytes = 4096
 
+const defaultHandshakesMax = (): number =>
+  processMemory.isAmple ? Number.POSITIVE_INFINITY : processMemory.capped(Number.POSITIVE_INFINITY, 1 / 8 / arrivalBytes)
+
 /** Whole milliseconds of a clock that does not jump. */
 const nowMs = (): number => Math.floor(performance.now())
 
@@ -129,7 +132,7 @@ export const listen = (
       refusals,
       options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs,
       nowMs,
-      options.handshakesMax ?? processMemory.capped(Number.POSITIVE_INFINITY, 1 / 8 / arrivalBytes)
+      options.handshakesMax ?? defaultHandshakesMax()
     )
     const home = new ConnectionHome(
       kind,

@@ -6,10 +6,10 @@ import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { callBytes, GrpcConnection, type GrpcService } from "../src/GrpcConnection.js"
 
-/** A server with room for ten calls with short headers. It never answers. */
-const serve = async () => {
-  processMemory.workingBytes = 4 * 10.5 * callBytes
-  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+/** A server with room for ten calls with short headers, beside the first of each connection. It never answers. */
+const serve = async (limitBytes = 2 ** 28) => {
+  Object.assign(processMemory, { limitBytes, workingBytes: 4 * 10.5 * callBytes })
+  onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
   const calls = { open: 0, connections: 0 }
   const service: GrpcService = {
     messageBytesMax: 100,
@@ -44,7 +44,7 @@ const serve = async () => {
 }
 
 it.each([
-  { headerBytes: 0, callsMax: 10 },
+  { headerBytes: 0, callsMax: 11 },
   { headerBytes: callBytes, callsMax: 5 }
 ])("refuses more than $callsMax open calls with headers of $headerBytes bytes", async ({ callsMax, headerBytes }) => {
   const { calls, open } = await serve()
@@ -53,10 +53,24 @@ it.each([
   expect(calls.open).toBe(callsMax)
 })
 
+it("serves a client beside many connections with one idle call each", async () => {
+  const { calls, open } = await serve()
+  for (let at = 0; at < 20; at++) open(1)
+  await expect.poll(() => calls.open).toBe(20)
+  open(5)
+  await expect.poll(() => calls.open).toBe(25)
+})
+
+it("refuses no call if the budget is ample", async () => {
+  const { calls, open } = await serve(2 ** 31)
+  open(30)
+  await expect.poll(() => calls.open).toBe(30)
+})
+
 it("closes the connection with the most calls for the call of another", async () => {
   const { calls, open } = await serve()
-  const { session } = open(10)
-  await expect.poll(() => calls.open).toBe(10)
+  const { session } = open(11)
+  await expect.poll(() => calls.open).toBe(11)
   open(2)
   await expect.poll(() => [session.destroyed, calls.open]).toEqual([true, 2])
 })

@@ -12,10 +12,17 @@ import {
   promptHandshakesMax
 } from "../src/internal/HandshakeLine.js"
 
+const recordOf = (text: string) => Buffer.from(`\x16\x03\x01\x00${String.fromCharCode(text.length)}${text}`)
+
+const budgetFor = (handshakes: number, limitBytes = 2 ** 28) => {
+  Object.assign(processMemory, { limitBytes, workingBytes: 8 * (handshakes + 0.5) * handshakeBytes })
+  onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
+}
+
 /** A line at which clients have arrived in one turn. Each has sent its number as its first message. Number 0 is the last that need not wait. */
 const lineOf = async (count: number) => {
   const [begun, tasks, clock] = [[] as Array<string>, [] as Array<() => void>, { nowMs: 0 }]
-  const begin = (socket: Socket) => void begun.push(String(socket.read()))
+  const begin = (socket: Socket) => void begun.push(String(socket.read()).slice(5))
   const line = new HandshakeLine(begin, tasks.push.bind(tasks), () => clock.nowMs)
   const refused: Array<number> = []
   for (let at = 1; at < promptHandshakesMax; at++)
@@ -23,7 +30,7 @@ const lineOf = async (count: number) => {
   expect(begun.splice(0)).toHaveLength(promptHandshakesMax - 1)
   const sockets = Array.from({ length: count }, (_, at) => {
     const socket = new PassThrough()
-    socket.write(String(at))
+    socket.write(recordOf(String(at)))
     const gate = { setQueued: () => {}, refuse: () => socket.destroy() }
     line.enter(socket as unknown as Socket, { gate } as unknown as Arrival)
     return socket
@@ -33,7 +40,7 @@ const lineOf = async (count: number) => {
     while (tasks.length > 0) tasks.shift()?.()
     return begun.join("")
   }
-  return { begun, clock, finish, refused, sockets }
+  return { begun, clock, finish, line, refused, sockets }
 }
 
 it("begins the first handshakes of a burst at once, and the others in order with their first bytes", async () => {
@@ -55,10 +62,29 @@ it("serves the newest clients first once the wait is long", async () => {
   expect(finish()).toBe("0654321")
 })
 
+it("lets no client wait for memory if the budget is ample", async () => {
+  budgetFor(1, 2 ** 31)
+  expect((await lineOf(7)).finish()).toBe("0123456")
+})
+
+it("near the limit, begins a handshake only once its first record is whole", async () => {
+  budgetFor(2 * promptHandshakesMax)
+  const { finish, line } = await lineOf(1)
+  const [socket, record] = [new PassThrough(), recordOf("late")]
+  expect(finish()).toBe("0")
+  line.enter(socket as unknown as Socket, { gate: { setQueued: () => {} } } as unknown as Arrival)
+  for (const byte of record) {
+    expect(finish()).toBe("0")
+    socket.write(Buffer.of(byte))
+    await nextTurn()
+  }
+  expect(finish()).toBe("0late")
+})
+
 it("lets clients wait for the memory of unfinished handshakes, and ends a slow one for the newest client", async () => {
-  processMemory.workingBytes = 8 * (promptHandshakesMax + 1.5) * handshakeBytes
-  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  budgetFor(2 * promptHandshakesMax)
   const { clock, finish, refused, sockets } = await lineOf(7)
+  budgetFor(promptHandshakesMax + 1)
   expect(finish()).toBe("01")
   sockets[0].destroy()
   await nextTurn()

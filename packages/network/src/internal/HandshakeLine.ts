@@ -5,7 +5,8 @@
  * where their age is unknown, and the node would end up working only for clients that have given up. So connections are accepted first, and wait
  * here. A client that hangs up leaves the line at no cost. Once the wait is long, the newest client goes first, because it has time to finish.
  *
- * Clients also wait while the unfinished handshakes fill their share of the memory budget.
+ * Where memory is scarce, clients also wait while the unfinished handshakes fill their share of it. The second half of that share is only for
+ * clients whose first TLS record has arrived, so that silent sockets cannot take it.
  */
 import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
@@ -29,6 +30,13 @@ export const handshakeBytes = 40 * 1024
 /** After this time, an unfinished handshake gives its memory to a client that waits for it. */
 export const crowdedHandshakeMsMax = 5000
 const recheckMs = 250
+const recordHeaderBytes = 5
+
+const unfinishedMax = (): number => Math.max(1, processMemory.cappedIfScarce(Number.POSITIVE_INFINITY, 1 / 8 / handshakeBytes))
+
+/** The header of a record ends with its length (RFC 8446, section 5.1). */
+const hasWholeRecord = (bytes: Buffer): boolean =>
+  bytes.length >= recordHeaderBytes && bytes.length >= recordHeaderBytes + bytes.readUInt16BE(3)
 
 interface Waiting {
   readonly sinceMs: number
@@ -38,7 +46,7 @@ interface Waiting {
 
 export class HandshakeLine {
   private waiting: Array<Waiting> = []
-  /** When each unfinished handshake began, oldest first. */
+  /** When each unfinished handshake began, oldest first. Only those that began while memory was scarce are counted. */
   private readonly begunAtMs = new Map<Arrival, number>()
   private recheck: ReturnType<typeof setTimeout> | undefined
   private leftCount = 0
@@ -56,7 +64,7 @@ export class HandshakeLine {
 
   enter(socket: Socket, arrival: Arrival): void {
     if (!this.isScheduled) this.arrivalCount = 0
-    const isBusy = ++this.arrivalCount > promptHandshakesMax || this.isFull
+    const isBusy = ++this.arrivalCount > promptHandshakesMax || 2 * this.begunAtMs.size >= unfinishedMax()
     this.hasNewArrival = true
     this.plan()
     if (isBusy) this.park(socket, arrival)
@@ -67,20 +75,18 @@ export class HandshakeLine {
     if (this.begunAtMs.delete(arrival) && this.waiting.length > 0) this.plan()
   }
 
-  private get isFull(): boolean {
-    return this.begunAtMs.size >= Math.max(1, processMemory.capped(Number.POSITIVE_INFINITY, 1 / 8 / handshakeBytes))
-  }
-
   private start(socket: Socket, arrival: Arrival): void {
-    this.begunAtMs.set(arrival, this.nowMs())
-    socket.on("close", this.finished.bind(this, arrival))
+    if (processMemory.isScarce) {
+      this.begunAtMs.set(arrival, this.nowMs())
+      socket.on("close", this.finished.bind(this, arrival))
+    }
     processMemory.allocated(handshakeBytes)
     this.begin(socket)
   }
 
   /** Returns whether another handshake may begin. */
   private makeRoom(): boolean {
-    if (!this.isFull) return true
+    if (this.begunAtMs.size < unfinishedMax()) return true
     const [[oldest, sinceMs]] = this.begunAtMs
     if (this.servedAtMs - sinceMs < crowdedHandshakeMsMax) return false
     this.begunAtMs.delete(oldest)
@@ -88,7 +94,7 @@ export class HandshakeLine {
     return true
   }
 
-  /** The socket is read from, so that its end is seen. It joins the line with its first bytes. */
+  /** The socket is read from, so that its end is seen. It joins the line with its first bytes, or its first record if memory is scarce. */
   private park(socket: Socket, arrival: Arrival): void {
     let hello: Buffer | undefined
     let place: Waiting | undefined
@@ -102,6 +108,7 @@ export class HandshakeLine {
       processMemory.allocated(chunk.length)
       hello = hello === undefined ? chunk : Buffer.concat([hello, chunk])
       if (hello.length > helloBytesMax) socket.pause()
+      else if (processMemory.isScarce && !hasWholeRecord(hello)) return
       if (place !== undefined) return
       place = { sinceMs: this.nowMs(), begin: () => socket.destroyed || begin() }
       this.waiting.push(place)
