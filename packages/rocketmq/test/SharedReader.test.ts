@@ -1,14 +1,15 @@
 /** What gRPC consumers can make a process with a small memory budget hold. */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
-import { afterEach, expect, it } from "vitest"
+import { afterEach, expect, it, onTestFinished } from "vitest"
 import { Cursors } from "../src/consumers/Cursors.js"
 import { leaseBytes, outstandingMin, SharedReader } from "../src/consumers/SharedReader.js"
 
 afterEach(() => {
-  processMemory.workingBytes = processMemory.intakeBytes = Number.POSITIVE_INFINITY
+  processMemory.limitBytes = processMemory.workingBytes = processMemory.intakeBytes = Number.POSITIVE_INFINITY
+  processMemory.stage = memoryStage.normal
 })
 
 /** Every partition has the same records. */
@@ -16,13 +17,24 @@ const groupsOf = (count: number, recordBytes: number, partitions = 1) => {
   const builder = new RecordBatchBuilder()
   for (let at = 0; at < count; at++) builder.append(1, undefined, Buffer.alloc(recordBytes))
   const read = { batches: [builder.finish()], nextOffset: count, startOffset: 0, endOffset: count, sizeBytes: 1 }
-  const rules = { policyOf: () => ({ isOrdered: false, deliveryCountMax: 5 }), filterOf: () => () => true, firstOffset: () => 0 }
+  const warnings = new Set<boolean>()
+  const rules = {
+    policyOf: () => ({ isOrdered: false, deliveryCountMax: 5 }),
+    filterOf: () => () => true,
+    firstOffset: () => 0,
+    onTooManyUnacknowledged: (_: string, lacksMemory: boolean) => warnings.add(lacksMemory)
+  }
   const cursors = Effect.runSync(Cursors.open(new ManualShard()))
+  onTestFinished(() => cursors.close())
   const save = cursors.save.bind(cursors)
   cursors.save = (changed) => Effect.asVoid(Effect.sync(() => Effect.runFork(save(changed))))
   const topic = { tenant: "default", name: "orders", topicId: 7, partitions }
   return (group: string) => {
-    const reader = new SharedReader(topic as never, group, cursors, { rules, Read: () => Effect.succeed(read) } as never)
+    const reader = new SharedReader(topic as never, group, cursors, {
+      rules,
+      run() {},
+      Read: () => Effect.succeed(read)
+    } as never)
     const call = { holder: "c", filter: "", countMax: 1024, leaseMs: 60_000, waitMs: 0 }
     const receive = async () => (await Effect.runPromise(reader.receive(call as never))).map(({ receipt }) => receipt)
     const receiveAll = async (): ReturnType<typeof receive> => {
@@ -30,7 +42,7 @@ const groupsOf = (count: number, recordBytes: number, partitions = 1) => {
       return receipts.length === 0 ? [] : [...receipts, ...(await receiveAll())]
     }
     const accept = (receipts: unknown) => Effect.runPromise(reader.settle({ receipts, outcome: "accept" } as never))
-    return { accept, receive, receiveAll }
+    return { accept, cursors, receive, receiveAll, warnings }
   }
 }
 
@@ -48,11 +60,22 @@ it("answers with what it has instead of waiting for another paced read", async (
   expect(await group("paced").receive()).toHaveLength(3)
 })
 
-it("limits the unsettled records of all groups together, but leaves each group a few", async () => {
-  processMemory.workingBytes = 16 * 200 * leaseBytes
-  const [first, second] = ["first", "second"].map(groupsOf(500, 1))
+it("limits the unsettled records of all tenants together, but leaves each group a few", async () => {
+  Object.assign(processMemory, { limitBytes: 2 ** 28, workingBytes: 16 * 200 * leaseBytes })
+  const [first, second] = ["first", "second"].map((group) => groupsOf(500, 1)(group))
   const receipts = await first.receiveAll()
   expect([receipts.length, (await second.receiveAll()).length]).toEqual([200, outstandingMin])
   await first.accept(receipts)
   expect(await second.receiveAll()).toHaveLength(200 - outstandingMin)
+  expect([...second.warnings]).toEqual([true])
+  second.cursors.close()
+  expect(await first.receiveAll()).toHaveLength(200)
+})
+
+it("limits them with an ample budget only while memory is short", async () => {
+  Object.assign(processMemory, { limitBytes: 2 ** 31, workingBytes: 16 * 200 * leaseBytes })
+  const group = groupsOf(500, 1)
+  expect(await group("first").receiveAll()).toHaveLength(500)
+  processMemory.stage = memoryStage.reclaiming
+  expect(await group("second").receiveAll()).toHaveLength(outstandingMin)
 })

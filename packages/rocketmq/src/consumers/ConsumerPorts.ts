@@ -31,8 +31,8 @@ export interface ConsumerRules extends HeldRules {
   offsetsMax?(): number
   /** The limit on the records of one partition that a group has received and not settled. Absent: 10,000. */
   unacknowledgedMax?(): number
-  /** Is called whenever that limit holds back a group. */
-  onTooManyUnacknowledged?(tenant: string): void
+  /** Is called whenever that limit, or the memory budget before it, holds back a group. */
+  onTooManyUnacknowledged?(tenant: string, lacksMemory: boolean): void
   /** Of a text that the protocol has checked. */
   filterOf(text: string): (record: LogRecord) => boolean
   /** Where a group begins that has no position in a partition. */

@@ -97,6 +97,10 @@ const activate = (parts: NodeParts, { handover, ownership }: ActiveGroup) =>
         const cursors = yield* Cursors.open(yield* shardOf(cursorsTopic), () => ports.rules.offsetsMax?.())
         const coordinator = new Coordinator(tenant, cursors, ports)
         const held = yield* retirement.scoped(tenant, HeldRecords.open(tenant, yield* shardOf(heldTopic), ports))
+        yield* retirement.scoped(
+          tenant,
+          Effect.addFinalizer(() => Effect.sync(() => cursors.close()))
+        )
         yield* leases.restore(tenant, coordinator)
         const home = { tenant, coordinator, held }
         homesByTenant.set(tenant, home)
@@ -221,7 +225,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
     /** Any number of groups may read at once. The intake is checked in a read's turn, so that the reads before it have been counted. */
     const sharedRead: typeof Read = (call) =>
       Effect.suspend(() => {
-        if (call.bytesMax === 0) return Read(call)
+        if (call.bytesMax === 0 || !processMemory.isScarce) return Read(call)
         const shardGroupId = byPartition(call)
         const turns = sharedTurnsByShardGroup.get(shardGroupId) ?? inTurns(sharedReadsMax())
         sharedTurnsByShardGroup.set(shardGroupId, turns)

@@ -42,6 +42,9 @@ type Done = (error: StorageError | undefined) => void
 const defaultCursorsMax = 200_000
 const noPosition: LeasesState = { end: -1, runs: [] }
 
+/** The unsettled records of all open `Cursors` of the process. Only a process with a memory budget acts on it. */
+let outstandingCount = 0
+
 const keyOf = ({ group, partition, topicId }: CursorPlace) => `${topicId}/${partition}:${group}`
 
 export const stateOf = (cursor: Cursor): LeasesState => cursor.leases?.state() ?? cursor.state
@@ -84,7 +87,7 @@ const codec: StateCodec<Cursor> = {
 export class Cursors {
   /** How often `findOrAdd` has found no room. The reader resets it. */
   refusedCount = 0
-  private outstandingCount = 0
+  private isClosed = false
   private readonly byKey = new Map<string, Cursor>()
   private readonly byGroup = new Map<string, Set<Cursor>>()
   private readonly waitingByKey = new Map<string, Array<Done>>()
@@ -132,15 +135,22 @@ export class Cursors {
     return undefined
   }
 
-  /** The unsettled records in the leases of all other cursors, as of their latest `save` or `saveLazily`. */
+  /** The unsettled records in the leases of all other cursors of the process, as of their latest `save` or `saveLazily`. */
   outstandingBeside(cursor: Cursor): number {
     this.count(cursor)
-    return this.outstandingCount - cursor.countedLeases
+    return outstandingCount - cursor.countedLeases
+  }
+
+  /** Its leases no longer count in `outstandingBeside`. */
+  close(): void {
+    this.isClosed = true
+    for (const cursor of this.byKey.values()) this.count(cursor)
   }
 
   /** Takes effect with the next `save`. */
   remove(cursor: Cursor): void {
     cursor.leases = undefined
+    this.count(cursor)
     this.byKey.delete(cursor.key)
     const others = this.byGroup.get(cursor.group)
     if (others?.delete(cursor) === true && others.size === 0) this.byGroup.delete(cursor.group)
@@ -176,8 +186,8 @@ export class Cursors {
   }
 
   private count(cursor: Cursor): void {
-    const count = this.byKey.get(cursor.key) === cursor ? (cursor.leases?.outstandingCount ?? 0) : 0
-    this.outstandingCount += count - cursor.countedLeases
+    const count = !this.isClosed && this.byKey.get(cursor.key) === cursor ? (cursor.leases?.outstandingCount ?? 0) : 0
+    outstandingCount += count - cursor.countedLeases
     cursor.countedLeases = count
   }
 

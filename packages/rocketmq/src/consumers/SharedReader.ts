@@ -146,10 +146,13 @@ export class SharedReader {
 
   /** The delivery limit is applied here, since `Leases` would drop the record. */
   private limitsOf(cursor: Cursor) {
-    const allBytesMax = processMemory.stateLimit(processMemory.capped(Number.POSITIVE_INFINITY, 1 / 16))
+    const allBytesMax = processMemory.stateLimit(processMemory.cappedIfScarce(Number.POSITIVE_INFINITY, 1 / 16))
     const room = Math.max(outstandingMin, allBytesMax / leaseBytes - this.cursors.outstandingBeside(cursor))
-    const outstandingMax = Math.min(room, this.ports.rules.unacknowledgedMax?.() ?? 10_000)
-    return { deliveryCountMax: Number.POSITIVE_INFINITY, outstandingMax }
+    return { deliveryCountMax: Number.POSITIVE_INFINITY, outstandingMax: Math.min(room, this.unacknowledgedMax) }
+  }
+
+  private get unacknowledgedMax(): number {
+    return this.ports.rules.unacknowledgedMax?.() ?? 10_000
   }
 
   private allLeases(): ReadonlyArray<Leases> {
@@ -222,7 +225,8 @@ export class SharedReader {
       if (leases.expire(uptimeMs())) this.cursors.saveLazily(cursor)
       leases.limits = this.limitsOf(cursor)
       const from = leases.nextOffset()
-      if (from === undefined) this.ports.rules.onTooManyUnacknowledged?.(this.topic.tenant)
+      if (from === undefined)
+        this.ports.rules.onTooManyUnacknowledged?.(this.topic.tenant, leases.outstandingCount < this.unacknowledgedMax)
       if (from === undefined || this.watched.get(partition) === from || (isOrdered && leases.leasedCount > 0)) return
       const answerBytesMax = answerBytesMaxNow()
       const bytesMax = Math.min(readBytesMax, answerBytesMax)

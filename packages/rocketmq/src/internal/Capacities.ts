@@ -36,7 +36,7 @@ export class Capacities {
     return true
   }
 
-  warn(setting: Capacity, tenant: string, consequence: string): void {
+  warn(setting: KeyName, tenant: string, consequence: string): void {
     this.log(`${consequence}: see ${setting}`, tenant)
   }
 }

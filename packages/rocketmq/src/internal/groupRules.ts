@@ -69,7 +69,8 @@ export const groupRules = ({
   groupsMax: () => settings.current["rocketmq.groups.countMax"],
   offsetsMax: () => settings.current["rocketmq.groups.offsetsMax"],
   unacknowledgedMax: () => capacities.max("rocketmq.groups.unacknowledgedMax"),
-  onTooManyUnacknowledged: (tenant) => capacities.warn("rocketmq.groups.unacknowledgedMax", tenant, tooManyUnacknowledged),
+  onTooManyUnacknowledged: (tenant, lacksMemory) =>
+    capacities.warn(lacksMemory ? "node.memoryBytes" : "rocketmq.groups.unacknowledgedMax", tenant, tooManyUnacknowledged),
   heldSettings: { bytesMax: "rocketmq.held.bytesMax", countMax: "rocketmq.held.countMax" },
   heldCountMax: () => settings.current["rocketmq.held.countMax"],
   heldBytesMax: () => settings.current["rocketmq.held.bytesMax"],
