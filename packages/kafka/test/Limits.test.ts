@@ -85,13 +85,15 @@ describe("a batch that unpacks to much", () => {
     expect(stored.batches.map(({ length }) => length)).toEqual(batches.map(({ length }) => length))
   })
 
-  it("is refused beyond an eighth of the working memory, but a stored one is still read", async () => {
+  it("is refused beyond an eighth of a small node's working memory, but a stored one is still read", async () => {
     const client = await open()
     const produce = async (sizeBytes: number) =>
       (await client.call("Produce", 9, produceOf("t", zstdOf(sizeBytes)))).responses[0].partitionResponses[0].errorCode
+    const none = Number.POSITIVE_INFINITY
+    onTestFinished(() => void Object.assign(processMemory, { limitBytes: none, workingBytes: none }))
+    Object.assign(processMemory, { limitBytes: 2048 * mebibyte, workingBytes: 80 * mebibyte })
     expect(await produce(12 * mebibyte)).toBe(0)
-    processMemory.workingBytes = 80 * mebibyte
-    onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+    processMemory.limitBytes = 256 * mebibyte
     expect([await produce(12 * mebibyte), await produce(8 * mebibyte)]).toEqual([ErrorCode.messageTooLarge, 0])
     const { batches } = await world.run((await world.shard("t")).read(0, { bytesMax: 1 }))
     expect((await decompressBatchAsync(batches[0])).length).toBeGreaterThan(12 * mebibyte)

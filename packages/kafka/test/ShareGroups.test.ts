@@ -66,12 +66,29 @@ it("only its holder settles a record, and a closed connection gives its records 
   expect(await waiting).toEqual(["0-0#2", "2-2#2"])
 })
 
-it("the memory budget limits the unsettled records, but leaves a few to each partition", async () => {
-  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+const relieve = () =>
+  void Object.assign(processMemory, {
+    limitBytes: Number.POSITIVE_INFINITY,
+    workingBytes: Number.POSITIVE_INFINITY,
+    stage: memoryStage.normal
+  })
+
+it("an ample memory budget limits the unsettled records only while memory is short", async () => {
+  onTestFinished(relieve)
+  const [a, b] = await start()
+  await produce(200, 200)
+  Object.assign(processMemory, { limitBytes: 2 ** 31, workingBytes: 4 * 150 * 100 })
+  expect(await a.fetch({ maxRecords: 200 })).toEqual(["0-199#1"])
+  processMemory.stage = memoryStage.reclaiming
+  expect(await b.fetch()).toEqual([])
+})
+
+it("a small memory budget limits the unsettled records, but leaves a few to each partition", async () => {
+  onTestFinished(relieve)
   const [a, b] = await start({}, { limits: { memoryBytesMax: 2 ** 20 } })
   await produce(200)
   const fetchWithRoomFor = (member: ShareMember, count: number) => {
-    processMemory.workingBytes = 4 * 150 * count
+    Object.assign(processMemory, { limitBytes: 2 ** 28, workingBytes: 4 * 150 * count })
     return member.fetch()
   }
   expect([await fetchWithRoomFor(a, 100), await b.fetch()]).toEqual([["0-99#1"], []])
@@ -81,7 +98,6 @@ it("the memory budget limits the unsettled records, but leaves a few to each par
 
 it("a batch for which there is no memory is not leased, and the memory of a fetch is given back", async () => {
   const [a] = await start({}, { limits: { memoryBytesMax: 2 ** 20 } })
-  const relieve = () => void Object.assign(processMemory, { workingBytes: Number.POSITIVE_INFINITY, stage: memoryStage.normal })
   onTestFinished(relieve)
   for (let count = 0; count < 8; count++) await admin.produce("t", ["v".repeat(300_000)])
   Object.assign(processMemory, { workingBytes: 400_000, stage: memoryStage.reclaiming })

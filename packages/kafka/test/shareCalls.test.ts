@@ -1,17 +1,29 @@
 /**
  * Loads and stores of share partitions that have to wait for a place in their queue.
  */
+import { MemoryAccount, MemoryBudget } from "@effectmq/network/MemoryBudget"
+import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { shareSettings } from "../src/groups/internal/groupConfigs.js"
 import { limits } from "../src/internal/limits.js"
+import { AnswerMemory } from "../src/shares/internal/AnswerMemory.js"
 import { ShareCallQueue } from "../src/shares/internal/ShareCallQueue.js"
 import { SharePartition } from "../src/shares/internal/SharePartition.js"
 import type { Partition } from "../src/topics/Partition.js"
 
 const settings = shareSettings(new Map())
+const wish = {
+  holder: "holder",
+  recordsMax: 1,
+  isExact: true,
+  bytesMax: 1000,
+  isFirst: true,
+  freeBytes: () => 600,
+  reserve: () => true
+}
 
 /** The partition has one record, and its calls wait for `runNext`. Every load finds that an operator has reset the group. */
 const start = () => {
@@ -52,7 +64,6 @@ it("consumers that come before a load begins share it", async () => {
 
 it("an acknowledgement does not share a waiting store of the state that a load has replaced", async () => {
   const { enter, runNext, share, waiting } = start()
-  const wish = { holder: "holder", recordsMax: 1, isExact: true, bytesMax: 1000, isFirst: true, reserve: () => true }
   const acquire = () => Effect.runPromise(share.acquire(wish, settings, Effect.void))
   const accept = () => share.acknowledge("holder", [{ from: 0, to: 1, outcome: "settle" }], settings) ?? Effect.void
   enter()
@@ -65,6 +76,32 @@ it("an acknowledgement does not share a waiting store of the state that a load h
   const after = accept()
   while (waiting.length > 0) await runNext()
   expect(await Effect.runPromise(Effect.all([before, after]))).toEqual(["fenced", "stored"])
+})
+
+it("only the consumer whose turn it is reserves memory for a read, and no more than is free", async () => {
+  const { enter, runNext, share } = start()
+  enter()
+  await runNext()
+  const [gate, { shard }] = [Effect.unsafeMakeLatch(false), share.partition]
+  const read = shard.read.bind(shard)
+  const reading = vi.spyOn(shard, "read").mockImplementation((...given) => gate.whenOpen(read(...given)))
+  const reserve = vi.fn((_: number) => true)
+  const all = Array.from({ length: 50 }, () => Effect.runPromise(share.acquire({ ...wish, reserve }, settings, Effect.void)))
+  await vi.waitUntil(() => reading.mock.calls.length > 0)
+  expect(reserve.mock.calls).toEqual([[600]])
+  gate.unsafeOpen()
+  await Promise.all(all)
+})
+
+it("on a node with ample memory, a fetch reserves only while memory is short", () => {
+  onTestFinished(() => void (processMemory.stage = memoryStage.normal))
+  const account = new MemoryAccount([new MemoryBudget(() => 10_000)])
+  const memory = new AnswerMemory(account)
+  expect(memory.growTo(20_000)).toBe(true)
+  memory.shrinkTo(5000)
+  expect(account.bytes).toBe(0)
+  processMemory.stage = memoryStage.reclaiming
+  expect([memory.growTo(20_000), memory.growTo(8000), memory.freeBytes]).toEqual([false, true, 2000])
 })
 
 it("a tenant whose calls do not end leaves places for other tenants", () => {

@@ -5,4 +5,5 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { unpackedBytesMax } from "@effectmq/storage/DecompressBatch"
 
-export const producedBytesMax = (): number => processMemory.capped(unpackedBytesMax, 1 / 8)
+export const producedBytesMax = (): number =>
+  processMemory.isAmple ? unpackedBytesMax : processMemory.capped(unpackedBytesMax, 1 / 8)

@@ -46,7 +46,9 @@ export interface Wish {
   readonly bytesMax: number
   /** It may have one batch that is larger than `bytesMax`. */
   readonly isFirst: boolean
-  /** Is called before a batch is leased, with the size of all batches so far. False: there is no memory for it. */
+  /** How much more `reserve` can take without evicting another connection. */
+  freeBytes(): number
+  /** Is called before each read and each lease, with the size of all batches including the new ones. False: there is no memory for them. */
   reserve(sizeBytes: number): boolean
 }
 
@@ -156,8 +158,10 @@ export class SharePartition {
         const offset = leases.nextOffset()
         if (offset === undefined || offset < passedOffset || !this.hasMore(settings)) break
         const wantedBytes = Math.max(readBytesMin, Math.ceil((wish.recordsMax - acquired.count) * this.recordBytes))
-        const reading = source.read(offset, { bytesMax: Math.max(1, Math.min(wantedBytes, wish.bytesMax - acquired.sizeBytes)) })
-        const result = yield* Effect.either(reading)
+        const bytesMax = Math.max(1, Math.min(wantedBytes, wish.bytesMax - acquired.sizeBytes, wish.freeBytes()))
+        // Only the consumer whose turn it is reserves memory. Those that wait would otherwise fill the budget.
+        if (!wish.reserve(acquired.sizeBytes + bytesMax)) break
+        const result = yield* Effect.either(source.read(offset, { bytesMax }))
         if (result._tag === "Left") {
           // What is leased already must reach its holder.
           if (result.left._tag === "StorageError" && acquired.count === 0) return yield* Effect.fail(result.left)

@@ -131,6 +131,7 @@ const make = Effect.gen(function* () {
     const { unsettledRecordsMax: max = limits.shareRecordsMax } = options.current
     if (outstanding >= max && warnings.take(tooManyUnsettled, tenant) > 0)
       run(Effect.annotateLogs(Effect.logWarning(tooManyUnsettled), { tenant, max }))
+    if (processMemory.isAmple && !processMemory.isShort) return Math.max(0, max - outstanding)
     const fitting = Math.floor(processMemory.workingBytes / 4 / unsettledRecordBytes) - nodeOutstanding
     if (fitting <= 0 && warnings.take(noMemoryForUnsettled, tenant) > 0)
       run(Effect.annotateLogs(Effect.logWarning(noMemoryForUnsettled), { tenant, unsettled: outstanding }))

@@ -109,8 +109,6 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
         if (!watched.has(share)) share.watch(watcher)
         watched.add(share)
         if (!share.hasMore(settings)) continue
-        bytesMax = Math.min(bytesMax, memory.freeBytes)
-        if (!poll.memory.growTo(answerBytes + bytesMax)) break
         let hasRoom = true
         const wish = {
           holder: session.holder,
@@ -118,6 +116,7 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
           isExact: poll.isExact,
           bytesMax,
           isFirst: recordsMax === poll.recordsMax,
+          freeBytes: () => poll.memory.freeBytes,
           reserve: (sizeBytes: number) => (hasRoom = poll.memory.growTo(answerBytes + sizeBytes))
         }
         const result = yield* Effect.match(share.acquire(wish, settings, charge(call)), {
