@@ -1,14 +1,17 @@
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { expect, it, onTestFinished, vi } from "vitest"
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest"
 import { BatchRoom } from "../src/internal/BatchRoom.js"
 
 const mebibyte = 2 ** 20
 
+beforeEach(() => void vi.useFakeTimers({ toFake: ["performance"] }))
+afterEach(() => void vi.useRealTimers())
+
 /** Starts a reader for each partition of a job. Each reads a full batch and keeps it. Returns those that have one so far. */
-const stall = async (partitions: number, workingBytes = 80 * mebibyte) => {
-  processMemory.workingBytes = workingBytes
+const stall = async (partitions: number, limitBytes = 256 * mebibyte) => {
+  Object.assign(processMemory, { limitBytes, workingBytes: limitBytes - 176 * mebibyte })
   const [job, holding] = [{}, [] as Array<BatchRoom>]
   const rooms = Array.from({ length: partitions }, () => new BatchRoom(job, { bytesMax: mebibyte }))
   const read = (room: BatchRoom) => {
@@ -19,14 +22,50 @@ const stall = async (partitions: number, workingBytes = 80 * mebibyte) => {
   onTestFinished(async () => {
     await Effect.runPromise(Fiber.interruptAll(readers))
     for (const room of rooms) room.leave()
-    processMemory.workingBytes = Number.POSITIVE_INFINITY
+    Object.assign(processMemory, {
+      limitBytes: Number.POSITIVE_INFINITY,
+      workingBytes: Number.POSITIVE_INFINITY,
+      stage: memoryStage.normal
+    })
   })
   await new Promise((resolve) => setImmediate(resolve))
   return holding
 }
 
 it("with enough memory, every partition has a whole batch", async () => {
-  expect((await stall(100, 16_000 * mebibyte)).map(({ bytesMax }) => bytesMax)).toEqual(Array(100).fill(mebibyte))
+  expect((await stall(100, 2048 * mebibyte)).map(({ bytesMax }) => bytesMax)).toEqual(Array(100).fill(mebibyte))
+})
+
+it("on a node with ample memory, partitions wait only while memory is short", async () => {
+  processMemory.stage = memoryStage.reclaiming
+  const holding = await stall(100, 2048 * mebibyte)
+  expect(holding.length).toBeLessThan(100)
+  processMemory.stage = memoryStage.normal
+  await vi.waitUntil(() => holding.length === 100, 5000)
+})
+
+it("healthy partitions make progress beside the stalled ones of their job", async () => {
+  const holding = await stall(100)
+  const stalledCount = holding.length
+  vi.advanceTimersByTime(1000)
+  await vi.waitUntil(() => holding.length > stalledCount, 5000)
+  for (let at = stalledCount; at < 100; at++) {
+    expect(holding).toHaveLength(at + 1)
+    holding[at].leave()
+    await new Promise((resolve) => setImmediate(resolve))
+  }
+})
+
+it("a job whose partitions all stall takes a bounded part of the reserve, and leaves other jobs their room", async () => {
+  const holding = await stall(100)
+  const count = holding.length
+  for (let second = 0; second < 100; second++) {
+    vi.advanceTimersByTime(1000)
+    new BatchRoom({}, { bytesMax: mebibyte }).leave()
+    await new Promise((resolve) => setImmediate(resolve))
+  }
+  expect(holding.length - count).toBe((5 * mebibyte) / (5 * 64 * 1024))
+  expect((await stall(100)).length).toBeGreaterThan(1)
 })
 
 it("stalled jobs share a part of the budget, and each further job still gets a batch", async () => {
@@ -42,8 +81,6 @@ it("stalled jobs share a part of the budget, and each further job still gets a b
 })
 
 it("a reader gives way to the waiting partitions of its job after its turn", async () => {
-  vi.useFakeTimers({ toFake: ["performance"] })
-  onTestFinished(() => void vi.useRealTimers())
   const holding = await stall(100)
   const [[first], count] = [holding, holding.length]
   expect(first.mayStay).toBe(true)

@@ -1,11 +1,14 @@
 /**
- * Shares a part of the memory budget among the batches of all rules and connectors of the process.
+ * Shares a part of the memory budget among the batches of all rules and connectors of the process. On a node with ample memory, no reader
+ * waits until memory is short.
  *
  * Invariants
  * - A job's readers begin a batch only while the job holds less than is still free. So stalled jobs leave room for the others.
  * - A job that holds nothing may always read one batch, so it never waits for another job.
+ * - If all batches of a job are stalled, its other partitions take turns in a reserve, which is shared like the main pool.
  * - A batch is never taken away, because a retry must send the same records.
  */
+import { systemTime } from "@effectmq/runtime/clock/Time"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 
@@ -16,29 +19,62 @@ const batchBytesMin = 64 * 1024
 const batchShare = 1 / 32
 /** A read fetches whole stored batches, which usually have at most this size. */
 const storedBatchBytes = 1024 * 1024
-/** After this time, a reader gives way to the waiting readers of its job. It then has to fetch some records again. */
+/** After this time, a reader gives way to the waiting readers of its job. It then has to fetch some records again. A slower batch counts as stalled. */
 const stayMsMax = 1000
+/** No event tells that a reader has stalled or that memory is sufficient again, so waiting readers are checked at this interval. */
+const checkEveryMs = 250
+
+type Pool = "main" | "reserve"
 
 interface JobUsage {
-  bytes: number
-  readonly waiting: Set<() => void>
+  readonly bytes: Record<Pool, number>
+  /** When each reader that holds memory began its current batch. */
+  readonly begunAtMsByReader: Map<BatchRoom, number>
+  readonly waiting: Set<(pool: Pool) => void>
 }
 
 const usageByJob = new WeakMap<object, JobUsage>()
 const waitingJobs = new Set<JobUsage>()
-let processBytes = 0
+const processBytes: Record<Pool, number> = { main: 0, reserve: 0 }
+let stopCheck: (() => void) | undefined
 
-const roomOf = ({ bytes }: JobUsage): number => processMemory.workingBytes / 8 - processBytes - bytes
+const roomOf = ({ bytes }: JobUsage, pool: Pool): number =>
+  processMemory.isAmple && !processMemory.isShort
+    ? Number.POSITIVE_INFINITY
+    : processMemory.workingBytes / 8 - processBytes[pool] - bytes[pool]
+
+const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
+  const nowMs = performance.now()
+  for (const begunAtMs of begunAtMsByReader.values()) if (nowMs - begunAtMs < stayMsMax) return false
+  return true
+}
+
+/** The pool in which a further reader of the job may begin now. */
+const poolFor = (usage: JobUsage): Pool | undefined => {
+  if (usage.bytes.main === 0 || roomOf(usage, "main") > 0) return "main"
+  return roomOf(usage, "reserve") > 0 && isStalled(usage) ? "reserve" : undefined
+}
 
 const admitWaiting = (): void => {
   for (const usage of waitingJobs) {
     for (const admit of usage.waiting) {
-      if (usage.bytes > 0 && roomOf(usage) <= 0) break
+      const pool = poolFor(usage)
+      if (pool === undefined) break
       usage.waiting.delete(admit)
-      admit()
+      admit(pool)
     }
     if (usage.waiting.size === 0) waitingJobs.delete(usage)
   }
+  if (waitingJobs.size > 0) stopCheck ??= systemTime.after(checkEveryMs, check)
+  else {
+    stopCheck?.()
+    stopCheck = undefined
+  }
+}
+
+const check = (): void => {
+  stopCheck = undefined
+  admitWaiting()
 }
 
 /** The memory that the reader of one partition holds. */
@@ -46,6 +82,7 @@ export class BatchRoom {
   /** The size of the next batch. */
   bytesMax = batchBytesMin
   private bytes = 0
+  private pool: Pool = "main"
   private enteredAtMs = 0
   private readonly usage: JobUsage
 
@@ -53,29 +90,35 @@ export class BatchRoom {
     job: object,
     private readonly sink: { readonly bytesMax: number }
   ) {
-    this.usage = usageByJob.get(job) ?? { bytes: 0, waiting: new Set() }
+    this.usage = usageByJob.get(job) ?? { bytes: { main: 0, reserve: 0 }, begunAtMsByReader: new Map(), waiting: new Set() }
     usageByJob.set(job, this.usage)
   }
 
   /** Whether the reader may go on to its next batch without `leave`. */
   get mayStay(): boolean {
-    const { bytes, enteredAtMs, usage } = this
-    if (usage.waiting.size > 0 && performance.now() - enteredAtMs >= stayMsMax) return false
-    return usage.bytes === bytes || roomOf(usage) + 2 * bytes > 0
+    const { bytes, enteredAtMs, pool, usage } = this
+    const isTurnOver = performance.now() - enteredAtMs >= stayMsMax
+    if (pool === "reserve") return !isTurnOver
+    if (usage.waiting.size > 0 && isTurnOver) return false
+    return usage.bytes.main === bytes || roomOf(usage, pool) + 2 * bytes > 0
   }
 
   /** Reserves the memory for a read. It waits for that unless the reader has stayed. */
   enter(): Effect.Effect<void> {
     return Effect.async<void>((resume) => {
       const { usage } = this
-      const admit = () => {
-        if (this.bytes === 0) this.enteredAtMs = performance.now()
-        const shareBytes = Math.floor(batchShare * (roomOf(usage) + 2 * this.bytes))
+      const admit = (pool: Pool) => {
+        const nowMs = performance.now()
+        if (this.bytes === 0) this.enteredAtMs = nowMs
+        usage.begunAtMsByReader.set(this, nowMs)
+        this.pool = pool
+        // This reader may stall too, so it takes as little of the reserve as it can.
+        const shareBytes = pool === "reserve" ? 0 : Math.floor(batchShare * (roomOf(usage, pool) + 2 * this.bytes))
         this.bytesMax = Math.min(this.sink.bytesMax, Math.max(batchBytesMin, shareBytes))
         this.resize(Math.max(this.bytes, this.bytesMax + storedBatchBytes))
         resume(Effect.void)
       }
-      if (this.bytes > 0) return admit()
+      if (this.bytes > 0) return admit(this.pool)
       usage.waiting.add(admit)
       waitingJobs.add(usage)
       admitWaiting()
@@ -94,8 +137,9 @@ export class BatchRoom {
   }
 
   private resize(bytes: number): void {
-    this.usage.bytes += bytes - this.bytes
-    processBytes += bytes - this.bytes
+    this.usage.bytes[this.pool] += bytes - this.bytes
+    processBytes[this.pool] += bytes - this.bytes
     this.bytes = bytes
+    if (bytes === 0) this.usage.begunAtMsByReader.delete(this)
   }
 }

@@ -22,8 +22,9 @@ export class OutputRoom {
 
   constructor(private readonly bytesMax: () => number) {}
 
-  /** A rule is also congested once it holds more than all rules have left of their share of the memory budget. */
+  /** On a small node, or while memory is short, a rule is also congested once it holds more than all rules have left of their share of the memory budget. */
   get isCongested(): boolean {
+    if (processMemory.isAmple && !processMemory.isShort) return this.usedBytes > this.bytesMax() / 4
     const freeBytes = Math.max(guaranteedBytes, processMemory.workingBytes / 8 - processBytes)
     return this.usedBytes > Math.min(this.bytesMax() / 4, freeBytes)
   }
