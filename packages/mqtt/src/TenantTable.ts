@@ -209,8 +209,14 @@ export class TenantTable {
     this.isClosed = true
     this.restore.stop()
     for (const { registry } of this.tenantsByName.values()) registry.sessionsByClientId.dormant?.stop()
+    this.closeCounts()
     this.allDisconnected.unsafeClose()
     runInSteps("mqtt.tenant-table", this.disconnectAll())
+  }
+
+  /** Removes these tenants from the counts of the process. A server that stops may not call `close`. */
+  closeCounts(): void {
+    for (const { counters } of this.tenantsByName.values()) counters.unreleased.close()
   }
 
   /** Waits until `close` has disconnected all clients. */
@@ -358,7 +364,9 @@ export class TenantTable {
       }
       space.log.hold(opened.store)
       space.log.recorder = opened.store
-      yield* restoreSessions(context, registry, opened, this.restoreParked)
+      const uncount = Effect.sync(() => context.counters.unreleased.close())
+      yield* Effect.onError(restoreSessions(context, registry, opened, this.restoreParked), () => uncount)
+      if (this.isClosed) yield* uncount
       const { nodeName, softwareVersion: version } = options
       const sys = new SysTopics(space, { nodeName, version, uptimeMs: () => clocks.uptimeMs() - this.startedMs }, nowMs)
       const tellEvents = ({ sysIntervalMs }: MqttOptions) => {

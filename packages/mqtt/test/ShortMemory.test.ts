@@ -8,6 +8,7 @@ import * as Effect from "effect/Effect"
 import { afterEach, expect, it, onTestFinished, vi } from "vitest"
 import type { ClientConnection } from "../src/core/ClientConnection.js"
 import { inboundUseBytes } from "../src/core/InboundQos2.js"
+import { UnreleasedCount } from "../src/core/internal/UnreleasedCount.js"
 import { carriedMessageOf, messageOf } from "../src/internal/handover/CarriedDeliveries.js"
 import type { Packet } from "./support/MemoryConnection.js"
 import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
@@ -73,6 +74,7 @@ it.each([
 })
 
 it("a QoS 2 identifier that waits for PUBREL keeps no topic, and counts against a clean session's client", async () => {
+  const before = UnreleasedCount.inProcess
   const world = await MqttWorld.make({ sources: 1 })
   world.connect("kept", { clean: false, version: 4 }).publish("a", "x", { qos: 2, messageId: 1 })
   world.connect("clean", { version: 4 }).publish("a", "x", { qos: 2, messageId: 1 })
@@ -81,22 +83,45 @@ it("a QoS 2 identifier that waits for PUBREL keeps no topic, and counts against 
   expect(kept?.inbound.get(1)).toMatchObject({ settled: true, topic: undefined })
   const clients = [kept?.client, clean?.client] as Array<ClientConnection>
   expect(clients.map((client) => client.evictableBytes())).toEqual([0, inboundUseBytes])
-  expect(world.tenant.counters.unreleased).toBe(2)
+  expect(UnreleasedCount.inProcess).toBe(before + 2)
   for (const clientId of ["kept", "clean"]) world.connect(clientId)
   world.settle()
-  expect(world.tenant.counters.unreleased).toBe(0)
+  expect(UnreleasedCount.inProcess).toBe(before)
+})
+
+const leaveRoomForIdentifiers = (count: number, limitBytes: number) => {
+  const none = Number.POSITIVE_INFINITY
+  Object.assign(processMemory, { limitBytes, workingBytes: 8 * inboundUseBytes * (UnreleasedCount.inProcess + count) })
+  onTestFinished(() => void Object.assign(processMemory, { limitBytes: none, workingBytes: none }))
+}
+
+const receivedCount = (client: ReturnType<MqttWorld["connect"]>, from: number, until: number) => {
+  const answers: Array<Packet> = []
+  for (let messageId = from; messageId < until; messageId++) answers.push(...client.publish("a", "x", { qos: 2, messageId }))
+  return answers.filter(({ cmd }) => cmd === "pubrec").length
+}
+
+it("the QoS 2 identifiers of all shard groups share one limit, until their group leaves the node", async () => {
+  leaveRoomForIdentifiers(1530, 2 ** 28)
+  const [first, second] = [await MqttWorld.make({ sources: 1 }), await MqttWorld.make({ sources: 1 })]
+  const connect = (world: MqttWorld) => world.connect("hoarder", { clean: false, version: 4 })
+  expect([receivedCount(connect(first), 1, 501), receivedCount(connect(second), 1, 1100)]).toEqual([500, 1030])
+  first.tenants.close()
+  expect(receivedCount(connect(second), 1031, 1600)).toBe(500)
+})
+
+it("an ample memory budget limits the QoS 2 identifiers only while memory is short", async () => {
+  leaveRoomForIdentifiers(1030, 2 ** 31)
+  const client = (await MqttWorld.make({ sources: 1 })).connect("hoarder", { clean: false, version: 4 })
+  expect(receivedCount(client, 1, 1101)).toBe(1100)
+  enter(memoryStage.reclaiming)
+  expect(receivedCount(client, 1101, 1102)).toBe(0)
 })
 
 it("a persistent session of MQTT 3 must release its QoS 2 identifiers once they fill their share of memory", async () => {
-  processMemory.workingBytes = 8 * inboundUseBytes * 1030
-  onTestFinished(() => void (processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  leaveRoomForIdentifiers(1030, 2 ** 28)
   const world = await MqttWorld.make({ sources: 1 })
   const connect = (clientId: string) => world.connect(clientId, { clean: false, version: 4 })
-  const receivedCount = (client: ReturnType<typeof connect>, from: number, until: number) => {
-    const answers: Array<Packet> = []
-    for (let messageId = from; messageId < until; messageId++) answers.push(...client.publish("a", "x", { qos: 2, messageId }))
-    return answers.filter(({ cmd }) => cmd === "pubrec").length
-  }
   expect(receivedCount(connect("hoarder"), 1, 1032)).toBe(1030)
   expect(world.tenant.registry.get("hoarder")?.client).toBeUndefined()
   expect(receivedCount(connect("other"), 1, 4)).toBe(3)

@@ -81,10 +81,10 @@ export class InboundQos2 {
   private countedSize = 0
 
   /** `all` has the sum of `size` over the sessions that have not ended. */
-  constructor(private all?: { unreleased: number }) {}
+  constructor(private all?: { add(more: number): void }) {}
 
   private recount(size = this.size): void {
-    if (this.all !== undefined) this.all.unreleased += size - this.countedSize
+    this.all?.add(size - this.countedSize)
     this.countedSize = size
   }
 

@@ -356,7 +356,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
   // --- QoS 2 from the client
 
   get inbound(): InboundQos2 {
-    return (this.inboundUses ??= new InboundQos2(this.context.counters))
+    return (this.inboundUses ??= new InboundQos2(this.context.counters.unreleased))
   }
 
   get inboundCount(): number {

@@ -8,6 +8,7 @@ import type { Slices } from "@effectmq/messaging/core/Slices"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { Will } from "../codec/Packets.js"
 import type { StoredWill } from "./SessionRecords.js"
+import { UnreleasedCount } from "./internal/UnreleasedCount.js"
 
 /** The connection of a session's client, as the session sees it. */
 export interface SessionOutput {
@@ -85,7 +86,7 @@ export class SessionCounters {
   /** The sums of `inflightCount` and `queuedCount` over all sessions. */
   readonly totals: DeliveryTotals = { inflight: 0, queued: 0 }
   /** The QoS 2 identifiers that clients have published under and not released. */
-  unreleased = 0
+  readonly unreleased = new UnreleasedCount()
 }
 
 export interface DeliveryTotals {

@@ -56,6 +56,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
       rights.lossOf({ principal: { tenant, user, external, superuser: false }, clientId, address, isAway: true }, nowMs()) ===
       undefined
     const tenants = yield* TenantTable.make(messaging, sessions, options, clocks, quotas, authorizer, mayStay)
+    yield* Effect.addFinalizer(() => Effect.sync(() => tenants.closeCounts()))
     tenants.onRetired = parts.onRetired
     const parking = new Parking()
     tenants.restoreParked = group.handover && restoreParked(parking, group.handover)

@@ -20,6 +20,7 @@ import { ReasonCode } from "../../codec/ReasonCode.js"
 import type { Admission } from "../ConnectionContext.js"
 import type { ConnectionMachine } from "../ConnectionMachine.js"
 import { inboundUseBytes } from "../InboundQos2.js"
+import { UnreleasedCount } from "../internal/UnreleasedCount.js"
 import type { Session } from "../Session.js"
 import { originOf } from "../SessionRecords.js"
 import { reportCheck } from "../accessEvents.js"
@@ -204,10 +205,11 @@ const hasRoom = (machine: ConnectionMachine): boolean => {
  * A persistent session of MQTT 3 keeps its identifiers without a connection, so it must not take more. Reading less would not help, because
  * its PUBRELs come behind this PUBLISH. After a reconnect, the client sends those and the message again [MQTT-4.4.0-1].
  */
-const owesTooManyPubrels = ({ answers, options }: ConnectionMachine, { context, durable, inboundCount }: Session): boolean =>
+const owesTooManyPubrels = ({ answers, options }: ConnectionMachine, { durable, inboundCount }: Session): boolean =>
   durable &&
   inboundCount - answers.owed >= options.receiveMaximum &&
-  inboundUseBytes * context.counters.unreleased >= processMemory.movableLimit(processMemory.workingBytes / 8)
+  (!processMemory.isAmple || processMemory.isShort || processMemory.isHeapFull) &&
+  inboundUseBytes * UnreleasedCount.inProcess >= processMemory.movableLimit(processMemory.workingBytes / 8)
 
 const resolveAlias = (machine: ConnectionMachine, publish: ParsedPublish): string | undefined => {
   const topic = machine.resolveAlias(publish.topicAlias, publish.topic)
