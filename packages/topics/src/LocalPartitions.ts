@@ -8,6 +8,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { byShardId, byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { WaitingRequests } from "@effectmq/runtime/memory/WaitingRequests"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type Append, type Ends, type EndsOfMany, type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
@@ -15,7 +16,7 @@ import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
-import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import { usedPartitions } from "@effectmq/storage/topics/TopicShards"
 import * as Effect from "effect/Effect"
@@ -40,10 +41,18 @@ const isInSharedStore = ({ all }: ShardEnginesService, topic: Topic): boolean =>
 /** A read takes up to about a mebibyte. */
 const readsAtOnceMax = (): number => Math.max(1, processMemory.capped(64, 1 / 8 / (1024 * 1024)))
 
-const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Effect.Effect<void> =>
+const waitingFetches = new WaitingRequests()
+
+const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Effect.Effect<void, StorageError> =>
   Effect.async((resume) => {
     if (isReady()) return resume(Effect.void)
+    if (waitingFetches.isFull)
+      return resume(Effect.fail(new StorageError({ reason: "full", message: "the node has no memory for more waiting reads" })))
+    waitingFetches.add()
+    let isWaiting = true
     const stop = () => {
+      if (isWaiting) waitingFetches.remove()
+      isWaiting = false
       stopListening()
       stopTimer()
     }

@@ -43,6 +43,7 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "RocketMQ delayed messages pile up": rocketMq.timedMessages,
   "RocketMQ transactions stay open": rocketMq.halfMessages,
   "RocketMQ consumers do not read their pulls": rocketMq.unreadPulls,
+  "RocketMQ pulls wait at the end of a queue": rocketMq.waitingPulls,
   "RocketMQ gRPC consumers neither read nor acknowledge": rocketMq.unreadReceives,
   "RocketMQ gRPC calls stay unfinished": mqtt.besideBacklog(rocketMq.unfinishedGrpcCalls),
   "webhooks behind a rule get no answer": connectors.stalledWebhooks,

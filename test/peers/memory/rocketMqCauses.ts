@@ -59,6 +59,19 @@ export const unreadPulls: Cause = async (world) => {
   return () => hangUp().then(areStored)
 }
 
+/** Sixty consumers on each node keep 300 pulls waiting at the end of a queue, or as many as the broker accepts. */
+export const waitingPulls: Cause = async (world) => {
+  const { areStored, client, topic } = await sendFlood(world, {}, {}, 1 / 100)
+  const { extFields: ends } = await client.call(30, { topic, queueId: 0 })
+  const place = { consumerGroup: topic, topic, queueId: "0", queueOffset: ends["offset"] }
+  const extFields = { ...place, maxMsgNums: "32", sysFlag: "6", suspendTimeoutMillis: "15000", subscription: "*" }
+  const pulls = range(300).map((opaque) => frameOf({ code: 11, opaque, flag: 0, language: "JAVA", version: 453, extFields }))
+  const sockets = world.rocketMqPorts.flatMap((port) => range(60).map(() => world.socket(port).resume()))
+  for (const socket of sockets) socket.write(Buffer.concat(pulls))
+  await world.until(() => sockets.every((socket) => socket.bytesRead > 0 || socket.destroyed), "every consumer has an answer")
+  return () => destroying(sockets)().then(areStored)
+}
+
 export const unfinishedFrames: Cause = (world) => {
   const beginning = frameOf({ code: 310, opaque: 1, flag: 0 }, Buffer.alloc(world.unfinishedBytes)).subarray(0, -1)
   return silentConnections(world, world.rocketMqPorts[0], () => beginning)

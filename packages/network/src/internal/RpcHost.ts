@@ -11,6 +11,7 @@ import type * as Rpc from "@effect/rpc/Rpc"
 import type * as RpcGroup from "@effect/rpc/RpcGroup"
 import type { FromClientEncoded, FromServerEncoded } from "@effect/rpc/RpcMessage"
 import * as RpcServer from "@effect/rpc/RpcServer"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import * as FiberId from "effect/FiberId"
 import * as Mailbox from "effect/Mailbox"
@@ -26,6 +27,9 @@ class HostedLink extends DrainGate {
   /** Names of the calls under way by their ids. */
   readonly calls = new Map<string, string>()
 }
+
+/** Fibers never let the event loop turn, so thousands of calls at once would keep the heartbeats waiting for seconds. */
+const framesPerTurn = 64
 
 const linesAtOnce = 20
 const linesQuietMs = 5_000
@@ -109,6 +113,11 @@ export const makeRpcHost = <Rpcs extends Rpc.Any>(
         return writeRequest(clientId, { _tag, requestId } as FromClientEncoded)
       }
 
+      const takeInTurn = ([clientId, frame]: readonly [number, Uint8Array], index: number): Effect.Effect<void> =>
+        index > 0 && index % framesPerTurn === 0
+          ? Effect.flatMap(nextTurnOf("network.node-calls"), () => take(clientId, frame))
+          : take(clientId, frame)
+
       const send = (clientId: number, response: FromServerEncoded): Effect.Effect<void> => {
         const hosted = links.get(clientId)
         if (hosted === undefined) return Effect.void
@@ -139,11 +148,7 @@ export const makeRpcHost = <Rpcs extends Rpc.Any>(
         }
       })
       const taker = yield* Effect.forkScoped(
-        Effect.forever(
-          Effect.flatMap(inbox.takeAll, ([frames]) =>
-            Effect.forEach(frames, ([clientId, frame]) => take(clientId, frame), { discard: true })
-          )
-        )
+        Effect.forever(Effect.flatMap(inbox.takeAll, ([frames]) => Effect.forEach(frames, takeInTurn, { discard: true })))
       )
       takerId = taker.id()
 

@@ -7,6 +7,7 @@
  * - A request that waits while its client logs in again, as it does with its first heartbeat, continues under the new login.
  * - Only a pull ends with its connection: clients send their last offsets one way, and close.
  */
+import { WaitingRequests } from "@effectmq/runtime/memory/WaitingRequests"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
@@ -66,6 +67,10 @@ const readsAtOnceMax = 8
 /** Reading stops while so much is unanswered. A request counts as at least `requestBytesMin`. */
 const usualBacklogBytesMax = 32 * 1024 * 1024
 const requestBytesMin = 1024
+
+/** Of all connections. Each may have `guaranteedPulls` whatever the others hold. */
+const pendingPulls = new WaitingRequests()
+const guaranteedPulls = 8
 
 const isSend = (code: number): boolean => code === sendCode.short || code === sendCode.batch || code === sendCode.long
 
@@ -133,6 +138,8 @@ export class RemotingConnection implements ConnectionHandler {
   onClose(): void {
     this.isClosed = true
     for (const cancel of this.pulls) cancel()
+    pendingPulls.remove(this.pulls.size)
+    this.pulls.clear()
     this.clients.close()
   }
 
@@ -267,16 +274,18 @@ export class RemotingConnection implements ConnectionHandler {
       "pending pulls of a connection",
       this.pullsMax
     )
+    if (this.pulls.size >= guaranteedPulls && pendingPulls.isFull) refuse("busy", "the node has no memory for more pending pulls")
     let interrupt: (() => void) | undefined
     const cancel = () => interrupt?.()
     let isAnswered = false
     interrupt = pull(request, (result) => {
       isAnswered = true
-      this.pulls.delete(cancel)
+      if (this.pulls.delete(cancel)) pendingPulls.remove()
       done(result)
     })
     if (isAnswered) return
     this.pulls.add(cancel)
+    pendingPulls.add()
     this.budget.charge(fiberUnits)
   }
 
