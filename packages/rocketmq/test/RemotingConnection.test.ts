@@ -7,7 +7,7 @@ const frameOf = (header: object): Buffer => {
   return Buffer.concat([Buffer.from(Int32Array.of(4 + json.length, json.length).buffer).swap32(), json])
 }
 
-const extFields = { consumerGroup: "g", topic: "t", queueId: "0", queueOffset: "0", maxMsgNums: "1" }
+const extFields = { consumerGroup: "g", topic: "t", queueId: "0", maxMsgNums: "1" }
 
 it.each([
   ["pulls that must read", 11],
@@ -29,7 +29,8 @@ it.each([
   const remoting = new RemotingConnection(broker as never, { budget, localAddress: "127.0.0.1", localPort: 1 } as never)
   const client = { clientId: "", group: String, current: () => client }
   Object.assign(remoting, { clients: { find: () => client } })
-  remoting.onData(Buffer.concat(Array.from({ length: 1000 }, (_, opaque) => frameOf({ code, opaque, flag: 0, extFields }))))
+  const requestOf = (at: number) => frameOf({ code, opaque: at, flag: 0, extFields: { ...extFields, queueOffset: String(at) } })
+  remoting.onData(Buffer.concat(Array.from({ length: 1000 }, (_, at) => requestOf(at))))
   expect(begun).toBeLessThan(200)
   for (; begun < 1000 && turns < 20; turns++) {
     units = 0

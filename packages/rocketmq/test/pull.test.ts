@@ -1,3 +1,4 @@
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
@@ -11,11 +12,11 @@ it.each([
   onTestFinished(() => void (processMemory.intakeBytes = Number.POSITIVE_INFINITY))
   const Read = ({ bytesMax }: { readonly bytesMax: number }) =>
     Effect.succeed({ endOffset: 1, batches: bytesMax === 0 ? [] : [Buffer.alloc(batchBytes)] })
-  const run = (read: () => Effect.Effect<unknown>) => void Effect.runSync(read())
+  const run = (read: () => Effect.Effect<unknown>, done: (result: unknown) => void) => done(Effect.runSync(read()))
   const request = {
-    broker: { topics: { readable: () => ({ partitions: 1 }) }, consumers: { Read }, runs: {}, run },
+    broker: { topics: { readable: () => ({ partitions: 1 }) }, consumers: { Read }, runs: {}, run, attempt: () => {} },
     client: { group: String, connection: { saturated: false } },
-    session: { subscriptions: new WeakMap(), messageBytes: 100, inTurn: (read: unknown) => read },
+    session: { subscriptions: new WeakMap(), messageBytes: 100, turns: new FairQueue({ runningMax: Number.POSITIVE_INFINITY }) },
     text: String,
     optional: () => undefined,
     integer: () => 0

@@ -8,7 +8,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { byShardId, byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { WaitingRequests } from "@effectmq/runtime/memory/WaitingRequests"
+import { WaitingRequests, waitingCallBytes } from "@effectmq/runtime/memory/WaitingRequests"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type Append, type Ends, type EndsOfMany, type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
@@ -16,7 +16,8 @@ import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
-import { type OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
+import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import { usedPartitions } from "@effectmq/storage/topics/TopicShards"
 import * as Effect from "effect/Effect"
@@ -47,12 +48,10 @@ const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Ef
   Effect.async((resume) => {
     if (isReady()) return resume(Effect.void)
     if (waitingFetches.isFull)
-      return resume(Effect.fail(new StorageError({ reason: "full", message: "the node has no memory for more waiting reads" })))
-    waitingFetches.add()
-    let isWaiting = true
+      return resume(Effect.fail(definiteError({ reason: "full", message: "the node has no memory for more waiting reads" })))
+    const uncount = waitingFetches.add(waitingCallBytes)
     const stop = () => {
-      if (isWaiting) waitingFetches.remove()
-      isWaiting = false
+      uncount()
       stopListening()
       stopTimer()
     }

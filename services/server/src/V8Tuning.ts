@@ -49,6 +49,12 @@ export const offerCompiledCode: Effect.Effect<void> = Effect.sync(() => {
 const heapGrowingPercent = (usedBytes: number): number =>
   Math.min(Math.max(50 * Math.ceil((2 * roomBytes) / usedBytes), 100), 300)
 
+/**
+ * The memory budget is checked between turns and as buffers are made, so it misses the garbage of thousands of fibers in one turn.
+ * V8 must therefore begin its own collection when half of the room that is left in the budget has been used.
+ */
+const budgetPercent = (usedBytes: number): number => Math.max(20, 10 * Math.ceil((5 * processMemory.burstBytesMax) / usedBytes))
+
 const processorMs = (): number => {
   const { system, user } = process.cpuUsage()
   return (system + user) / 1000
@@ -61,7 +67,9 @@ const processorMs = (): number => {
 const leaveRoomForBuffers = Effect.gen(function* () {
   let [usedMs, busyShare, percent] = [processorMs(), 1, 0]
   const adjust = (): void => {
-    const wanted = busyShare < busyShareMin ? quietGrowingPercent : heapGrowingPercent(getHeapStatistics().used_heap_size)
+    const usedBytes = getHeapStatistics().used_heap_size
+    const usual = busyShare < busyShareMin ? quietGrowingPercent : heapGrowingPercent(usedBytes)
+    const wanted = Math.min(usual, budgetPercent(usedBytes))
     if (wanted !== percent) setFlag("--heap-growing-percent", wanted, 0)
     percent = wanted
   }
@@ -69,6 +77,8 @@ const leaveRoomForBuffers = Effect.gen(function* () {
     busyShare = Math.max(busyShare, 2 * busyShareMin)
     adjust()
   }
+  processMemory.refillListeners.add(adjust)
+  yield* Effect.addFinalizer(() => Effect.sync(() => processMemory.refillListeners.delete(adjust)))
   for (; ; yield* Effect.sleep("1 second")) {
     const beforeMs = usedMs
     usedMs = processorMs()

@@ -69,6 +69,11 @@ export const waitingPulls: Cause = async (world) => {
   const sockets = world.rocketMqPorts.flatMap((port) => range(60).map(() => world.socket(port).resume()))
   for (const socket of sockets) socket.write(Buffer.concat(pulls))
   await world.until(() => sockets.every((socket) => socket.bytesRead > 0 || socket.destroyed), "every consumer has an answer")
+  await world.isServed()
+  const readBytes = () => sockets.reduce((sum, { bytesRead }) => sum + bytesRead, 0)
+  const earlierBytes = readBytes()
+  expect((await client.send(topic, Buffer.alloc(world.messageBytes), {}, {})).code).toBe(0)
+  await world.until(() => readBytes() - earlierBytes > 1000 * world.messageBytes, "a message has woken a thousand pulls")
   return () => destroying(sockets)().then(areStored)
 }
 

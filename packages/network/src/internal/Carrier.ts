@@ -28,6 +28,8 @@ export interface Carrier {
   end(connection: StreamConnection): void
   /** Ends at once. `connection.onClosed` follows, not from within this call. */
   abort(connection: StreamConnection): void
+  /** The socket or handle whose buffers are in the system, if there is one. */
+  systemSocket?(connection: StreamConnection): object
   pauseReading(connection: StreamConnection): void
   resumeReading(connection: StreamConnection): void
 }

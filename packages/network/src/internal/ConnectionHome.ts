@@ -131,13 +131,21 @@ export class ConnectionHome {
 
   /** For a socket that has just been accepted. */
   limitSystemOutput(socket: object): void {
-    if (this.memoryBudgets.length > 0) processMemory.sockets?.limitOutput(socket)
+    if (this.memoryBudgets.length > 0 && processMemory.sockets?.limitsAlways === true) processMemory.sockets.limitOutput(socket)
   }
 
-  /** For a socket that is about to be aborted. While memory is short, the system must not keep the output that its client has not read. */
-  discardSystemOutput(connection: StreamConnection, socket: object): void {
-    if (processMemory.isShort && this.memoryBudgets.length > 0 && connection.bufferedBytes() > 0)
-      processMemory.sockets?.discardOutput(socket)
+  noteSending(connection: StreamConnection, carrier: Carrier, bytes: number): void {
+    this.sentBytes.value += bytes
+    if (processMemory.sockets?.limitsAlways !== false || !this.isSlowed) return
+    const socket = carrier.systemSocket?.(connection)
+    if (socket !== undefined) processMemory.sockets.limitOutput(socket)
+  }
+
+  /** While memory is short, the system must not keep the output that a client has not read. */
+  beforeAbort(connection: StreamConnection, carrier: Carrier): void {
+    if (!processMemory.isShort || this.memoryBudgets.length === 0 || connection.bufferedBytes() === 0) return
+    const socket = carrier.systemSocket?.(connection)
+    if (socket !== undefined) processMemory.sockets?.discardOutput(socket)
   }
 
   noteReceived(connection: StreamConnection, bytes: number): void {

@@ -146,10 +146,8 @@ export const handleCarrier: Carrier = {
     return true
   },
   end: (connection) => carriedOf(connection).end(),
-  abort(connection) {
-    connection.home.discardSystemOutput(connection, carriedOf(connection).handle)
-    carriedOf(connection).close()
-  },
+  abort: (connection) => carriedOf(connection).close(),
+  systemSocket: (connection) => carriedOf(connection).handle,
   pauseReading: (connection) => carriedOf(connection).pause(),
   resumeReading: (connection) => carriedOf(connection).resume()
 }

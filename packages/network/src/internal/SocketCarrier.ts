@@ -55,9 +55,9 @@ export const socketCarrier: Carrier = {
     ;(connection.socket as Duplex).end()
   },
   abort(connection) {
-    connection.home.discardSystemOutput(connection, connection.socket as Duplex)
     ;(connection.socket as Duplex).destroy()
   },
+  systemSocket: (connection) => connection.socket as Duplex,
   pauseReading(connection) {
     ;(connection.socket as Duplex).pause()
   },

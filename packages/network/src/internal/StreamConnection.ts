@@ -233,6 +233,7 @@ export class StreamConnection extends SlabWriter implements Connection {
     this.state = ending
     this.dropSlab()
     this.useScrap(0)
+    this.home.beforeAbort(this, this.carrier)
     this.carrier.abort(this)
   }
 
@@ -473,7 +474,7 @@ export class StreamConnection extends SlabWriter implements Connection {
   }
 
   private noteGiven(bytes: Buffer): void {
-    this.home.sentBytes.value += bytes.length
+    this.home.noteSending(this, this.carrier, bytes.length)
     this.sentBytes += bytes.length
     this.tap?.(bytes)
   }

@@ -118,9 +118,9 @@ const webSocketCarrier: Carrier = {
     linkOn(connection).end()
   },
   abort(connection) {
-    connection.home.discardSystemOutput(connection, linkOn(connection).socket)
     linkOn(connection).socket.destroy()
   },
+  systemSocket: (connection) => linkOn(connection).socket,
   pauseReading(connection) {
     linkOn(connection).socket.pause()
   },

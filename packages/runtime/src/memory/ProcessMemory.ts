@@ -22,6 +22,8 @@ export interface MemoryConsumer {
 export interface SocketLimits {
   /** About what the system holds for a client that does not read. */
   readonly outputBytesMax: number
+  /** A process with ample memory limits a socket only once it has to slow its clients. */
+  readonly limitsAlways: boolean
   limitOutput(socket: object): void
   /** Makes the coming close reset the connection. The system would otherwise keep the unsent output for minutes. */
   discardOutput(socket: object): void

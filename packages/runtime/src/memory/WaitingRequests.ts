@@ -1,25 +1,28 @@
 /**
- * Counts requests that wait for data, such as long polls. Each holds fibers that no account of bytes sees, and a client can send thousands at once.
+ * Counts requests that wait for data, such as long polls. Their objects are in no account of bytes, and a client can send thousands at once.
  */
 import { memoryStage, processMemory } from "./ProcessMemory.js"
 
-/** About what the fibers of a request and of its call to another node take. */
-const requestBytes = 12 * 1024
+/** About what the fibers of one call take, if it goes to another node. */
+export const waitingCallBytes = 12 * 1024
 
 export class WaitingRequests {
-  private count = 0
+  private bytes = 0
 
-  /** While clients are slowed for want of memory, the waiting requests may take an eighth of the working memory. */
+  /** They may take a quarter of a small process's working memory, and an eighth in any process that slows its clients. */
   get isFull(): boolean {
-    return processMemory.stage >= memoryStage.slowing && this.count * requestBytes >= processMemory.workingBytes / 8
+    if (processMemory.stage >= memoryStage.slowing) return this.bytes >= processMemory.workingBytes / 8
+    return !processMemory.isAmple && this.bytes >= processMemory.workingBytes / 4
   }
 
-  add(): void {
-    this.count++
-    processMemory.allocated(requestBytes)
-  }
-
-  remove(count = 1): void {
-    this.count -= count
+  /** Returns the function that ends the wait. Only its first call has an effect. */
+  add(bytes: number): () => void {
+    let heldBytes = bytes
+    this.bytes += bytes
+    processMemory.allocated(bytes)
+    return () => {
+      this.bytes -= heldBytes
+      heldBytes = 0
+    }
   }
 }

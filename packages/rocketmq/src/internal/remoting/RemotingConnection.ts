@@ -7,9 +7,8 @@
  * - A request that waits while its client logs in again, as it does with its first heartbeat, continues under the new login.
  * - Only a pull ends with its connection: clients send their last offsets one way, and close.
  */
-import { WaitingRequests } from "@effectmq/runtime/memory/WaitingRequests"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
-import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
+import { FairQueue, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/core/FrameReader"
@@ -32,6 +31,7 @@ import { Refusal, refuse } from "../core/Refusal.js"
 import { adminHandlers } from "./admin/handlers.js"
 import { readHeartbeat } from "./bodies.js"
 import { commitOffset, groupOffset, offsetAtTime, pull, queueEnd } from "./consume.js"
+import { pendingPulls } from "./EndWaits.js"
 import { checkSubscription, groupMembers, heartbeat, lockQueues, unregister } from "./membership.js"
 import { clusterInfo, route } from "./nameServer.js"
 import { endTransaction, recall, send, sendBack, sendCode, transactionCheck } from "./produce.js"
@@ -68,9 +68,10 @@ const readsAtOnceMax = 8
 const usualBacklogBytesMax = 32 * 1024 * 1024
 const requestBytesMin = 1024
 
-/** Of all connections. Each may have `guaranteedPulls` whatever the others hold. */
-const pendingPulls = new WaitingRequests()
+/** A connection may have so many pending pulls whatever the others hold. */
 const guaranteedPulls = 8
+/** About what the objects of a pending pull take. */
+const pullBytes = 3 * 1024
 
 const isSend = (code: number): boolean => code === sendCode.short || code === sendCode.batch || code === sendCode.long
 
@@ -114,7 +115,7 @@ export class RemotingConnection implements ConnectionHandler {
     this.session = {
       storeHost: hostBytes(connection.localAddress, connection.localPort),
       subscriptions: new WeakMap(),
-      inTurn: inTurns(readsAtOnceMax),
+      turns: new FairQueue({ runningMax: readsAtOnceMax }),
       inAdminTurn: inTurns(1),
       nodeIdsByRequester: new Map(),
       messageBytes: 1024
@@ -138,8 +139,6 @@ export class RemotingConnection implements ConnectionHandler {
   onClose(): void {
     this.isClosed = true
     for (const cancel of this.pulls) cancel()
-    pendingPulls.remove(this.pulls.size)
-    this.pulls.clear()
     this.clients.close()
   }
 
@@ -276,16 +275,21 @@ export class RemotingConnection implements ConnectionHandler {
     )
     if (this.pulls.size >= guaranteedPulls && pendingPulls.isFull) refuse("busy", "the node has no memory for more pending pulls")
     let interrupt: (() => void) | undefined
-    const cancel = () => interrupt?.()
+    let uncount: (() => void) | undefined
+    const cancel = () => {
+      uncount?.()
+      interrupt?.()
+    }
     let isAnswered = false
     interrupt = pull(request, (result) => {
       isAnswered = true
-      if (this.pulls.delete(cancel)) pendingPulls.remove()
+      uncount?.()
+      this.pulls.delete(cancel)
       done(result)
     })
     if (isAnswered) return
     this.pulls.add(cancel)
-    pendingPulls.add()
+    uncount = pendingPulls.add(pullBytes)
     this.budget.charge(fiberUnits)
   }
 

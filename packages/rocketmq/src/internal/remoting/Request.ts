@@ -1,7 +1,7 @@
 /**
  * A request of the remoting protocol as its handler sees it.
  */
-import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
+import type { FairQueue, InTurn } from "@effectmq/runtime/scheduler/FairQueue"
 import type * as Effect from "effect/Effect"
 import type { Broker } from "../Broker.js"
 import type { Client } from "../Clients.js"
@@ -30,7 +30,7 @@ export interface Session {
   /** From heartbeats, by client, then by `group/topic`. */
   readonly subscriptions: WeakMap<Client, Map<string, { readonly filter: string; readonly version: number }>>
   /** Lets a few of its pulls read, or of its replies travel, at once. */
-  readonly inTurn: InTurn
+  readonly turns: FairQueue
   readonly inAdminTurn: InTurn
   /** Where the clients that this one has replied to were connected. */
   readonly nodeIdsByRequester: Map<string, number>

@@ -20,6 +20,7 @@ import { groupOfRetryTopic } from "../core/names.js"
 import { Refusal, refuse } from "../core/Refusal.js"
 import { isIntakeLimited, paced } from "../paced.js"
 import { checkPartition, checkRead } from "../Topics.js"
+import { waitForEnds } from "./EndWaits.js"
 import { type Handler, type Request, responseCode, success } from "./Request.js"
 
 const pullFlag = { commits: 1, waits: 2, hasFilter: 4 } as const
@@ -56,6 +57,28 @@ const turnOfLongAnswer = (broker: Request["broker"]): Effect.Effect<void> => {
   return inTurn(nextTurnOf("rocketmq.pull"))
 }
 
+/** Like `broker.run`, in a turn of the connection. A pull that waits for its turn has no fiber yet. */
+const runInTurn = <A>(
+  { broker, session }: Request,
+  read: () => Effect.Effect<A, { readonly message: string }>,
+  done: (result: A | Refusal) => void
+): (() => void) => {
+  let interrupt: (() => void) | undefined
+  // The next pull begins later, because it could end at once too, or be cancelled next.
+  const passTurn = () => queueMicrotask(() => leave())
+  const leave = session.turns.enter({ tenant: "" }, () => {
+    interrupt = broker.run(read, (result) => {
+      passTurn()
+      done(result)
+    })
+  })
+  return () => {
+    if (interrupt === undefined) return leave()
+    interrupt()
+    passTurn()
+  }
+}
+
 /** Not an Effect: most pulls are answered at once, from the rest of an earlier read. For one that must read it answers how to cancel it. */
 export const pull = (request: Request, done: (result: Outgoing | Refusal) => void): (() => void) | undefined => {
   const { broker, client, session } = request
@@ -80,6 +103,7 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
   const reader = `${place.topicId} ${place.partition} ${group}`
   let isHeldBack = false
   let isPaced = false
+  let isCancelled = false
 
   const answerFrom = (run: RecordRun): Outgoing => {
     const { endOffset, startOffset } = run.read
@@ -141,23 +165,28 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
     current.group(group)
     return answerFrom(new RecordRun(read, from))
   }
-  const fetch = session.inTurn(
-    Effect.suspend(() => {
-      isHeldBack = client.connection.saturated
-      const read = (bytesMax: number) => Effect.suspend(() => broker.consumers.Read({ ...place, from, bytesMax, waitMs: 0 }))
-      if (isHeldBack) return read(0)
-      isPaced = isIntakeLimited()
-      // Nothing is read ahead while memory is short, so that short answers cost little of the intake.
-      if (isPaced) return paced(expectedBytes, read(Math.max(expectedBytes, 1)))
-      return expectedBytes < longAnswerBytesMin ? read(bytesMax) : Effect.zipRight(turnOfLongAnswer(broker), read(bytesMax))
-    })
-  )
+  const fetch = () => {
+    isHeldBack = client.connection.saturated
+    const read = (bytesMax: number) => Effect.suspend(() => broker.consumers.Read({ ...place, from, bytesMax, waitMs: 0 }))
+    if (isHeldBack) return read(0)
+    isPaced = isIntakeLimited()
+    // Nothing is read ahead while memory is short, so that short answers cost little of the intake.
+    if (isPaced) return paced(expectedBytes, read(Math.max(expectedBytes, 1)))
+    return expectedBytes < longAnswerBytesMin ? read(bytesMax) : Effect.zipRight(turnOfLongAnswer(broker), read(bytesMax))
+  }
+  const answer = (read: AnswerOf<"Read"> | Refusal) =>
+    done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read)))
+  let cancelFetch: (() => void) | undefined
   // Also a pull that does not wait asks for the ends first, so that a queue that is offline takes no turn from the others.
-  const waitAndFetch = () =>
-    Effect.flatMap(broker.consumers.Read({ ...place, from, bytesMax: 0, waitMs }), (ends) =>
-      ends.endOffset > from ? fetch : Effect.succeed(ends)
-    )
-  return broker.run(waitAndFetch, (read) => done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read))))
+  const cancelWait = waitForEnds(broker, { ...place, from, waitMs }, (ends) => {
+    if (ends instanceof Refusal || ends.endOffset <= from) answer(ends)
+    else if (!isCancelled) cancelFetch = runInTurn(request, fetch, answer)
+  })
+  return () => {
+    isCancelled = true
+    cancelWait()
+    cancelFetch?.()
+  }
 }
 
 export const commitOffset: Handler = (request) => {

@@ -38,7 +38,7 @@ const locate = ({ nodes }: Broker, { client, session }: Request, requester: stri
   })
 
 export const reply: Handler = (request) =>
-  request.session.inTurn(
+  request.session.turns.run(
     Effect.gen(function* () {
       const { broker, command } = request
       const names = command.code === replyCode.long ? longNames : shortNames

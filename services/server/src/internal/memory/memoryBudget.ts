@@ -6,6 +6,7 @@ import { memoryGauge, memoryParts } from "@effectmq/schemas/admin/Memory"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { findSocketCounter } from "@effectmq/storage/disk/internal/ResidentMemory"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Runtime from "effect/Runtime"
@@ -14,7 +15,7 @@ import { failoverGauge } from "../MemoryMeters.js"
 import { koffiPackage } from "./cLibrary.js"
 import { type MemoryEvents, type MemoryProbe, MemoryWatch } from "./MemoryWatch.js"
 import { isInContainer, machineBytes, processProbe } from "./processProbe.js"
-import { findSocketCounter, socketLimitsFor } from "./socketMemory.js"
+import { socketLimitsFor } from "./socketMemory.js"
 
 const mebibyte = 1024 * 1024
 
@@ -39,7 +40,7 @@ const watchAgain = (): void => {
   watch?.stop()
   const [server] = [...servers].sort((one, other) => one.limitBytes - other.limitBytes)
   watch = server && new MemoryWatch(server.limitBytes, server.live.current["alarms.memoryPercent"], server.probe, server.events)
-  processMemory.sockets = server?.probe.socketBytes && socketLimitsFor(server.limitBytes)
+  processMemory.sockets = server?.probe.socketBytes && socketLimitsFor(server.limitBytes, processMemory.isAmple)
 }
 
 /** The used memory at which the relief begins, or undefined without a budget. */
