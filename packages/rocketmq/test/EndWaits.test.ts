@@ -8,9 +8,10 @@ const queue = () => {
   vi.useFakeTimers({ toFake: ["performance"] })
   onTestFinished(() => void vi.useRealTimers())
   const calls: Array<{ waitMs: number; isCancelled: boolean; answer(endOffset: number): void }> = []
+  const owner = { epoch: 1 }
   const answers: Array<string> = []
   const broker = {
-    consumers: { Read: Effect.succeed },
+    consumers: { Read: Effect.succeed, epochOf: () => owner.epoch },
     run: (read: () => Effect.Effect<{ waitMs: number }>, done: (ends: object) => void) => {
       const call = {
         waitMs: Effect.runSync(read()).waitMs,
@@ -24,7 +25,7 @@ const queue = () => {
   const poll = { tenant: "t", topic: "a", topicId: 1, partition: 0, from: 5, waitMs: 1000 }
   const pull = (name: string) =>
     waitForEnds(broker as never, poll, (ends) => answers.push(`${name} ${ends instanceof Refusal || ends.endOffset}`))
-  return { answers, calls, pull }
+  return { answers, calls, owner, pull }
 }
 
 it("answers all pulls at one offset from one call when a message arrives", () => {
@@ -52,6 +53,15 @@ it("tells no pull from an older call that its offset is beyond the end", () => {
   calls[0].answer(4)
   calls[1].answer(5)
   expect(answers).toEqual(["a 4", "b 5"])
+})
+
+it("lets no pull join a call to a former owner", () => {
+  const { answers, calls, owner, pull } = queue()
+  pull("a")
+  owner.epoch++
+  pull("b")
+  calls[1].answer(6)
+  expect(answers).toEqual(["b 6"])
 })
 
 it("cancels the call with its last pull", () => {

@@ -23,6 +23,7 @@ it.each([
   const broker = {
     capacities: { max: () => 10_000, check: () => {} },
     topics: { readable: () => ({ partitions: 1 }) },
+    consumers: { epochOf: String },
     runs: { take: () => undefined },
     run: () => void begun++
   }

@@ -14,13 +14,19 @@ it.each([
     Effect.succeed({ endOffset: 1, batches: bytesMax === 0 ? [] : [Buffer.alloc(batchBytes)] })
   const run = (read: () => Effect.Effect<unknown>, done: (result: unknown) => void) => done(Effect.runSync(read()))
   const request = {
-    broker: { topics: { readable: () => ({ partitions: 1 }) }, consumers: { Read }, runs: {}, run, attempt: () => {} },
+    broker: {
+      topics: { readable: () => ({ partitions: 1 }) },
+      consumers: { Read, epochOf: String },
+      runs: {},
+      run,
+      attempt: () => {}
+    },
     client: { group: String, connection: { saturated: false } },
     session: { subscriptions: new WeakMap(), messageBytes: 100, turns: new FairQueue({ runningMax: Number.POSITIVE_INFINITY }) },
     text: String,
     optional: () => undefined,
     integer: () => 0
   }
-  pull(request as never, () => {})
+  pull(request as never, true, () => {})
   expect(processMemory.intakeBytes).toBe(1000 - chargedBytes)
 })

@@ -68,7 +68,7 @@ export const waitingPulls: Cause = async (world) => {
   const pulls = range(300).map((opaque) => frameOf({ code: 11, opaque, flag: 0, language: "JAVA", version: 453, extFields }))
   const sockets = world.rocketMqPorts.flatMap((port) => range(60).map(() => world.socket(port).resume()))
   for (const socket of sockets) socket.write(Buffer.concat(pulls))
-  await world.until(() => sockets.every((socket) => socket.bytesRead > 0 || socket.destroyed), "every consumer has an answer")
+  await world.hasReadInput()
   await world.isServed()
   const readBytes = () => sockets.reduce((sum, { bytesRead }) => sum + bytesRead, 0)
   const earlierBytes = readBytes()

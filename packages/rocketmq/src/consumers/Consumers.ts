@@ -6,7 +6,7 @@
  */
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
-import { generalGroupsOf } from "@effectmq/metadata/core/Groups"
+import { generalGroupsOf, groupOf } from "@effectmq/metadata/core/Groups"
 import { topicOf } from "@effectmq/metadata/core/Image"
 import { consumerShardGroupOf, ownerOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -53,6 +53,8 @@ export interface ConsumerHome {
 export interface Consumers extends Calls<Exclude<ConsumerCall, "Unresolved">> {
   /** Of all shard groups that answer. */
   unresolved(tenant: string, producers: ReadonlyArray<string>): Effect.Effect<AnswerOf<"Unresolved">>
+  /** Changes when the partition gets another owner. */
+  epochOf(place: Omit<CallOf<"OffsetAt">, "timeMs">): string
   /** Those of this node. */
   homes(): ReadonlyArray<ConsumerHome>
 }
@@ -260,6 +262,10 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
           Timeouts.timeout(once("Unresolved", shardGroupId, { tenant, shardGroupId, producers }), 3000)
         )
         return Effect.map(Effect.allSuccesses(asked, { concurrency: "unbounded" }), (found) => found.flat())
+      },
+      epochOf: (place) => {
+        const shardGroupId = byPartition(place)
+        return `${shardGroupId} ${shardGroupId === undefined ? "" : groupOf(metadata.image(), shardGroupId)?.epoch}`
       },
       homes
     }

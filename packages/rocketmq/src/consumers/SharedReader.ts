@@ -272,7 +272,12 @@ export class SharedReader {
       if (this.watched.get(partition) === from) this.watched.delete(partition)
       this.wake()
     })
-    this.ports.run(Effect.ensuring(Effect.ignore(read), ended))
+    this.ports.run(
+      Effect.ensuring(
+        Effect.orElse(read, () => Effect.sleep(againMs)),
+        ended
+      )
+    )
   }
 
   private recordAt(partition: number, offset: number): Effect.Effect<LogRecord | undefined, ConsumerRefused> {

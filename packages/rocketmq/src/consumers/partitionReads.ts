@@ -12,6 +12,7 @@ import { type Calls, refused, unavailable } from "./ConsumerPorts.js"
 export const refusalOf = (error: ConsumerRefused | PartitionRefused | NodeCallFailed): ConsumerRefused => {
   if (error._tag === "ConsumerRefused") return error
   if (error.reason === "elsewhere" || error.reason === "unreachable") return refused("elsewhere", error.message)
+  if (error.reason === "full") return refused("full", error.message)
   if (error._tag === "PartitionRefused") return unavailable(error)
   return unavailable({ message: error.message, isOutcomeUnknown: error.reason !== "overloaded" })
 }

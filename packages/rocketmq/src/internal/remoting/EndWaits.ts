@@ -2,7 +2,7 @@
  * Lets pulls wait until their queue has a message. The pulls at one offset share one call to the queue's owner, because the consumer groups
  * that have caught up all wait at its end, and the fibers of thousands of calls would fill a small node.
  *
- * Invariant: a pull learns that there is no message only from a call that began after it. An older answer could make its offset look invalid.
+ * Invariant: a pull learns of a failure, or that there is no message, only from a call that began after it. An older answer could make its offset look invalid.
  */
 import { WaitingRequests, waitingCallBytes } from "@effectmq/runtime/memory/WaitingRequests"
 import type { AnswerOf, CallOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
@@ -57,8 +57,9 @@ class SharedWait {
   private answered(first: Waiter, ends: Ends): void {
     if (this.waiters.size === 0) return
     const { from } = this.poll
-    const isForAll = ends instanceof Refusal || ends.endOffset > from
-    const overAtMs = isForAll || ends.endOffset < from ? Number.POSITIVE_INFINITY : Math.max(first.untilMs, performance.now())
+    const isForAll = !(ends instanceof Refusal) && ends.endOffset > from
+    const overAtMs =
+      ends instanceof Refusal || ends.endOffset !== from ? Number.POSITIVE_INFINITY : Math.max(first.untilMs, performance.now())
     const due: Array<Waiter> = []
     for (const waiter of this.waiters) {
       if (!isForAll && (waiter.earlierCalls === this.calls || waiter.untilMs > overAtMs)) break
@@ -83,7 +84,8 @@ const waitsByBroker = new WeakMap<object, Map<string, SharedWait>>()
 export const waitForEnds = (broker: Pick<Broker, "consumers" | "run">, poll: Poll, done: (ends: Ends) => void): (() => void) => {
   const waitsByKey = waitsByBroker.get(broker) ?? new Map<string, SharedWait>()
   waitsByBroker.set(broker, waitsByKey)
-  const key = `${poll.topicId} ${poll.partition} ${poll.from} ${poll.waitMs} ${poll.tenant}`
+  // A call to a former owner does not learn of new messages.
+  const key = `${poll.topicId} ${poll.partition} ${poll.from} ${poll.waitMs} ${broker.consumers.epochOf(poll)} ${poll.tenant}`
   const wait = waitsByKey.get(key) ?? new SharedWait(broker, poll, () => waitsByKey.delete(key))
   waitsByKey.set(key, wait)
   return wait.join(done)

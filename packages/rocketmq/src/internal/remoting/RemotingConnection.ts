@@ -30,7 +30,7 @@ import { hostBytes } from "../codec/WireMessage.js"
 import { Refusal, refuse } from "../core/Refusal.js"
 import { adminHandlers } from "./admin/handlers.js"
 import { readHeartbeat } from "./bodies.js"
-import { commitOffset, groupOffset, offsetAtTime, pull, queueEnd } from "./consume.js"
+import { commitOffset, groupOffset, noRoomToWait, offsetAtTime, pull, queueEnd } from "./consume.js"
 import { pendingPulls } from "./EndWaits.js"
 import { checkSubscription, groupMembers, heartbeat, lockQueues, unregister } from "./membership.js"
 import { clusterInfo, route } from "./nameServer.js"
@@ -90,6 +90,8 @@ export class RemotingConnection implements ConnectionHandler {
   private readonly pulls = new Set<() => void>()
   /** The frames that came during a login, or after the work budget was spent. */
   private readonly waiting = new Fifo<Buffer>()
+  /** The pulls that were admitted although they may not wait. */
+  private lookingPulls = 0
   private isLoggingIn = false
   private hasYielded = false
   /** By the latest heartbeat, also one that was refused. */
@@ -273,7 +275,9 @@ export class RemotingConnection implements ConnectionHandler {
       "pending pulls of a connection",
       this.pullsMax
     )
-    if (this.pulls.size >= guaranteedPulls && pendingPulls.isFull) refuse("busy", "the node has no memory for more pending pulls")
+    const mayWait = this.pulls.size < guaranteedPulls || !pendingPulls.isFull
+    // A few pulls may still look for messages, so that idle queues do not keep the others from being read.
+    if (!mayWait && this.lookingPulls >= guaranteedPulls) refuse("busy", noRoomToWait)
     let interrupt: (() => void) | undefined
     let uncount: (() => void) | undefined
     const cancel = () => {
@@ -281,7 +285,8 @@ export class RemotingConnection implements ConnectionHandler {
       interrupt?.()
     }
     let isAnswered = false
-    interrupt = pull(request, (result) => {
+    interrupt = pull(request, mayWait, (result) => {
+      if (!mayWait && uncount !== undefined) this.lookingPulls--
       isAnswered = true
       uncount?.()
       this.pulls.delete(cancel)
@@ -290,6 +295,7 @@ export class RemotingConnection implements ConnectionHandler {
     if (isAnswered) return
     this.pulls.add(cancel)
     uncount = pendingPulls.add(pullBytes)
+    if (!mayWait) this.lookingPulls++
     this.budget.charge(fiberUnits)
   }
 

@@ -6,7 +6,7 @@ import { pollMsMax } from "../../consumers/Consumers.js"
 import { filterTurn, recordOf, turnBytesMax } from "@effectmq/topics/LogRecord"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { type InTurn, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
-import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
+import { inTurnWithRoom, nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { RecordRun, runBytes } from "../../consumers/RecordRuns.js"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
@@ -25,8 +25,15 @@ import { type Handler, type Request, responseCode, success } from "./Request.js"
 
 const pullFlag = { commits: 1, waits: 2, hasFilter: 4 } as const
 const messagesMax = 1024
+export const noRoomToWait = "the node has no memory for more pending pulls"
 /** Each connection that stops reading holds an answer, so a small node gives shorter ones. */
 const answerBytesMaxNow = (): number => processMemory.capped(1024 * 1024, 1 / 512)
+
+/** With less spare memory than this, a connection gets no further messages until its earlier answers have been sent. */
+const spareBytesMin = 64 * 1024 * 1024
+
+const isBehind = (connection: Request["client"]["connection"]): boolean =>
+  connection.saturated || (processMemory.spareBytes < spareBytesMin && connection.bufferedBytes() > longAnswerBytesMin)
 
 const queueOf = (request: Request) => {
   const topic = request.broker.topics.readable(request.client, request.text("topic"))
@@ -63,24 +70,37 @@ const runInTurn = <A>(
   read: () => Effect.Effect<A, { readonly message: string }>,
   done: (result: A | Refusal) => void
 ): (() => void) => {
+  /** It holds the fiber, and with that the batches that were read, so it is dropped as soon as the pull has ended. */
   let interrupt: (() => void) | undefined
-  // The next pull begins later, because it could end at once too, or be cancelled next.
-  const passTurn = () => queueMicrotask(() => leave())
+  let hasEnded = false
+  const end = (): void => {
+    hasEnded = true
+    interrupt = undefined
+    // A pull that waits begins in a later turn, because it could end at once too, or be cancelled next.
+    if (session.turns.waitingCount > 0) inTurnWithRoom("rocketmq.pull", () => leave())
+    else queueMicrotask(() => leave())
+  }
   const leave = session.turns.enter({ tenant: "" }, () => {
-    interrupt = broker.run(read, (result) => {
-      passTurn()
+    const interruptRead = broker.run(read, (result) => {
+      end()
       done(result)
     })
+    if (!hasEnded) interrupt = interruptRead
   })
   return () => {
+    if (hasEnded) return
     if (interrupt === undefined) return leave()
     interrupt()
-    passTurn()
+    end()
   }
 }
 
 /** Not an Effect: most pulls are answered at once, from the rest of an earlier read. For one that must read it answers how to cancel it. */
-export const pull = (request: Request, done: (result: Outgoing | Refusal) => void): (() => void) | undefined => {
+export const pull = (
+  request: Request,
+  mayWait: boolean,
+  done: (result: Outgoing | Refusal) => void
+): (() => void) | undefined => {
   const { broker, client, session } = request
   const group = groupOf(request)
   const { place, topic } = queueOf(request)
@@ -117,7 +137,7 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
       },
       body
     })
-    const mustWait = isHeldBack || client.connection.saturated || (!isPaced && isIntakeLimited())
+    const mustWait = isHeldBack || isBehind(client.connection) || (!isPaced && isIntakeLimited())
     if (mustWait && from >= startOffset && from < endOffset) {
       // The client pulls again when it has read the answers before this one.
       broker.runs.keep(reader, run)
@@ -166,7 +186,7 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
     return answerFrom(new RecordRun(read, from))
   }
   const fetch = () => {
-    isHeldBack = client.connection.saturated
+    isHeldBack = isBehind(client.connection)
     const read = (bytesMax: number) => Effect.suspend(() => broker.consumers.Read({ ...place, from, bytesMax, waitMs: 0 }))
     if (isHeldBack) return read(0)
     isPaced = isIntakeLimited()
@@ -178,8 +198,10 @@ export const pull = (request: Request, done: (result: Outgoing | Refusal) => voi
     done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read)))
   let cancelFetch: (() => void) | undefined
   // Also a pull that does not wait asks for the ends first, so that a queue that is offline takes no turn from the others.
-  const cancelWait = waitForEnds(broker, { ...place, from, waitMs }, (ends) => {
-    if (ends instanceof Refusal || ends.endOffset <= from) answer(ends)
+  const cancelWait = waitForEnds(broker, { ...place, from, waitMs: mayWait ? waitMs : 0 }, (ends) => {
+    // A client that is told that there is no message pulls again at once.
+    if (!mayWait && waitMs > 0 && !(ends instanceof Refusal) && ends.endOffset === from) done(new Refusal("busy", noRoomToWait))
+    else if (ends instanceof Refusal || ends.endOffset <= from) answer(ends)
     else if (!isCancelled) cancelFetch = runInTurn(request, fetch, answer)
   })
   return () => {
