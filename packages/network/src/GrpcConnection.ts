@@ -3,6 +3,7 @@
  */
 import { constants, createServer, type IncomingHttpHeaders, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2"
 import { Duplex } from "node:stream"
+import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Connection, ConnectionHandler } from "./Connection.js"
 import { budgetOf } from "./ConnectionBudget.js"
@@ -40,7 +41,7 @@ export interface GrpcService {
 
 const prefixBytes = 5
 const streamsMax = 1024
-const windowBytes = 4 * 1024 * 1024
+const windowBytesNow = (): number => processMemory.cappedIfScarce(4 * 1024 * 1024, 1 / 512)
 const readPause = 1 << 15
 /** About what an open call takes beside its headers and messages. */
 export const callBytes = 8 * 1024
@@ -119,7 +120,8 @@ class Call implements GrpcCall {
   private read(chunk: Buffer, handler: GrpcCallHandler): void {
     if (this.isEnded) return
     if (!this.memory.take(chunk.length)) return this.refuse(grpcStatus.resourceExhausted, "no memory for the request")
-    this.chunks.push(chunk)
+    // A short part of an unfinished message is copied, because it would keep the whole input buffer of its connection.
+    this.chunks.push(chunk.length < guaranteedBytes && chunk.length < chunk.buffer.byteLength / 4 ? ownCopy(chunk) : chunk)
     this.chunkBytes += chunk.length
     while (!this.isEnded && this.chunkBytes >= this.wantedBytes) {
       const bytes = this.chunks.length === 1 ? (this.chunks[0] as Buffer) : Buffer.concat(this.chunks)
@@ -169,6 +171,7 @@ export class GrpcConnection implements ConnectionHandler {
       }
     })
     this.pipe.on("error", () => undefined).on("close", () => connection.close("closed-by-broker"))
+    const windowBytes = windowBytesNow()
     const settings = { maxConcurrentStreams: streamsMax, initialWindowSize: windowBytes }
     // Node's own limit, in megabytes, counts answers that wait to be sent. The memory budget is the real one.
     const server = createServer({ settings, maxSessionMemory: 1024 })

@@ -63,7 +63,7 @@ const mebibyte = 1024 * 1024
 const logOptions = (options: RocksEngineOptions): RocksLogOptions => ({
   batchBytesMax: options.batchBytesMax ?? 16 * mebibyte,
   gatheredBytesMax: options.gatheredBytesMax ?? 64 * mebibyte,
-  groupBytesMax: options.groupBytesMax ?? 4 * mebibyte,
+  groupBytesMax: options.groupBytesMax ?? processMemory.capped(4 * mebibyte, 1 / 64),
   tailBytesMax: options.tailBytesMax ?? processMemory.capped(64 * mebibyte, 1 / 8),
   runBytes: options.runBytes ?? mebibyte,
   syncIntervalMs: options.syncIntervalMs ?? 100

@@ -20,6 +20,7 @@ import { readFully } from "../../disk/Disk.js"
 import type { ReadOptions, ReadResult } from "../../Shard.js"
 import { batchPasses, type KeyFilter, offsetInBatch } from "../../shards/internal/BatchTail.js"
 import { matchingBatches } from "./BatchKeys.js"
+import { withReadRoom } from "./readRoom.js"
 import type { Segment } from "./Segment.js"
 import { type Chunk, type ChunkDetails, decodeDetailsInSteps } from "./SegmentIndex.js"
 import { type Allocate, chunkIndexOf, markIndexOf, type SegmentTables } from "./SegmentTables.js"
@@ -30,7 +31,7 @@ const pieceBytesMax = 4 * 1024 * 1024
 const gapBytesMax = 32 * 1024
 /** Chunks whose details are kept: each may come to a few megabytes. */
 const detailsMax = 4
-const detailsBytesMax = 128 * 1024 * 1024
+const detailsBytesMax = (): number => processMemory.capped(128 * 1024 * 1024, 1 / 2)
 /** Decoding larger details takes milliseconds, so it waits for a turn with room. */
 const shortDetailsBytesMax = 64 * 1024
 
@@ -50,6 +51,7 @@ export class SegmentReader {
   readonly #cursor = new RecordCursor()
   /** Of the chunks that were read last: whoever reads on needs them again. */
   readonly #detailsByChunk = new Cache<Chunk, ChunkDetails>({ bytesMax: detailsBytesMax, entriesMax: detailsMax })
+  readonly #loadingByChunk = new Map<Chunk, Promise<ChunkDetails | undefined>>()
 
   constructor(readonly tables: SegmentTables) {}
 
@@ -70,7 +72,6 @@ export class SegmentReader {
           : this.#readRun(segment, chunk, details, from, options, allocate)
       const batches = await reading
       if (batches.length > 0) {
-        processMemory.allocated(batches.reduce((sum, { length }) => sum + length, 0))
         const nextOffset = batchEndOffset(batches[batches.length - 1])
         return { batches, nextOffset }
       }
@@ -86,11 +87,21 @@ export class SegmentReader {
     if (place === undefined) return undefined
     const known = this.#detailsByChunk.get(chunk)
     if (known !== undefined) return known
-    const bytes = Buffer.allocUnsafe(place.sizeBytes)
+    // Details can be as large as their chunk, so readers that arrive together share one read.
+    const loading =
+      this.#loadingByChunk.get(chunk) ??
+      this.#loadDetails(segment, chunk, place).finally(() => this.#loadingByChunk.delete(chunk))
+    this.#loadingByChunk.set(chunk, loading)
+    return loading
+  }
+
+  async #loadDetails(segment: Segment, chunk: Chunk, place: NonNullable<Chunk["details"]>): Promise<ChunkDetails | undefined> {
     const path = segment.indexPath(this.tables.directory)
-    const count = await this.tables.handles
-      .use(path, "read", (file) => readFully(this.tables.disk, file, bytes, place.position))
-      .catch(() => 0)
+    const { bytes, count } = await withReadRoom(place.sizeBytes, async () => {
+      const bytes = Buffer.allocUnsafe(place.sizeBytes)
+      const reading = this.tables.handles.use(path, "read", (file) => readFully(this.tables.disk, file, bytes, place.position))
+      return { bytes, count: await reading.catch(() => 0) }
+    })
     if (count > shortDetailsBytesMax) await untilNextTurnOf("storage.segment-reader")
     const details = await finishInSteps("storage.segment-reader", decodeDetailsInSteps(chunk, bytes.subarray(0, count)))
     if (details === undefined) return undefined

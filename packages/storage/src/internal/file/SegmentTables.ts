@@ -13,6 +13,7 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import { DiskError, type DiskService, readFully } from "../../disk/Disk.js"
 import type { FileHandles } from "./FileHandles.js"
+import { withReadRoom } from "./readRoom.js"
 import type { Segment } from "./Segment.js"
 import { type Chunk, ChunkBuilder, decodeChunk } from "./SegmentIndex.js"
 import { corrupt } from "./StorageFailure.js"
@@ -136,8 +137,11 @@ export class SegmentTables {
   /**
    * Reads `count` bytes of a segment's file. Rejects with `corrupt` where the file is shorter: what a segment says it has was synced.
    */
-  async readLog(segment: Segment, position: number, count: number, allocate: Allocate = Buffer.allocUnsafe): Promise<Buffer> {
-    const bytes = allocate(count)
+  readLog(segment: Segment, position: number, count: number, allocate: Allocate = Buffer.allocUnsafe): Promise<Buffer> {
+    return withReadRoom(count, () => this.#readInto(allocate(count), segment, position))
+  }
+
+  async #readInto(bytes: Buffer, segment: Segment, position: number): Promise<Buffer> {
     const path = segment.logPath(this.directory)
     const got = await this.handles
       .use(path, "read", (file) => readFully(this.disk, file, bytes, position))
@@ -148,7 +152,7 @@ export class SegmentTables {
           error.code === "ENOENT" ? corrupt(`${path} is missing; it had ${segment.sizeBytes} bytes`) : error
         )
       })
-    if (got < count)
+    if (got < bytes.length)
       throw this.noteDamage(segment, corrupt(`${path} ends at ${position + got}, before the ${segment.sizeBytes} bytes it had`))
     return bytes
   }

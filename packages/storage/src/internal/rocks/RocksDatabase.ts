@@ -56,8 +56,21 @@ const writerThread = (load: NodeJS.Require): void => {
   const { parentPort, workerData } = load("node:worker_threads") as typeof import("node:worker_threads")
   const { RocksLevel } = load(workerData.path) as RocksModule
   const database = new RocksLevel(workerData.handle, { keyEncoding: "buffer", valueEncoding: "buffer" })
+  // The binding frees a batch only when it is collected, and this thread makes too little other garbage to cause a collection soon.
+  let [uncollectedBytes, collect] = [0, undefined as (() => void) | undefined]
+  const collectIfDue = () => {
+    if (uncollectedBytes < workerData.garbageBytesMax) return
+    uncollectedBytes = 0
+    if (collect === undefined) {
+      load("node:v8").setFlagsFromString("--expose-gc")
+      collect = load("node:vm").runInNewContext("globalThis.gc")
+      load("node:v8").setFlagsFromString("--no-expose-gc")
+    }
+    collect?.()
+  }
   const write = async (operations: ArrayBuffer, sync: boolean) => {
     const bytes = Buffer.from(operations)
+    uncollectedBytes += bytes.length
     const batch = database.batch()
     const ranges: Array<RangeOptions> = []
     for (let at = 0; at < bytes.length; ) {
@@ -82,6 +95,7 @@ const writerThread = (load: NodeJS.Require): void => {
         () => answer(undefined),
         (error) => answer(String(error?.cause?.message ?? error?.message ?? error))
       )
+      .then(collectIfDue)
   })
 }
 
@@ -184,7 +198,11 @@ export const openRocks = async (
   }
   const worker = new Worker(`(${writerThread.toString()})(require)`, {
     eval: true,
-    workerData: { path, handle: database.handle }
+    workerData: {
+      path,
+      handle: database.handle,
+      garbageBytesMax: processMemory.isAmple ? Number.POSITIVE_INFINITY : processMemory.workingBytes / 32
+    }
   })
   return { database, writer: new RocksWriter(worker) }
 }

@@ -19,12 +19,13 @@ export const isInContainer = (): boolean => machineBytes() < totalmem()
 
 type Collector = (options?: { readonly type: "minor" }) => void
 
-const findCollector = (): Collector => {
+/** undefined if another thread has changed the flag at the same moment. */
+const findCollector = (): Collector | undefined => {
   const { Bun, gc } = globalThis as { Bun?: { gc(isSynchronous: boolean): void }; gc?: Collector }
   if (Bun !== undefined) return (options) => options ?? Bun.gc(true)
   if (gc !== undefined) return gc
   setFlagsFromString("--expose-gc")
-  const exposed = runInNewContext("gc") as Collector
+  const exposed = runInNewContext("globalThis.gc") as Collector | undefined
   setFlagsFromString("--no-expose-gc")
   return exposed
 }
@@ -51,9 +52,9 @@ export const processProbe: MemoryProbe = {
   },
   collect: () => {
     collector ??= findCollector()
-    collector()
+    collector?.()
     // V8 frees dead buffers in the background, and counts them until the next collection begins.
-    collector({ type: "minor" })
+    collector?.({ type: "minor" })
   },
   trim: trimAllocator,
   nowMs: () => performance.now()
