@@ -8,6 +8,7 @@ import type { ConnectionHome } from "./ConnectionHome.js"
 import { socketTurns } from "./ReadTurns.js"
 import { noSlab, smallSlabBytes } from "./SlabPool.js"
 import type { StreamConnection } from "./StreamConnection.js"
+import { writeInPieces } from "./writeInPieces.js"
 
 const connectionOf = Symbol("connection")
 
@@ -39,7 +40,7 @@ export const socketCarrier: Carrier = {
       if (socket.writableLength === 0) return true
     }
     connection.sentCallback ??= makeSentCallback(connection, socket)
-    socket.write(isLikelyTaken ? noSlab : bytes, connection.sentCallback)
+    writeInPieces(socket, isLikelyTaken ? noSlab : bytes, connection.sentCallback)
     socket.uncork()
     return socket.writableLength === 0
   },

@@ -11,6 +11,7 @@ import type { Carrier, PeerAddress } from "./Carrier.js"
 import type { ConnectionHome } from "./ConnectionHome.js"
 import { closeReasonOfError, makeSentCallback } from "./SocketCarrier.js"
 import type { StreamConnection } from "./StreamConnection.js"
+import { writeInPieces } from "./writeInPieces.js"
 
 const linkOf = Symbol("link")
 
@@ -96,7 +97,7 @@ class WebSocketLink implements FrameHandler {
     const { connection, socket } = this
     connection.sentCallback ??= makeSentCallback(connection, socket)
     if (frames.length > 1) socket.cork()
-    for (const frame of frames) socket.write(frame, connection.sentCallback)
+    for (const frame of frames) writeInPieces(socket, frame, connection.sentCallback)
     if (frames.length > 1) socket.uncork()
   }
 }

@@ -74,7 +74,7 @@ export class RocksLog implements RocksHost {
   #rewrites: Array<Rewrite> = []
   /** Who waits until all that was asked for before is durable. */
   #told: Array<Told> = []
-  #recent: Array<RocksEntry> = []
+  #recent: Array<RocksEntry | undefined> = []
   #recentHead = 0
   #recentBytes = 0
   #writing: Promise<void> | undefined
@@ -398,7 +398,8 @@ export class RocksLog implements RocksHost {
       this.#recentBytes += entry.batch.length
     }
     while (this.#recentBytes > this.options.tailBytesMax) {
-      const oldest = this.#recent[this.#recentHead++]
+      const oldest = this.#recent[this.#recentHead] as RocksEntry
+      this.#recent[this.#recentHead++] = undefined
       this.#recentBytes -= oldest.batch.length
       oldest.shard.evict(oldest)
     }
