@@ -66,12 +66,16 @@ const chaos: Group = { name: "chaos", folders: ["test/chaos"], testMs: 300_000, 
 
 const fakesTimers = (path: string): boolean => readFileSync(`${root}${path}`, "utf8").includes("vi.useFakeTimers(")
 
+/** The shares of the memory budget are counted for the whole process, so what a killed broker of an earlier file still holds would count too. */
+const setsBudget = (path: string): boolean => readFileSync(`${root}${path}`, "utf8").includes("memory/ProcessMemory")
+
 /**
  * Fake timers apply to the whole process, so they would capture the retries and last steps of a broker from an earlier file. The files that
  * use them therefore share processes only with each other, unless `--project` chooses a single folder.
  */
 const groups: ReadonlyArray<Group> = [
-  { ...behaviour, hasFile: (path) => !fakesTimers(path) },
+  { ...behaviour, hasFile: (path) => !fakesTimers(path) && !setsBudget(path) },
+  { ...behaviour, name: "memory-budget", hasFile: (path) => !fakesTimers(path) && setsBudget(path) },
   { ...behaviour, name: "fake-timers", hasFile: fakesTimers },
   ...load,
   chaos

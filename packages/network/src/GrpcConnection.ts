@@ -52,6 +52,10 @@ const openCalls = new MemoryBudget(() => processMemory.capped(Number.POSITIVE_IN
 const sizeOf = (headers: IncomingHttpHeaders): number =>
   Object.entries(headers).reduce((sum, [name, value]) => sum + name.length + String(value).length, 0)
 
+/** A short part of an unfinished message is copied, because it would keep the whole input buffer of its connection. */
+const kept = (part: Buffer): Buffer =>
+  part.length < guaranteedBytes && part.length < part.buffer.byteLength / 4 ? ownCopy(part) : part
+
 class Call implements GrpcCall {
   readonly path: string
   private chunks: Array<Buffer> = []
@@ -120,8 +124,7 @@ class Call implements GrpcCall {
   private read(chunk: Buffer, handler: GrpcCallHandler): void {
     if (this.isEnded) return
     if (!this.memory.take(chunk.length)) return this.refuse(grpcStatus.resourceExhausted, "no memory for the request")
-    // A short part of an unfinished message is copied, because it would keep the whole input buffer of its connection.
-    this.chunks.push(chunk.length < guaranteedBytes && chunk.length < chunk.buffer.byteLength / 4 ? ownCopy(chunk) : chunk)
+    this.chunks.push(this.chunkBytes + chunk.length < this.wantedBytes ? kept(chunk) : chunk)
     this.chunkBytes += chunk.length
     while (!this.isEnded && this.chunkBytes >= this.wantedBytes) {
       const bytes = this.chunks.length === 1 ? (this.chunks[0] as Buffer) : Buffer.concat(this.chunks)
@@ -131,7 +134,7 @@ class Call implements GrpcCall {
       const end = prefixBytes + length
       const isWhole = bytes.length >= end
       // Even an empty rest would keep the whole message in memory.
-      this.chunks = bytes.length === end ? [] : [isWhole ? bytes.subarray(end) : bytes]
+      this.chunks = bytes.length === end ? [] : [isWhole ? bytes.subarray(end) : kept(bytes)]
       this.wantedBytes = isWhole ? prefixBytes : end
       if (!isWhole) return
       this.chunkBytes -= end

@@ -5,8 +5,10 @@ import { withReadRoom } from "../src/internal/file/readRoom.js"
 const mebibyte = 1024 * 1024
 
 it("begins only the reads that fit into the spare memory, and one at each check if none fits", async () => {
-  onTestFinished(() => void Object.assign(processMemory, { spareBytes: Number.POSITIVE_INFINITY }))
-  processMemory.spareBytes = 12 * mebibyte
+  onTestFinished(
+    () => void Object.assign(processMemory, { limitBytes: Number.POSITIVE_INFINITY, spareBytes: Number.POSITIVE_INFINITY })
+  )
+  Object.assign(processMemory, { limitBytes: 256 * mebibyte, spareBytes: 12 * mebibyte })
   const ends: Array<() => void> = []
   const reads = Array.from({ length: 5 }, () => withReadRoom(2 * mebibyte, () => new Promise<void>((end) => ends.push(end))))
   const begunAfter = async (step: () => void) => {

@@ -83,7 +83,7 @@ const none: Array<never> = []
 
 export class LogFeed<M> implements ReplayRider {
   isAboard = false
-  private queue: Array<Queued<M>> = none
+  private queue: Array<Queued<M> | undefined> = none
   private head = 0
   queuedBytes = 0
   private readonly positions: Array<number>
@@ -305,7 +305,9 @@ export class LogFeed<M> implements ReplayRider {
   /** Hands over what the reader has room for; call it whenever there may be room. */
   pump(): void {
     while (this.head < this.queue.length && this.attached && this.reader.capacity > 0) {
-      const { entry, match } = this.queue[this.head++] as Queued<M>
+      const { entry, match } = this.queue[this.head] as Queued<M>
+      // The queue of a reader that lags is never empty, so the place would keep the message alive.
+      this.queue[this.head++] = undefined
       this.addBytes(-entry.message.sizeBytes)
       this.addEntries(-1)
       this.reader.accept(entry, match)

@@ -40,7 +40,9 @@ export const socketCarrier: Carrier = {
       if (socket.writableLength === 0) return true
     }
     connection.sentCallback ??= makeSentCallback(connection, socket)
-    writeInPieces(socket, isLikelyTaken ? noSlab : bytes, connection.sentCallback)
+    // The links between nodes have no budget. They are few, and must stay fast.
+    if (connection.home.memoryBudgets.length === 0) socket.write(isLikelyTaken ? noSlab : bytes, connection.sentCallback)
+    else writeInPieces(socket, isLikelyTaken ? noSlab : bytes, connection.sentCallback)
     socket.uncork()
     return socket.writableLength === 0
   },

@@ -14,6 +14,8 @@ let processBytes = 0
 
 export class BytesUnderWay {
   private bytes = 0
+  /** The part of `bytes` that `processBytes` includes. Without a budget there is none. */
+  private sharedBytes = 0
 
   get isFull(): boolean {
     const commonBytes = commonShare * processMemory.workingBytes
@@ -22,7 +24,9 @@ export class BytesUnderWay {
 
   add(bytes: number): void {
     this.bytes += bytes
-    processBytes += bytes
+    const sharedBytes = Number.isFinite(processMemory.workingBytes) ? this.bytes : 0
+    processBytes += sharedBytes - this.sharedBytes
+    this.sharedBytes = sharedBytes
   }
 
   /** A publish may end after `clear`. */

@@ -12,27 +12,34 @@ const copies = 3
 const progressBytes = 1024 * 1024
 
 let readingBytes = 0
+/** What may still begin until the next check, although it does not fit. */
+let grantedBytes = 0
 const waiting = new Fifo<{ readonly bytes: number; readonly begin: () => void }>()
 
-const fits = (bytes: number): boolean => copies * (readingBytes + bytes) <= processMemory.spareBytes
+/** Counts the read as begun if it may begin. */
+const admit = (bytes: number): boolean => {
+  const fits = !processMemory.isScarce || copies * (readingBytes + bytes) <= processMemory.spareBytes
+  if (!fits && grantedBytes <= 0) return false
+  grantedBytes -= bytes
+  readingBytes += bytes
+  return true
+}
 
-const beginWaiting = (grantedBytes: number): void => {
-  let leftBytes = grantedBytes
-  for (let next = waiting.peek(); next !== undefined && (leftBytes > 0 || fits(next.bytes)); next = waiting.peek()) {
-    waiting.shift()
-    leftBytes -= next.bytes
-    readingBytes += next.bytes
-    next.begin()
-  }
+const beginWaiting = (): void => {
+  for (let next = waiting.peek(); next !== undefined && admit(next.bytes); next = waiting.peek()) waiting.shift()?.begin()
   if (waiting.length === 0) processMemory.refillListeners.delete(refilled)
 }
 
-const refilled = (): void => beginWaiting(progressBytes - readingBytes)
+const refilled = (): void => {
+  grantedBytes = progressBytes - readingBytes
+  beginWaiting()
+}
 
 /** `read` allocates and fills so many bytes. It must not wait for another read. */
 export const withReadRoom = async <A>(bytes: number, read: () => Promise<A>): Promise<A> => {
-  if (waiting.length === 0 && fits(bytes)) readingBytes += bytes
-  else {
+  // Nothing is counted without a budget, because the reads of a simulated process that is killed never end.
+  if (processMemory.spareBytes === Number.POSITIVE_INFINITY) return read().finally(() => processMemory.allocated(bytes))
+  if (waiting.length > 0 || !admit(bytes)) {
     processMemory.refillListeners.add(refilled)
     await new Promise<void>((begin) => waiting.push({ bytes, begin }))
   }
@@ -41,6 +48,6 @@ export const withReadRoom = async <A>(bytes: number, read: () => Promise<A>): Pr
   } finally {
     readingBytes -= bytes
     processMemory.allocated(bytes)
-    if (waiting.length > 0) beginWaiting(0)
+    if (waiting.length > 0) beginWaiting()
   }
 }

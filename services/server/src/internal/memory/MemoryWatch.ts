@@ -95,7 +95,7 @@ export class MemoryWatch {
       this.needsRelief = pressure.excessBytes > 0
     }
     const isLow = usedBytes < pressure.watchedBytes
-    this.isQuiet = isLow && pressure.stage === memoryStage.normal
+    this.isQuiet = isLow && pressure.stage === memoryStage.normal && processMemory.spareBytes > pressure.slackBytes
     processMemory.usedBytes = isLow ? usedBytes : pressure.liveBytes
     processMemory.stage = pressure.stage
     processMemory.isExhausted = pressure.isExhausted
