@@ -158,7 +158,7 @@ const bound = (at: Bound, handler: RequestListener, make: (options: ServerOption
         connectionsCheckingInterval: Math.min(headersMs, 1000)
       })
       server.maxConnections = connectionsMax
-      server.on("connection", (socket) => processMemory.sockets?.limitsAlways && processMemory.sockets.limitOutput(socket))
+      server.on("connection", (socket) => processMemory.sockets?.limitsAlways && processMemory.sockets.limitBuffers(socket))
       server.on("drop", () => onDrop(setting, tooManyConnections))
       HttpConnection.serve(server, handler, () => onDrop(setting, tooLittleMemory))
       server.once("error", (error: Error & { readonly code?: string }) => {

@@ -122,6 +122,12 @@ describe("formats on disk, frozen", () => {
       `"c85284890000005000000000000000000000000000000006000000000000006400000000000000f900000000000f424000000006fcae465701000080897a024f00024606010002016101000162020001"`
     )
     const decoded = decodeChunk(Buffer.concat([block, Buffer.alloc(9)]), 0)
+    const head = block.subarray(0, decoded?.chunk.details?.position)
+    expect(decodeChunk(head, 0, 100, 100 + block.length)).toMatchObject({
+      chunk: { details: { position: 100 + head.length } },
+      next: 100 + block.length
+    })
+    expect(decodeChunk(head, 0, 100, 99 + block.length), "the file ends inside the details").toBeUndefined()
     expect(decoded?.next).toBe(block.length)
     expect(decoded?.chunk).toEqual(builder.chunk(0, block))
     const chunk = builder.chunk(0, block)

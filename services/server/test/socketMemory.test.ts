@@ -30,7 +30,7 @@ it("on Linux, keeps the backlog of a client that does not read out of the system
   const client = connect({ port: (server.address() as AddressInfo).port, host: "127.0.0.1" })
   onTestFinished(() => void [client.destroy(), server.close()])
   const [socket] = (await once(server, "connection")) as [Socket]
-  limits.limitOutput(socket)
+  limits.limitBuffers(socket)
   let takenBytes = 0
   for (; socket.writableLength === 0; takenBytes += 4096) socket.write(Buffer.alloc(4096))
   // The client's receive buffer takes a part too. Without the limit, the system takes several megabytes.

@@ -130,15 +130,15 @@ export class ConnectionHome {
   }
 
   /** For a socket that has just been accepted. */
-  limitSystemOutput(socket: object): void {
-    if (this.memoryBudgets.length > 0 && processMemory.sockets?.limitsAlways === true) processMemory.sockets.limitOutput(socket)
+  limitSystemBuffers(socket: object): void {
+    if (this.memoryBudgets.length > 0 && processMemory.sockets?.limitsAlways === true) processMemory.sockets.limitBuffers(socket)
   }
 
   noteSending(connection: StreamConnection, carrier: Carrier, bytes: number): void {
     this.sentBytes.value += bytes
     if (processMemory.sockets?.limitsAlways !== false || !this.isSlowed) return
     const socket = carrier.systemSocket?.(connection)
-    if (socket !== undefined) processMemory.sockets.limitOutput(socket)
+    if (socket !== undefined) processMemory.sockets.limitBuffers(socket)
   }
 
   /** While memory is short, the system must not keep the output that a client has not read. */

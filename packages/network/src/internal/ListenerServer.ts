@@ -62,7 +62,7 @@ export class ListenerServer {
   }
 
   private onAccepted(socket: Socket): void {
-    this.home.limitSystemOutput(socket)
+    this.home.limitSystemBuffers(socket)
     const arrival = this.gate.enter(socket)
     if (arrival !== undefined) this.firstStage(socket, arrival)
   }
@@ -75,7 +75,7 @@ export class ListenerServer {
       const [remote, local] = handles.addressesOf(handle)
       const remoteAddress = clientAddress(remote.address)
       if (!gate.takePlaces(remoteAddress)) return handles.close(handle)
-      home.limitSystemOutput(handle)
+      home.limitSystemBuffers(handle)
       // Connections to the same local address share one string.
       const address = local.address && clientAddress(local.address)
       if (address !== localAddress) localAddress = address

@@ -24,7 +24,7 @@ export interface SocketLimits {
   readonly outputBytesMax: number
   /** A process with ample memory limits a socket only once it has to slow its clients. */
   readonly limitsAlways: boolean
-  limitOutput(socket: object): void
+  limitBuffers(socket: object): void
   /** Makes the coming close reset the connection. The system would otherwise keep the unsent output for minutes. */
   discardOutput(socket: object): void
 }

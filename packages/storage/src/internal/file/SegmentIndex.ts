@@ -256,12 +256,18 @@ export class ChunkBuilder {
 
 /**
  * The chunk whose block begins at `at` of an index file's bytes, and where the next begins; undefined where there is no whole block.
+ * `bytes` may be the part of the file that begins at `base`. It need not include the block's details.
  */
-export const decodeChunk = (bytes: Buffer, at: number): { readonly chunk: Chunk; readonly next: number } | undefined => {
+export const decodeChunk = (
+  bytes: Buffer,
+  at: number,
+  base = 0,
+  fileBytes = bytes.length
+): { readonly chunk: Chunk; readonly next: number } | undefined => {
   if (at + blockHeaderSizeBytes > bytes.length) return undefined
   const sizeBytes = bytes.readUInt32BE(at + 4)
   const marksEnd = at + blockHeaderSizeBytes + bytes.readUInt32BE(at + 48)
-  if (at + sizeBytes > bytes.length || marksEnd > at + sizeBytes) return undefined
+  if (base + at + sizeBytes > fileBytes || marksEnd > Math.min(at + sizeBytes, bytes.length)) return undefined
   if (bytes.readUInt32BE(at) !== crc32c(bytes, at + 4, marksEnd)) return undefined
   const reader = new ByteReader(bytes, at + 8, marksEnd)
   const [firstOffset, endOffset, start, end, maxTimestampMs] = [
@@ -284,10 +290,10 @@ export const decodeChunk = (bytes: Buffer, at: number): { readonly chunk: Chunk;
     positions.push(position)
     maxTimestampsMs.push(reader.varlong())
   }
-  const details = { position: marksEnd, sizeBytes: at + sizeBytes - marksEnd, crc: bytes.readUInt32BE(at + 52) }
+  const details = { position: base + marksEnd, sizeBytes: at + sizeBytes - marksEnd, crc: bytes.readUInt32BE(at + 52) }
   return {
     chunk: { firstOffset, endOffset, start, end, maxTimestampMs, offsets, positions, maxTimestampsMs, details },
-    next: at + sizeBytes
+    next: base + at + sizeBytes
   }
 }
 

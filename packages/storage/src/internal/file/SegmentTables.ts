@@ -3,6 +3,7 @@
  *
  * A table that its index file cannot give, because the machine lost power before the index was written out, is made from the segment.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import {
   batchBaseOffset,
@@ -21,6 +22,9 @@ import { corrupt } from "./StorageFailure.js"
 const pieceBytes = 1024 * 1024
 const rebuiltChunkBytes = 4 * 1024 * 1024
 const tablesBytesMax = 128 * 1024 * 1024
+
+/** With long keys an index is as large as its segment, so it is read in parts. The marks of any chunk fit into one. */
+const indexWindowBytes = 1024 * 1024
 
 /** An estimate. The size of the index file would count its keys, which a table does not hold. */
 const tableBytesOf = ({ sizeBytes }: Segment): number => 1024 + Math.ceil(sizeBytes / 1024)
@@ -96,16 +100,30 @@ export class SegmentTables {
     this.damaged.delete(segment)
   }
 
+  /** An index that cannot be read counts as empty. */
+  async #readIndex(segment: Segment, base: number, indexBytes: number) {
+    const buffer = Buffer.allocUnsafe(Math.min(indexBytes - base, indexWindowBytes))
+    const [count, fileBytes] = await this.handles
+      .use(segment.indexPath(this.directory), "read", async (file) => {
+        const count = await readFully(this.disk, file, buffer, base)
+        return [count, count === indexWindowBytes ? Math.min(indexBytes, this.disk.sizeBytes(file)) : base + count]
+      })
+      .catch(() => [0, 0])
+    processMemory.allocated(buffer.length)
+    return { base, bytes: buffer.subarray(0, count), fileBytes }
+  }
+
   async #load(segment: Segment, sizeBytes: number, indexBytes: number): Promise<SegmentTable> {
-    const bytes = Buffer.allocUnsafe(indexBytes)
-    const count = await this.handles
-      .use(segment.indexPath(this.directory), "read", (file) => readFully(this.disk, file, bytes, 0))
-      .catch(() => 0)
+    let window = await this.#readIndex(segment, 0, indexBytes)
     const chunks: Array<Chunk> = []
     let at = 0
     let end = 0
     while (end < sizeBytes) {
-      const decoded = decodeChunk(bytes.subarray(0, count), at)
+      const decoded = decodeChunk(window.bytes, at - window.base, window.base, window.fileBytes)
+      if (decoded === undefined && at > window.base && window.base + window.bytes.length < window.fileBytes) {
+        window = await this.#readIndex(segment, at, indexBytes)
+        continue
+      }
       if (decoded === undefined || decoded.chunk.start !== end || decoded.chunk.end > sizeBytes) break
       chunks.push(decoded.chunk)
       at = decoded.next

@@ -6,12 +6,14 @@ import type { SocketLimits } from "@effectmq/runtime/memory/ProcessMemory"
 import { findSetsockopt } from "./cLibrary.js"
 
 const [tcpLevel, tcpNotSentLowWater] = [6, 25]
-const [socketLevel, socketLinger] = [1, 13]
+const [socketLevel, socketReceiveBuffer, socketLinger] = [1, 8, 13]
 const lingerForNoTime = Int32Array.of(1, 0)
 
 /** The system writes whole segments, so it takes up to this much beyond the limit. */
 const segmentBytesMax = 64 * 1024
 const usualOutputBytesMax = 4 * 1024 * 1024
+/** The input buffer of a fast sender grows to megabytes, and fills when the broker slows it. A fixed size costs speed over long distances. */
+const fixedInputBelowBytes = 1024 * 1024 * 1024
 
 const descriptorOf = (socket: { fd?: number; _handle?: { fd?: number } | null }): number => socket._handle?.fd ?? socket.fd ?? -1
 
@@ -20,10 +22,15 @@ export const socketLimitsFor = (budgetBytes: number, isAmple = false): SocketLim
   const setsockopt = findSetsockopt()
   if (setsockopt === undefined) return undefined
   const unsentBytes = Int32Array.of(Math.min(budgetBytes / 8192, 256 * 1024))
+  // The system doubles this figure.
+  const inputBytes = Int32Array.of(Math.max(budgetBytes / 4096, segmentBytesMax))
   return {
     outputBytesMax: isAmple ? usualOutputBytesMax : unsentBytes[0] + segmentBytesMax,
     limitsAlways: !isAmple,
-    limitOutput: (socket) => void setsockopt(descriptorOf(socket), tcpLevel, tcpNotSentLowWater, unsentBytes, 4),
+    limitBuffers: (socket) => {
+      setsockopt(descriptorOf(socket), tcpLevel, tcpNotSentLowWater, unsentBytes, 4)
+      if (budgetBytes < fixedInputBelowBytes) setsockopt(descriptorOf(socket), socketLevel, socketReceiveBuffer, inputBytes, 4)
+    },
     discardOutput: (socket) => void setsockopt(descriptorOf(socket), socketLevel, socketLinger, lingerForNoTime, 8)
   }
 }
