@@ -2,6 +2,7 @@
  * The ways in which clients of the admin API make a broker hold memory. They stay below `admin.connectionsMax`, which the probes share.
  */
 import { request } from "node:http"
+import { expect } from "vitest"
 import { type Cause, destroying, range, unreadResponses, written } from "./Cause.js"
 import { hasMoreThan, produceFlood } from "./kafkaCauses.js"
 
@@ -41,11 +42,14 @@ export const unfinishedBodies: Cause = async (world) => {
   }
 }
 
-/** Each body has nearly 12 MiB. */
+/** Each body has nearly the largest size that the node accepts. */
 export const largestPublishes: Cause = async (world) => {
   const queue = world.newName()
   await (await world.amqp()).assertQueue(queue)
-  const message = { exchange: "", routingKey: queue, payload: Buffer.alloc(9_000_000).toString("base64") }
+  const messageOf = (bytes: number) => ({ exchange: "", routingKey: queue, payload: Buffer.alloc(bytes).toString("base64") })
+  const isSmallest = world.limitBytes < 512 * 1024 * 1024
+  if (isSmallest) await expect(world.admin("POST", "amqp/publish", messageOf(4_000_000))).rejects.toThrow("node.memoryBytes")
+  const message = messageOf(isSmallest ? 3_900_000 : 9_000_000)
   await world.admin("POST", "amqp/publish", message)
   await Promise.allSettled(range(8).map(() => world.admin("POST", "amqp/publish", message)))
   return async () => (await world.amqp()).deleteQueue(queue)

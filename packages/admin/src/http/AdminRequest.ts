@@ -133,15 +133,16 @@ export interface BodyOptions {
 
 const adviceOf = (setting: string | undefined): string => (setting === undefined ? "" : `: see ${setting}`)
 
-/** Lowers a limit that comes from a setting to what a small node can parse. One unit of the limit takes about `costBytes`. */
+/** Lowers a limit to what a small node can parse. One unit of the limit takes about `costBytes`. */
 const fitted = (max: number, setting: string | undefined, costBytes: number): readonly [number, string | undefined] => {
-  const fittingMax = setting === undefined || processMemory.isAmple ? max : processMemory.capped(max, 1 / costBytes)
+  const fittingMax = processMemory.isAmple ? max : processMemory.capped(max, 1 / costBytes)
   return [fittingMax, fittingMax < max ? "node.memoryBytes" : setting]
 }
 
 /** The text of a body, or the refusal 413. `checkLength` refuses a body by its declared length, and does not read it. */
 export const limitedBody = (request: HttpServerRequest.HttpServerRequest, wantedBytesMax: number, wantedBy?: string) => {
-  const [bytesMax, setting] = fitted(wantedBytesMax, wantedBy, 8)
+  // A limit without a setting is that of a publish, whose message is also decoded, forwarded and replicated.
+  const [bytesMax, setting] = fitted(wantedBytesMax, wantedBy, wantedBy === undefined ? 16 : 8)
   const tooLarge = () => {
     const message = `the body has more than ${bytesMax} bytes, or could not be read${adviceOf(setting)}`
     return new AdminError({ status: 413, error: "BodyTooLarge", message })
