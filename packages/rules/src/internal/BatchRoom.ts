@@ -52,7 +52,9 @@ const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
 /** The pool in which a further reader of the job may begin now. */
 const poolFor = (usage: JobUsage): Pool | undefined => {
   if (usage.bytes.main === 0 || roomOf(usage, "main") > 0) return "main"
-  return roomOf(usage, "reserve") > 0 && isStalled(usage) ? "reserve" : undefined
+  // The jobs retry their stalled batches at about the same time, and each retry copies its batch again.
+  const hasReserve = roomOf(usage, "reserve") > 0 && processMemory.spareBytes > processBytes.main + processBytes.reserve
+  return hasReserve && isStalled(usage) ? "reserve" : undefined
 }
 
 const admitWaiting = (): void => {
@@ -129,6 +131,7 @@ export class BatchRoom {
   /** Replaces the reservation with the sizes of the records that were read, and of the buffers that they and the reader keep. */
   hold(recordBytes: number, bufferBytes: number): void {
     this.resize(copiesOfRecords * recordBytes + bufferBytes)
+    processMemory.allocated(copiesOfRecords * recordBytes)
     admitWaiting()
   }
 
