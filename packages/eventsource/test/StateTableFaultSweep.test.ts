@@ -28,6 +28,7 @@ const files = {
 }
 const keys = ["a", "b", "c", "d", "e"]
 const stride = env["EFFECTMQ_TEST_FULL"] === "1" ? 1 : 5
+const sweepsMax = 6
 
 const openTable = Effect.gen(function* () {
   const engine = yield* ShardEngine
@@ -109,10 +110,11 @@ it.each(faults)(
     expect(await workload(sound)).toMatchObject({ isDurable: true, refusals: 0 })
     let [refusedRuns, recoveredRuns] = [0, 0]
     const canRecover = "code" in fault && fault.code === "ENOSPC"
-    for (let call = sound.calls; call >= 1; call--) {
-      // A run recovers only from faults in a few late calls. Their numbers vary, so a fixed sample can miss them.
+    for (let step = 0; step < sweepsMax * sound.calls; step++) {
+      const call = sound.calls - (step % sound.calls)
+      // A run recovers only from faults in a few late calls. Their numbers vary from run to run, so even a whole sweep can miss them.
       const mayBeSkipped = (canRecover ? recoveredRuns : refusedRuns) > 0
-      if (mayBeSkipped && (call - 1) % stride !== 0) continue
+      if (mayBeSkipped && (step >= sound.calls || (call - 1) % stride !== 0)) continue
       const disk = newDisk(call)
       disk.failAt(call, fault)
       const { isDurable, possible, refusals } = await workload(disk)
