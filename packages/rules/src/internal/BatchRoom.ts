@@ -96,7 +96,7 @@ export class BatchRoom {
     usageByJob.set(job, this.usage)
   }
 
-  /** Whether the reader may go on to its next batch without `leave`. */
+  /** Whether the reader may keep its reservation for the next batch. Otherwise it must call `leave` and wait for a new turn. */
   get mayStay(): boolean {
     const { bytes, enteredAtMs, pool, usage } = this
     const isTurnOver = performance.now() - enteredAtMs >= stayMsMax

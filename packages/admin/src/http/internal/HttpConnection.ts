@@ -51,7 +51,7 @@ const headBytesOf = ({ rawHeaders, url = "" }: IncomingMessage): number =>
 export class HttpConnection {
   /** This connection's part of `heldBytes`. */
   private bytes = 0
-  /** Of the request that Node has not parsed completely. */
+  /** The received bytes of a request whose headers Node has not finished parsing. */
   private headBytes = 0
   private openBytes = 0
   private openCount = 0

@@ -199,7 +199,7 @@ export const pull = (
   let cancelFetch: (() => void) | undefined
   // Also a pull that does not wait asks for the ends first, so that a queue that is offline takes no turn from the others.
   const cancelWait = waitForEnds(broker, { ...place, from, waitMs: mayWait ? waitMs : 0 }, (ends) => {
-    // A client that is told that there is no message pulls again at once.
+    // The pull is refused, because an empty answer would make the client pull again at once.
     if (!mayWait && waitMs > 0 && !(ends instanceof Refusal) && ends.endOffset === from) done(new Refusal("busy", noRoomToWait))
     else if (ends instanceof Refusal || ends.endOffset <= from) answer(ends)
     else if (!isCancelled) cancelFetch = runInTurn(request, fetch, answer)
