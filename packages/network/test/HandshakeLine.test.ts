@@ -5,7 +5,7 @@ import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished } from "vitest"
 import type { Arrival } from "../src/internal/AcceptGate.js"
 import {
-  crowdedHandshakeMsMax,
+  contendedHandshakeMsMax,
   handshakeBytes,
   HandshakeLine,
   orderlyWaitMsMax,
@@ -89,7 +89,7 @@ it("lets clients wait for the memory of unfinished handshakes, and ends a slow o
   sockets[0].destroy()
   await nextTurn()
   expect([finish(), refused]).toEqual(["012", []])
-  clock.nowMs = crowdedHandshakeMsMax
+  clock.nowMs = contendedHandshakeMsMax
   await expect.poll(finish).toBe("0126543")
   expect(refused).toEqual([1, 2, 3, 4])
 })

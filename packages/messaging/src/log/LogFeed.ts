@@ -41,7 +41,7 @@ export class FeedQueues {
 
   constructor(readonly bytesMax = 128 * 1024 * 1024) {}
 
-  get isCrowded(): boolean {
+  get isFull(): boolean {
     return this.bytes + this.overheadBytes >= processMemory.capped(this.bytesMax, processMemory.isShort ? 1 / 32 : 1 / 4)
   }
 }
@@ -362,7 +362,7 @@ export class LogFeed<M> implements ReplayRider {
 
   private get bytesMax(): number {
     const { queueBytesMax, queues } = this.limits
-    if (queues?.isCrowded !== true) return queueBytesMax
+    if (queues?.isFull !== true) return queueBytesMax
     return processMemory.isShort ? 1 : Math.min(queueBytesMax, crowdedBytes)
   }
 

@@ -46,12 +46,12 @@ export class Inflight extends PacketTable<Delivery> {
     if (this.bytes < unloadedBytesMin) return false
     // A persistent session keeps its small messages when its client has gone, so disconnecting the client would not free them.
     return this.bytes < crowdedBytes
-      ? processMemory.isShort && this.isMemoryCrowded
-      : processMemory.isShort || this.isMemoryCrowded
+      ? processMemory.isShort && this.isMemoryShareFull
+      : processMemory.isShort || this.isMemoryShareFull
   }
 
   /** Whether the messages in flight to all clients take a quarter of the working memory. */
-  private get isMemoryCrowded(): boolean {
+  private get isMemoryShareFull(): boolean {
     return 4 * (this.all.bytes + (this.all.offlineBytes ?? 0)) >= processMemory.workingBytes
   }
 

@@ -28,7 +28,7 @@ const helloBytesMax = 16 * 1024
 /** About what OpenSSL takes for a connection. */
 export const handshakeBytes = 40 * 1024
 /** After this time, an unfinished handshake gives its memory to a client that waits for it. */
-export const crowdedHandshakeMsMax = 5000
+export const contendedHandshakeMsMax = 5000
 const recheckMs = 250
 const recordHeaderBytes = 5
 
@@ -88,7 +88,7 @@ export class HandshakeLine {
   private makeRoom(): boolean {
     if (this.begunAtMs.size < unfinishedMax()) return true
     const [[oldest, sinceMs]] = this.begunAtMs
-    if (this.servedAtMs - sinceMs < crowdedHandshakeMsMax) return false
+    if (this.servedAtMs - sinceMs < contendedHandshakeMsMax) return false
     this.begunAtMs.delete(oldest)
     oldest.gate.refuse(oldest, "handshakes-limit")
     return true
