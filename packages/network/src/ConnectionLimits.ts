@@ -91,7 +91,7 @@ const makeMemory = (options: Live<ConnectionLimitsOptions>, meters: MetersServic
   )
   meters.observableCounter(
     "effectmq_connections_memory_shortages_total",
-    "Requests refused and connections evicted by the memory budget",
+    "Requests refused and connections evicted by the connections' budget",
     () => memory.shortages
   )
   return memory
