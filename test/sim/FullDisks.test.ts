@@ -4,7 +4,7 @@
 import { resolve } from "@effectmq/schemas/config/Settings"
 import { Machine } from "@effectmq/server/Machine"
 import * as Server from "@effectmq/server/Server"
-import * as ServerSettings from "@effectmq/server/ServerSettings"
+import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import { simulateCluster } from "@effectmq/testing/ClusterSimulation"
 import type { Scenario } from "@effectmq/testing/Scenario"
 import type { Composition } from "@effectmq/testing/SimulatedMachine"

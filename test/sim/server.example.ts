@@ -1,7 +1,7 @@
 import { resolve } from "@effectmq/schemas/config/Settings"
 import { Machine } from "@effectmq/server/Machine"
 import * as Server from "@effectmq/server/Server"
-import * as ServerSettings from "@effectmq/server/ServerSettings"
+import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import type { Composition } from "@effectmq/testing/SimulatedMachine"
 import * as Either from "effect/Either"
 import * as Layer from "effect/Layer"

@@ -19,7 +19,7 @@ import type { ConsumerGroups } from "@effectmq/kafka/admin/ConsumerGroups"
 import type { Sessions } from "@effectmq/mqtt/admin/Sessions"
 import { bannerLines } from "../src/Banner.js"
 import * as Server from "../src/Server.js"
-import type { ServerSettingsService } from "../src/ServerSettings.js"
+import type { ServerSettingsService } from "@effectmq/admin/ServerSettings"
 import { api, request, wholeServer } from "./adminHarness.js"
 import { amqpWithAdminApi } from "./composing.protocols.js"
 

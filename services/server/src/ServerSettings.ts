@@ -1,2 +1,0 @@
-/** The import path of 0.5.0. */
-export * from "@effectmq/admin/ServerSettings"
