@@ -34,7 +34,7 @@ import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
 import { admitCall, type SlotCall } from "../internal/admitCall.js"
 import { LeaseHandover } from "../internal/LeaseHandover.js"
-import { paced } from "../internal/paced.js"
+import { pacedRead } from "./internal/pacedRead.js"
 import { type Calls, type ConsumerPorts, type ConsumerRules, refused, unavailable } from "./ConsumerPorts.js"
 import { Coordinator, type GroupCall } from "./Coordinator.js"
 import { Cursors } from "./Cursors.js"
@@ -231,7 +231,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
         const shardGroupId = byPartition(call)
         const turns = sharedTurnsByShardGroup.get(shardGroupId) ?? inTurns(sharedReadsMax())
         sharedTurnsByShardGroup.set(shardGroupId, turns)
-        return turns(paced(0, Read(call)))
+        return turns(pacedRead(0, Read(call)))
       })
     const { calls, homes } = yield* serve({ rules, metadata, writers, Read: sharedRead })
     callsAt = yield* shardGroupCalls({

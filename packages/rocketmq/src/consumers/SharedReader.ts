@@ -12,7 +12,7 @@ import type { CallOf, ConsumerRefused, Receipt } from "@effectmq/schemas/rpc/Con
 import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
 import * as Effect from "effect/Effect"
 import { noRoom } from "../internal/noRoom.js"
-import { isIntakeLimited } from "../internal/paced.js"
+import { isIntakeLimited } from "./internal/pacedRead.js"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { type ConsumerPorts, endsOnly, placeOf, refused, unavailable } from "./ConsumerPorts.js"

@@ -18,7 +18,7 @@ import { filterOf, filterText } from "../core/Filter.js"
 import { fromRecord, identified } from "../core/Message.js"
 import { groupOfRetryTopic } from "../core/names.js"
 import { Refusal, refuse } from "../core/Refusal.js"
-import { isIntakeLimited, paced } from "../paced.js"
+import { isIntakeLimited, pacedRead } from "../../consumers/internal/pacedRead.js"
 import { checkPartition, checkRead } from "../Topics.js"
 import { waitForEnds } from "./EndWaits.js"
 import { type Handler, type Request, responseCode, success } from "./Request.js"
@@ -191,7 +191,7 @@ export const pull = (
     if (isHeldBack) return read(0)
     isPaced = isIntakeLimited()
     // Nothing is read ahead while memory is short, so that short answers cost little of the intake.
-    if (isPaced) return paced(expectedBytes, read(Math.max(expectedBytes, 1)))
+    if (isPaced) return pacedRead(expectedBytes, read(Math.max(expectedBytes, 1)))
     return expectedBytes < longAnswerBytesMin ? read(bytesMax) : Effect.zipRight(turnOfLongAnswer(broker), read(bytesMax))
   }
   const answer = (read: AnswerOf<"Read"> | Refusal) =>

@@ -18,7 +18,7 @@ const pace = (bytes: number): Effect.Effect<void> =>
   })
 
 /** A read returns at least one whole batch, which can be far larger than the estimate. */
-export const paced = <E>(expectedBytes: number, read: Effect.Effect<AnswerOf<"Read">, E>) =>
+export const pacedRead = <E>(expectedBytes: number, read: Effect.Effect<AnswerOf<"Read">, E>) =>
   Effect.tap(Effect.zipRight(pace(expectedBytes), read), ({ batches }) => {
     const readBytes = batches.reduce((sum, batch) => sum + batch.length, 0)
     processMemory.noteRead(Math.max(0, readBytes - expectedBytes))
