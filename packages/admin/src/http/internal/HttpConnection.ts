@@ -12,6 +12,7 @@ import { Server as TlsServer } from "node:tls"
 import { guaranteedBytes } from "@effectmq/network/MemoryBudget"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
+import { settleOnClose } from "./settleOnClose.js"
 
 /** A sign-in is never longer, so only authenticated clients take turns. Node buffers about as much of a body that waits. */
 export const shortBodyBytesMax = 128 * 1024
@@ -81,6 +82,7 @@ export class HttpConnection {
       if (!processMemory.isAmple) connectionsBySocket.set(socket, new HttpConnection(socket, onEvicted))
     })
     server.on("request", (request, response) => {
+      settleOnClose(response)
       const connection = HttpConnection.of(request.socket)
       if (connection === undefined) handler(request, response)
       else connection.accept(request, response, () => handler(request, response))

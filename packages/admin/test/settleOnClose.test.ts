@@ -1,0 +1,38 @@
+/** The fiber of a request ends, whenever its client disconnects. */
+import { once } from "node:events"
+import { createServer } from "node:http"
+import { type AddressInfo, connect } from "node:net"
+import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
+import { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished } from "vitest"
+import { bodyText } from "../src/http/bodyText.js"
+import { HttpConnection } from "../src/http/internal/HttpConnection.js"
+
+const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: a\r\n\r\n`
+
+it.each([
+  ["during its body", "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nx", 1],
+  ["during a long response", get("/long"), 1],
+  ["behind a long response", get("/long") + get("/").repeat(20), 21],
+  ["after its response", get("/"), 1]
+])("a request whose client disconnects %s ends once", async (_, requests, count) => {
+  const fibers = { begun: 0, ended: 0 }
+  const app = Effect.gen(function* () {
+    fibers.begun++
+    yield* Effect.addFinalizer(() => Effect.sync(() => fibers.ended++))
+    const request = yield* HttpServerRequest
+    yield* Effect.ignore(bodyText(request, 100))
+    return HttpServerResponse.uint8Array(Buffer.alloc(request.url === "/long" ? 32 * 1024 * 1024 : 1))
+  })
+  const server = createServer()
+  HttpConnection.serve(server, Effect.runSync(NodeHttpServer.makeHandler(app)), () => {})
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  onTestFinished(() => server.close().closeAllConnections())
+  const client = connect((server.address() as AddressInfo).port, "127.0.0.1")
+  client.write(requests)
+  await expect.poll(() => fibers.begun).toBe(count)
+  client.resetAndDestroy()
+  await expect.poll(() => fibers.ended, { timeout: 10_000 }).toBe(count)
+})
