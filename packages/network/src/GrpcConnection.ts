@@ -3,7 +3,7 @@
  */
 import { constants, createServer, type IncomingHttpHeaders, type ServerHttp2Session, type ServerHttp2Stream } from "node:http2"
 import { Duplex } from "node:stream"
-import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
+import { keepPart } from "@effectmq/runtime/memory/keepPart"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Connection, ConnectionHandler } from "./Connection.js"
 import { budgetOf } from "./ConnectionBudget.js"
@@ -52,13 +52,9 @@ const openCalls = new MemoryBudget(() => processMemory.capped(Number.POSITIVE_IN
 const sizeOf = (headers: IncomingHttpHeaders): number =>
   Object.entries(headers).reduce((sum, [name, value]) => sum + name.length + String(value).length, 0)
 
-/** A short part of an unfinished message is copied, because it would keep the whole input buffer of its connection. */
-const kept = (part: Buffer): Buffer =>
-  part.length < guaranteedBytes && part.length < part.buffer.byteLength / 4 ? ownCopy(part) : part
-
 class Call implements GrpcCall {
   readonly path: string
-  private chunks: Array<Buffer> = []
+  private readonly chunks: Array<Buffer> = []
   private chunkBytes = 0
   private wantedBytes = prefixBytes
   private isEnded = false
@@ -124,23 +120,22 @@ class Call implements GrpcCall {
   private read(chunk: Buffer, handler: GrpcCallHandler): void {
     if (this.isEnded) return
     if (!this.memory.take(chunk.length)) return this.refuse(grpcStatus.resourceExhausted, "no memory for the request")
-    this.chunks.push(this.chunkBytes + chunk.length < this.wantedBytes ? kept(chunk) : chunk)
     this.chunkBytes += chunk.length
-    while (!this.isEnded && this.chunkBytes >= this.wantedBytes) {
-      const bytes = this.chunks.length === 1 ? (this.chunks[0] as Buffer) : Buffer.concat(this.chunks)
+    if (this.chunkBytes < this.wantedBytes) return keepPart(this.chunks, chunk)
+    let bytes = this.chunks.length === 0 ? chunk : Buffer.concat([...this.chunks.splice(0), chunk])
+    while (!this.isEnded && bytes.length >= this.wantedBytes) {
       const length = bytes.readUInt32BE(1)
       if (bytes[0] !== 0) return this.refuse(grpcStatus.unimplemented, "compressed gRPC messages are not supported")
       if (length > this.service.messageBytesMax) return this.refuse(grpcStatus.resourceExhausted, `a request of ${length} bytes`)
       const end = prefixBytes + length
-      const isWhole = bytes.length >= end
-      // Even an empty rest would keep the whole message in memory.
-      this.chunks = bytes.length === end ? [] : [isWhole ? bytes.subarray(end) : kept(bytes)]
-      this.wantedBytes = isWhole ? prefixBytes : end
-      if (!isWhole) return
+      this.wantedBytes = bytes.length < end ? end : prefixBytes
+      if (bytes.length < end) break
       this.chunkBytes -= end
       this.memory.give(end)
       handler.onMessage(bytes.subarray(prefixBytes, end))
+      bytes = bytes.subarray(end)
     }
+    if (bytes.length > 0) keepPart(this.chunks, bytes)
   }
 }
 

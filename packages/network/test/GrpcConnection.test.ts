@@ -11,11 +11,12 @@ const serve = async (limitBytes = 2 ** 28) => {
   Object.assign(processMemory, { limitBytes, workingBytes: 4 * 10.5 * callBytes })
   onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
   const calls = { open: 0, connections: 0 }
+  const messages: Array<string> = []
   const service: GrpcService = {
     messageBytesMax: 100,
     accept: () => {
       calls.open++
-      return { onMessage: () => {}, onEnd: () => {}, onClose: () => calls.open-- }
+      return { onMessage: (message) => messages.push(String(message)), onEnd: () => {}, onClose: () => calls.open-- }
     },
     refused: () => {},
     onClose: () => calls.connections--
@@ -40,7 +41,7 @@ const serve = async (limitBytes = 2 ** 28) => {
     const request = () => session.request({ ":method": "POST", padding }).on("error", () => {})
     return { session, streams: Array.from({ length: count }, request) }
   }
-  return { calls, open }
+  return { calls, messages, open }
 }
 
 it.each([
@@ -73,4 +74,14 @@ it("closes the connection with the most calls for the call of another", async ()
   await expect.poll(() => calls.open).toBe(11)
   open(2)
   await expect.poll(() => [session.destroyed, calls.open]).toEqual([true, 2])
+})
+
+it.each([1, 3, 7, 12, 1000])("reads messages from frames of %i bytes", async (frameBytes) => {
+  const { messages, open } = await serve()
+  const texts = ["first", "", "x".repeat(100), "last"]
+  const bytes = Buffer.concat(texts.flatMap((text) => [Buffer.of(0, 0, 0, 0, text.length), Buffer.from(text)]))
+  const [stream] = open(1).streams
+  for (let at = 0; at < bytes.length; at += frameBytes)
+    await new Promise((resolve) => stream.write(bytes.subarray(at, at + frameBytes), resolve))
+  await expect.poll(() => messages).toEqual(texts)
 })

@@ -9,6 +9,7 @@ import { IncomingMessage } from "node:http"
 import { finished, Readable } from "node:stream"
 import { RequestError } from "@effect/platform/HttpServerError"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import { keepPart } from "@effectmq/runtime/memory/keepPart"
 import { currentRequester, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -35,7 +36,7 @@ const startReading = (request: HttpServerRequest, source: Readable, bytesMax: nu
   const take = (chunk: Buffer): void => {
     sizeBytes += chunk.length
     if (sizeBytes > bytesMax) end(Effect.fail(tooLarge(request)))
-    else chunks.push(chunk)
+    else keepPart(chunks, chunk)
   }
   source.on("data", take)
   if (source instanceof IncomingMessage) HttpConnection.of(source.socket)?.paceBody(source, bytesMax, requester)
