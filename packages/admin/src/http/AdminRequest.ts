@@ -19,7 +19,6 @@ import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Data from "effect/Data"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as FiberRef from "effect/FiberRef"
 import * as ParseResult from "effect/ParseResult"
@@ -27,6 +26,7 @@ import * as Schema from "effect/Schema"
 import type { Stream } from "effect/Stream"
 import { AdminCaller } from "../callers/AdminCaller.js"
 import { bodyText } from "./bodyText.js"
+import { fittedMax, publishCostBytes } from "./internal/fittedLimits.js"
 import { firstPortionOf, type LazyFragment, responseOf } from "../watches/internal/Portion.js"
 import { encodeList, encodeObject, type Items, parseInSlices } from "./internal/slicedJson.js"
 
@@ -133,16 +133,16 @@ export interface BodyOptions {
 
 const adviceOf = (setting: string | undefined): string => (setting === undefined ? "" : `: see ${setting}`)
 
-/** Lowers a limit to what a small node can parse. One unit of the limit takes about `costBytes`. */
+/** The limit that applies on this node, and the setting that a refusal names. */
 const fitted = (max: number, setting: string | undefined, costBytes: number): readonly [number, string | undefined] => {
-  const fittingMax = processMemory.isAmple ? max : processMemory.capped(max, 1 / costBytes)
+  const fittingMax = fittedMax(max, costBytes)
   return [fittingMax, fittingMax < max ? "node.memoryBytes" : setting]
 }
 
 /** The text of a body, or the refusal 413. `checkLength` refuses a body by its declared length, and does not read it. */
 export const limitedBody = (request: HttpServerRequest.HttpServerRequest, wantedBytesMax: number, wantedBy?: string) => {
-  // A limit without a setting is that of a publish, whose message is also decoded, forwarded and replicated.
-  const [bytesMax, setting] = fitted(wantedBytesMax, wantedBy, wantedBy === undefined ? 16 : 8)
+  // A limit without a setting is that of a publish.
+  const [bytesMax, setting] = fitted(wantedBytesMax, wantedBy, wantedBy === undefined ? publishCostBytes : 8)
   const tooLarge = () => {
     const message = `the body has more than ${bytesMax} bytes, or could not be read${adviceOf(setting)}`
     return new AdminError({ status: 413, error: "BodyTooLarge", message })

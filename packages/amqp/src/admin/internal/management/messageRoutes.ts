@@ -1,6 +1,7 @@
 /** Publishing to an exchange, and getting from a queue. */
 import { isUtf8 } from "node:buffer"
 import { type AdminError, badRequest, bodyBytesMax, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
+import { fittedMax, publishCostBytes } from "@effectmq/admin/http/internal/fittedLimits"
 import { type AmqpMessageView, AmqpProperties } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -18,7 +19,7 @@ const PublishBody = Schema.Struct({
 /** A text is encoded unless that could exceed the limit, because the home may run a release that does not know `isText`. */
 const payloadOf = ({ payload, payload_encoding: encoding }: typeof PublishBody.Type) => {
   if (encoding === "base64") return { payload }
-  return (4 / 3) * Buffer.byteLength(payload) > publishBytesMax - bodyBytesMax
+  return (4 / 3) * Buffer.byteLength(payload) > fittedMax(publishBytesMax, publishCostBytes) - bodyBytesMax
     ? { payload, isText: true }
     : { payload: Buffer.from(payload).toString("base64") }
 }
