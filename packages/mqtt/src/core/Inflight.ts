@@ -47,7 +47,7 @@ export class Inflight extends PacketTable<Delivery> {
     // A persistent session keeps its small messages when its client has gone, so disconnecting the client would not free them.
     return this.bytes < crowdedBytes
       ? processMemory.isShort && this.isMemoryShareFull
-      : processMemory.isShort || this.isMemoryShareFull
+      : processMemory.isShort || (!processMemory.isAmple && this.isMemoryShareFull)
   }
 
   /** Whether the messages in flight to all clients take a quarter of the working memory. */

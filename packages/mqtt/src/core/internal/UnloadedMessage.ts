@@ -45,7 +45,7 @@ export const loadedMessageOf = ({ message }: Delivery): Message | undefined =>
 
 /** Whether sessions without a client, whose messages in flight take `offlineBytes`, must leave further ones to the log. */
 export const mustUnload = (offlineBytes: number): boolean =>
-  processMemory.isShort || offlineBytes >= processMemory.workingBytes / 8
+  processMemory.isShort || (!processMemory.isAmple && offlineBytes >= processMemory.workingBytes / 8)
 
 /** A shared group may pass a delivery's message on to another member, so that message must stay. */
 export const canUnload = (delivery: Delivery): boolean => {

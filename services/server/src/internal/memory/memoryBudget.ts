@@ -27,6 +27,7 @@ export const budgetBytesOf = (nodeBytes: number, processes: number): number =>
 
 interface Server {
   readonly limitBytes: number
+  readonly nodeBytes: number
   readonly live: Live<Settings>
   readonly probe: MemoryProbe
   readonly events: MemoryEvents
@@ -40,7 +41,7 @@ const watchAgain = (): void => {
   watch?.stop()
   const [server] = [...servers].sort((one, other) => one.limitBytes - other.limitBytes)
   watch = server && new MemoryWatch(server.limitBytes, server.live.current["alarms.memoryPercent"], server.probe, server.events)
-  processMemory.sockets = server?.probe.socketBytes && socketLimitsFor(server.limitBytes, processMemory.isAmple)
+  processMemory.sockets = server?.probe.socketBytes && socketLimitsFor(server.limitBytes, processMemory.isAmple, server.nodeBytes)
 }
 
 /** The used memory at which the relief begins, or undefined without a budget. */
@@ -118,7 +119,8 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
         movableBytes: () => meters.value(failoverGauge) || 0,
         ...(socketCounter && { socketBytes })
       }
-      const server = { limitBytes: budgetBytesOf(live.current["node.memoryBytes"] || machineBytes(), count), live, probe, events }
+      const nodeBytes = live.current["node.memoryBytes"] || machineBytes()
+      const server = { limitBytes: budgetBytesOf(nodeBytes, count), nodeBytes, live, probe, events }
       servers.add(server)
       watchAgain()
       if (socketCounter !== undefined && processMemory.sockets === undefined) yield* Effect.logWarning(noKoffiLine)

@@ -17,8 +17,11 @@ const fixedInputBelowBytes = 1024 * 1024 * 1024
 
 const descriptorOf = (socket: { fd?: number; _handle?: { fd?: number } | null }): number => socket._handle?.fd ?? socket.fd ?? -1
 
-/** Output that is on its way to the client does not count against the limit. Returns undefined if the system cannot be asked. */
-export const socketLimitsFor = (budgetBytes: number, isAmple = false): SocketLimits | undefined => {
+/**
+ * Output that is on its way to the client does not count against the limit. `nodeBytes` is the budget of all processes of the node together.
+ * Returns undefined if the system cannot be asked.
+ */
+export const socketLimitsFor = (budgetBytes: number, isAmple = false, nodeBytes = budgetBytes): SocketLimits | undefined => {
   const setsockopt = findSetsockopt()
   if (setsockopt === undefined) return undefined
   const unsentBytes = Int32Array.of(Math.min(budgetBytes / 8192, 256 * 1024))
@@ -29,7 +32,7 @@ export const socketLimitsFor = (budgetBytes: number, isAmple = false): SocketLim
     limitsAlways: !isAmple,
     limitBuffers: (socket) => {
       setsockopt(descriptorOf(socket), tcpLevel, tcpNotSentLowWater, unsentBytes, 4)
-      if (budgetBytes < fixedInputBelowBytes) setsockopt(descriptorOf(socket), socketLevel, socketReceiveBuffer, inputBytes, 4)
+      if (nodeBytes < fixedInputBelowBytes) setsockopt(descriptorOf(socket), socketLevel, socketReceiveBuffer, inputBytes, 4)
     },
     discardOutput: (socket) => void setsockopt(descriptorOf(socket), socketLevel, socketLinger, lingerForNoTime, 8)
   }
