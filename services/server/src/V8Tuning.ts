@@ -17,6 +17,10 @@ const quietGrowingPercent = 50
 /** A process that allocates so many bytes of buffers within a second is busy at once. It would otherwise spend a short burst on collections. */
 const burstBytes = 8 * 1024 * 1024
 
+const smallBelowBytes = 512 * 1024 * 1024
+const inlinedBytesFlag = "--max-inlined-bytecode-size-cumulative"
+const inlinedBytesDefault = 920
+
 const isGiven = (name: string): boolean => process.execArgv.some((given) => given.replaceAll("_", "-").startsWith(name))
 
 /** The flags that this module has set, by the flags that restore the values of the start. */
@@ -61,6 +65,16 @@ const processorMs = (): number => {
 }
 
 /**
+ * V8's optimising compilers run in the background, so no measurement can foresee their memory. The HTTP parser of `fetch` is WebAssembly,
+ * and optimising it takes 30 MiB. A small process therefore leaves WebAssembly as the baseline compiler makes it, and inlines no more than V8 does by default.
+ */
+const spareCompilerMemory = (): void => {
+  if (processMemory.limitBytes >= smallBelowBytes || tunedByOriginal.has("--wasm-tier-up")) return
+  for (const name of ["wasm-tier-up", "wasm-dynamic-tiering"]) change(`--${name}`, `--no-${name}`)
+  setFlag(inlinedBytesFlag, inlinedBytesDefault, inlinedBytesDefault)
+}
+
+/**
  * V8 counts new buffers as growth of the heap, and may let the heap grow by as little as a tenth. At 100 MB a second from sockets that makes up
  * to ten full collections a second. With more room, buffers die young.
  */
@@ -72,6 +86,7 @@ const leaveRoomForBuffers = Effect.gen(function* () {
     const wanted = Math.min(usual, budgetPercent(usedBytes))
     if (wanted !== percent) setFlag("--heap-growing-percent", wanted, 0)
     percent = wanted
+    spareCompilerMemory()
   }
   processMemory.onBurst = () => {
     busyShare = Math.max(busyShare, 2 * busyShareMin)
@@ -93,8 +108,8 @@ export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(functi
   // The main heap keeps the sizes that it was created with. If the flags stayed set, they would override the `resourceLimits` of worker threads.
   unsetFlag("--max-old-space-size")
   unsetFlag("--min-semi-space-size")
-  // The way of a message is a chain of small functions. Inlined whole (the default is 920 bytes), it takes a tenth to a fifth less time.
-  setFlag("--max-inlined-bytecode-size-cumulative", 3500, 920)
+  // The way of a message is a chain of small functions. Inlined whole, it takes a tenth to a fifth less time.
+  setFlag(inlinedBytesFlag, 3500, inlinedBytesDefault)
   // On one core the helper threads of a young collection cannot run beside the main thread, which then waits for each to be scheduled.
   if (availableParallelism() === 1 && !isGiven("--parallel-scavenge")) change("--parallel-scavenge", "--no-parallel-scavenge")
   yield* Effect.forkScoped(leaveRoomForBuffers)

@@ -57,3 +57,26 @@ it("a burst of buffers gives a quiet process the room of a busy one at once, and
   const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", burstScript])
   expect(JSON.parse(stdout)).toEqual([50, 300, 50].map((percent) => `--heap-growing-percent=${percent}`))
 })
+
+/** Prints the flags that a process with the given budget sets. */
+const flagsScript = (limitBytes: number) => `
+  import { syncBuiltinESMExports } from "node:module"
+  import v8 from "node:v8"
+  import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+  import { tuneV8 } from "@effectmq/server/V8Tuning"
+  import * as Effect from "effect/Effect"
+  v8.setFlagsFromString = console.log
+  v8.getHeapStatistics = () => ({ used_heap_size: 100_000_000 })
+  syncBuiltinESMExports()
+  Object.assign(processMemory, { limitBytes: ${limitBytes}, workingBytes: 80 * 2 ** 20, usedBytes: 170 * 2 ** 20 })
+  await Effect.runPromise(Effect.scoped(Effect.zipRight(tuneV8, Effect.yieldNow())))
+`
+
+it("a small process optimises no WebAssembly, and lets its heap grow only as far as its budget has room", async () => {
+  const flagsAt = async (mebibytes: number) =>
+    (await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", flagsScript(mebibytes * 2 ** 20)])).stdout
+  const [small, large] = await Promise.all([flagsAt(256), flagsAt(4096)])
+  expect(small).toMatch(/--heap-growing-percent=30\s+--no-wasm-tier-up\s+--no-wasm-dynamic-tiering/)
+  expect(large).toContain("--heap-growing-percent=300")
+  expect(large).not.toContain("wasm")
+})

@@ -5,6 +5,7 @@
  * a big one for each; who writes more is moved to a large one. An idle connection holds none. Free slabs are kept up to a bound.
  */
 import { Buffer } from "node:buffer"
+import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
 export const smallSlabBytes = 4 * 1024
@@ -13,8 +14,17 @@ export const largeSlabBytes = 64 * 1024
 const freeSmallMax = 1024
 const freeLargeMax = 128
 
-const freeSmall: Array<Buffer> = []
-const freeLarge: Array<Buffer> = []
+const free = {
+  small: [] as Array<Buffer>,
+  large: [] as Array<Buffer>,
+  get bytes(): number {
+    return free.small.length * smallSlabBytes + free.large.length * largeSlabBytes
+  },
+  clear: (): void => {
+    free.small.length = free.large.length = 0
+  }
+}
+registerCache(free)
 
 /** The buffer of a connection that holds no slab. */
 export const noSlab: Buffer = Buffer.alloc(0)
@@ -27,15 +37,15 @@ export const newSlab = (bytes: number): Buffer => {
   return Buffer.allocUnsafeSlow(bytes)
 }
 
-export const takeSmallSlab = (): Buffer => freeSmall.pop() ?? newSlab(smallSlabBytes)
+export const takeSmallSlab = (): Buffer => free.small.pop() ?? newSlab(smallSlabBytes)
 
-export const takeLargeSlab = (): Buffer => freeLarge.pop() ?? newSlab(largeSlabBytes)
+export const takeLargeSlab = (): Buffer => free.large.pop() ?? newSlab(largeSlabBytes)
 
 /** Gives a buffer back. One of another size than the two was made for a single big message and is left to the collector. */
 export const releaseSlab = (slab: Buffer): void => {
   if (slab.length === smallSlabBytes) {
-    if (freeSmall.length < freeSmallMax) freeSmall.push(slab)
+    if (free.small.length < freeSmallMax) free.small.push(slab)
   } else if (slab.length === largeSlabBytes && slab !== scrapSlab) {
-    if (freeLarge.length < freeLargeMax) freeLarge.push(slab)
+    if (free.large.length < freeLargeMax) free.large.push(slab)
   }
 }

@@ -52,9 +52,7 @@ const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
 /** The pool in which a further reader of the job may begin now. */
 const poolFor = (usage: JobUsage): Pool | undefined => {
   if (usage.bytes.main === 0 || roomOf(usage, "main") > 0) return "main"
-  // The jobs retry their stalled batches at about the same time, and each retry copies its batch again.
-  const hasReserve = roomOf(usage, "reserve") > 0 && processMemory.spareBytes > processBytes.main + processBytes.reserve
-  return hasReserve && isStalled(usage) ? "reserve" : undefined
+  return roomOf(usage, "reserve") > 0 && isStalled(usage) ? "reserve" : undefined
 }
 
 const admitWaiting = (): void => {

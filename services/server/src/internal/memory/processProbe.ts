@@ -1,12 +1,12 @@
 /**
- * Measures the memory of this process, and collects its garbage.
+ * Measures the memory of this process.
  */
 import { totalmem } from "node:os"
 import process from "node:process"
-import { getHeapStatistics, setFlagsFromString } from "node:v8"
-import { runInNewContext } from "node:vm"
+import { getHeapStatistics } from "node:v8"
 import { anonymousResidentBytes } from "@effectmq/storage/disk/internal/ResidentMemory"
 import { trimAllocator } from "./cLibrary.js"
+import { collectGarbage } from "./collectGarbage.js"
 import type { MemoryProbe } from "./MemoryWatch.js"
 
 /** The memory of Node that is neither heap nor buffers: stacks, compiled code and the young generation. */
@@ -16,19 +16,6 @@ const runtimeBytes = 24 * 1024 * 1024
 export const machineBytes = (): number => Math.min(totalmem(), process.constrainedMemory?.() || Number.POSITIVE_INFINITY)
 
 export const isInContainer = (): boolean => machineBytes() < totalmem()
-
-type Collector = (options?: { readonly type: "minor" }) => void
-
-/** undefined if another thread has changed the flag at the same moment. */
-const findCollector = (): Collector | undefined => {
-  const { Bun, gc } = globalThis as { Bun?: { gc(isSynchronous: boolean): void }; gc?: Collector }
-  if (Bun !== undefined) return (options) => options ?? Bun.gc(true)
-  if (gc !== undefined) return gc
-  setFlagsFromString("--expose-gc")
-  const exposed = runInNewContext("globalThis.gc") as Collector | undefined
-  setFlagsFromString("--no-expose-gc")
-  return exposed
-}
 
 /** undefined if the process has no file descriptor left to read it with. */
 const residentBytesOf = (exactFromBytes: number): number | undefined => {
@@ -41,8 +28,6 @@ const residentBytesOf = (exactFromBytes: number): number | undefined => {
   }
 }
 
-let collector: Collector | undefined
-
 export const processProbe: MemoryProbe = {
   measure: (exactFromBytes) => {
     const { external_memory: bufferBytes, used_heap_size: heapBytes } = getHeapStatistics()
@@ -50,12 +35,7 @@ export const processProbe: MemoryProbe = {
     const residentBytes = residentBytesOf(exactFromBytes) ?? usedBytes
     return { usedBytes: Math.min(usedBytes, residentBytes), residentBytes }
   },
-  collect: () => {
-    collector ??= findCollector()
-    collector?.()
-    // V8 frees dead buffers in the background, and counts them until the next collection begins.
-    collector?.({ type: "minor" })
-  },
+  collect: collectGarbage,
   trim: trimAllocator,
   nowMs: () => performance.now()
 }
