@@ -10,6 +10,7 @@
  * Hashes that were taken over from other brokers are cheap to check. They are made anew behind a login (`renew`), as the line of those who
  * wait allows.
  */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
@@ -85,6 +86,7 @@ export interface PasswordHashService {
 
 export class PasswordHash extends Context.Tag("@effectmq/security/PasswordHash")<PasswordHash, PasswordHashService>() {}
 
+const costLog2Default = 14
 const scramIterationsDefault = 15_000
 
 const saltBytes = 16
@@ -100,15 +102,20 @@ const limited =
 const scryptAsync = limited(promisify<Uint8Array, Uint8Array, number, ScryptOptions, Buffer>(scrypt))
 const pbkdf2Async = limited(promisify(pbkdf2))
 
+/** The memory of the latest hash, which is the estimate for the next ones. */
+let latestScryptBytes = memoryBytesOf({ costLog2: costLog2Default, blockSize })
+
 const compute = (password: Uint8Array, parameters: Omit<ScryptHash, "hash">, length: number): Effect.Effect<Buffer> =>
-  Effect.promise(() =>
-    scryptAsync(password, parameters.salt, length, {
+  Effect.promise(() => {
+    latestScryptBytes = memoryBytesOf(parameters)
+    processMemory.allocated(latestScryptBytes)
+    return scryptAsync(password, parameters.salt, length, {
       N: 2 ** parameters.costLog2,
       r: parameters.blockSize,
       p: parameters.parallelism,
-      maxmem: 2 * memoryBytesOf(parameters) + 1024 * 1024
+      maxmem: 2 * latestScryptBytes + 1024 * 1024
     })
-  )
+  })
 
 const utf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true })
 
@@ -184,13 +191,15 @@ export const make = (given: Options<PasswordHashOptions> = {}): PasswordHashServ
   const options = live.current
   const concurrencyMax = options.concurrencyMax ?? 2
   const waitingMax = options.waitingMax ?? 5000
-  const costLog2 = options.costLog2 ?? 14
+  const costLog2 = options.costLog2 ?? costLog2Default
   const parallelism = options.parallelism ?? (options.costLog2 === undefined ? 5 : 1)
   const iterationsNow = () => live.current.scramIterations ?? scramIterationsDefault
   if (memoryBytesOf({ costLog2, blockSize }) > memoryBytesMax) throw new Error(`costLog2 ${costLog2} takes too much memory`)
   const remembered = new Remembered(() => live.current.rememberedMax ?? 100_000)
   const refusal = () => new PasswordHashBusy({ waitingMax })
-  const line = new FairQueue({ runningMax: concurrencyMax, waiting: { max: waitingMax, refusal } })
+  // No relief can free the memory of a running hash, so a process that has little to spare computes one at a time.
+  const runningMax = () => (processMemory.spareBytes < concurrencyMax * latestScryptBytes ? 1 : concurrencyMax)
+  const line = new FairQueue({ runningMax, waiting: { max: waitingMax, refusal } })
 
   const bounded = <A>(work: Effect.Effect<A>): Effect.Effect<A, PasswordHashBusy> =>
     line.runForCurrent(Effect.uninterruptible(work))

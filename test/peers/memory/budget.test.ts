@@ -7,6 +7,7 @@ import { afterAll, describe, expect, it, onTestFailed } from "vitest"
 import * as admin from "./adminCauses.js"
 import * as amqp from "./amqpCauses.js"
 import { type Cause, together } from "./Cause.js"
+import * as compute from "./computeCauses.js"
 import * as connectors from "./connectorCauses.js"
 import * as kafka from "./kafkaCauses.js"
 import * as mqtt from "./mqttCauses.js"
@@ -47,6 +48,9 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "RocketMQ gRPC consumers neither read nor acknowledge": rocketMq.unreadReceives,
   "RocketMQ gRPC calls stay unfinished": mqtt.besideBacklog(rocketMq.unfinishedGrpcCalls),
   "webhooks behind a rule get no answer": connectors.stalledWebhooks,
+  "wrong passwords arrive beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.wrongPasswords),
+  "jq gets large inputs beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.largeJqInputs),
+  "large schemas arrive beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.largeSchemas),
   "admin headers stay unfinished": mqtt.besideBacklog(admin.unfinishedHeaders),
   "admin requests stay unfinished": admin.unfinishedBodies,
   "admin requests of the largest size arrive together": admin.largestPublishes,

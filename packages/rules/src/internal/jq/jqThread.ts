@@ -1,10 +1,28 @@
 /**
- * The worker thread that runs jq, as WebAssembly with a memory of at most 256 MiB. A program sees no file and no variable of the broker.
+ * The worker thread that runs jq, as WebAssembly with a bounded memory. A program sees no file and no variable of the broker.
  */
-import { parentPort } from "node:worker_threads"
+import { parentPort, workerData } from "node:worker_threads"
 import { loadJq } from "jq-wasm/inline"
 import type { JqResult } from "../../core/Frame.js"
 import { type JqCall, jqLimits } from "../../core/functions/jq.js"
+
+interface WasmMemory {
+  readonly buffer: ArrayBuffer
+  grow(pages: number): number
+}
+
+/** The part of the global that is used here. Node's types do not declare it. */
+declare const WebAssembly: { readonly Memory: { readonly prototype: WasmMemory } }
+
+const pageBytes = 64 * 1024
+const { memoryBytesMax } = workerData as { readonly memoryBytesMax: number }
+
+// The library has no option for its limit. It grows its memory through this method, and treats an error as the end of its memory.
+const { grow } = WebAssembly.Memory.prototype
+WebAssembly.Memory.prototype.grow = function (pages) {
+  if (this.buffer.byteLength + pages * pageBytes > memoryBytesMax) throw new RangeError("jq has reached its limit of memory")
+  return grow.call(this, pages)
+}
 
 const jq = await loadJq()
 

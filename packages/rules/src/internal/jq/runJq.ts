@@ -6,6 +6,7 @@
  */
 import { once } from "node:events"
 import { Worker } from "node:worker_threads"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import type { JqResult } from "../../core/Frame.js"
@@ -14,6 +15,7 @@ import { Outage } from "../Connector.js"
 
 const idleMs = 30_000
 const tickMsMax = 100
+const memoryBytesMax = 256 * 1024 * 1024
 
 /** Node cannot run the sources, so from there it takes the built file. */
 const script = new URL(
@@ -32,7 +34,9 @@ const stop = async (): Promise<void> => {
 }
 
 const start = async (): Promise<Worker> => {
-  const worker = new Worker(script, { execArgv: [], env: {}, stderr: true, resourceLimits: { maxOldGenerationSizeMb: 128 } })
+  const workerData = { memoryBytesMax: processMemory.isAmple ? memoryBytesMax : processMemory.capped(memoryBytesMax, 1 / 3) }
+  const resourceLimits = { maxOldGenerationSizeMb: 128 }
+  const worker = new Worker(script, { execArgv: [], env: {}, stderr: true, resourceLimits, workerData })
   worker.on("error", () => undefined).stderr.resume()
   await once(worker, "message").catch((error) => {
     throw new Outage(`jq cannot be started: ${error}`)

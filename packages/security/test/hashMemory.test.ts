@@ -1,0 +1,28 @@
+import { createHook } from "node:async_hooks"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import * as Effect from "effect/Effect"
+import { expect, it, onTestFinished } from "vitest"
+import * as PasswordHash from "../src/PasswordHash.js"
+
+it.each([
+  [20, 1],
+  [40, 2]
+])("with %i MiB to spare, %i hashes of 16 MiB run at once", async (spareMib, expected) => {
+  const running = new Set<number>()
+  let runningMax = 0
+  const hook = createHook({
+    init: (id, type) => {
+      if (type === "SCRYPTREQUEST") runningMax = Math.max(runningMax, running.add(id).size)
+    },
+    before: (id) => void running.delete(id)
+  }).enable()
+  processMemory.spareBytes = spareMib * 1024 * 1024
+  onTestFinished(() => {
+    hook.disable()
+    processMemory.spareBytes = Number.POSITIVE_INFINITY
+  })
+  const passwords = PasswordHash.make({ costLog2: 14 })
+  await Effect.runPromise(passwords.hash(Buffer.from("first")))
+  await Effect.runPromise(Effect.forEach(["a", "b", "c"], (text) => passwords.hash(Buffer.from(text)), { concurrency: 3 }))
+  expect(runningMax).toBe(expected)
+})
