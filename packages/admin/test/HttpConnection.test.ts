@@ -1,6 +1,7 @@
 /** What HTTP clients can make a process with a small memory budget hold. */
 import { once } from "node:events"
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http"
+import { createRequire } from "node:module"
 import { type AddressInfo, connect, type Socket } from "node:net"
 import { fromWeb, HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
@@ -181,4 +182,30 @@ it("lets a long body wait behind a stalled one, which is closed only then, and l
   vi.advanceTimersByTime(silentTurnMsMax)
   expect(seen.sockets[0].destroyed).toBe(true)
   expect(String(await once(waiting, "data"))).toContain(String(mebibyte))
+})
+
+it("reads a long body only as fast as the intake is refilled", async () => {
+  const { post, seen } = await serve()
+  const refill = (intakeBytes: number) => {
+    processMemory.intakeBytes = intakeBytes
+    for (const listener of [...processMemory.refillListeners]) listener()
+  }
+  onTestFinished(() => refill(Number.POSITIVE_INFINITY))
+  refill(100_000)
+  const answer = post("x".repeat(2 * mebibyte))
+  await expect.poll(() => processMemory.intakeBytes).toBeLessThan(0)
+  expect(seen.requests[0].isPaused()).toBe(true)
+  refill(Number.POSITIVE_INFINITY)
+  expect(await answer).toBe(2 * mebibyte)
+})
+
+it("keeps few parsers of closed connections, because each keeps its unfinished headers", async () => {
+  const { seen, send } = await serve()
+  const { parsers } = createRequire(import.meta.url)("_http_common") as { parsers: { list: Array<unknown> } }
+  const countBefore = parsers.list.length
+  const clients = Array.from({ length: countBefore + 30 }, () => send("GET /unfinished"))
+  await expect.poll(() => seen.sockets.length).toBe(clients.length)
+  for (const client of clients) client.destroy()
+  await expect.poll(() => seen.sockets.every(({ closed }) => closed)).toBe(true)
+  expect(parsers.list.length).toBeLessThan(10)
 })

@@ -9,7 +9,7 @@ import { MemoryWatch } from "../src/internal/memory/MemoryWatch.js"
 const mebibyte = 1024 * 1024
 
 /** A process of 1,000 MiB, whose mark is at 800 MiB. All figures are in MiB. */
-const watched = ({ canTrim = false } = {}) => {
+const watched = ({ canTrim = false, collectionMs = 0 } = {}) => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] })
   const held = { state: 100, garbage: 0, cache: 0, unreturned: 0, native: 0, sockets: 0, collections: 0, movable: 0 }
   const backlogs = new Map<string, number>()
@@ -28,7 +28,10 @@ const watched = ({ canTrim = false } = {}) => {
     const used = [...backlogs.values()].reduce((sum, one) => sum + one, held.state + held.garbage + held.cache)
     return { usedBytes: used * mebibyte, residentBytes: (used + held.unreturned + held.native) * mebibyte }
   }
-  const collect = () => void Object.assign(held, { garbage: 0, collections: held.collections + 1 })
+  const collect = () => {
+    Object.assign(held, { garbage: 0, collections: held.collections + 1 })
+    vi.setSystemTime(Date.now() + collectionMs)
+  }
   const trim = () => {
     if (canTrim) held.unreturned = 0
     return canTrim
@@ -205,6 +208,25 @@ it("lets a backlog be read only as fast as clients may send", () => {
   expect(reads).toBe(6)
   vi.advanceTimersByTime(1000)
   expect([reads, processMemory.refillListeners.size]).toEqual([12, 0])
+})
+
+it.each([
+  ["little garbage", 50, 0],
+  ["enough garbage for a collection", 34, 60]
+])("if each read makes %s, slowed clients may read in %i of 50 ticks", (_, expected, garbage) => {
+  const { held } = watched({ collectionMs: 80 })
+  held.state = 820
+  vi.advanceTimersByTime(10_000)
+  let reads = 0
+  const read = (): void => {
+    reads++
+    held.garbage += garbage
+    processMemory.allocated(garbage * mebibyte)
+  }
+  processMemory.refillListeners.add(read)
+  vi.advanceTimersByTime(5000)
+  processMemory.refillListeners.delete(read)
+  expect(reads).toBe(expected)
 })
 
 it("shares a node's memory between its processes and their supervisor", () => {

@@ -24,8 +24,9 @@ export class IntakeLine {
     processMemory.refillListeners.add(this.resumeSome)
   }
 
-  forget(connection: HeldBack): void {
-    this.waiting.delete(connection)
+  /** Returns true if the connection was waiting. It is not resumed. */
+  forget(connection: HeldBack): boolean {
+    return this.waiting.delete(connection)
   }
 
   private readonly resumeSome = (): void => {

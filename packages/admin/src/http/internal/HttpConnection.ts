@@ -3,12 +3,14 @@
  *
  * - The requests of one connection are answered one at a time, so it holds at most one response.
  * - Long bodies are read in turns. A turn lasts until the response, because handling a body takes several times its size.
+ *   While memory is short, they are slowed like the input of the other protocols.
  * - Headers, short bodies and unsent responses share one limit. Above it, the connections that have been silent for longest are closed.
  *   A `MemoryBudget` would close the largest ones, so that many small stalled clients could lock out a larger request.
  */
-import type { IncomingMessage, RequestListener, Server, ServerResponse } from "node:http"
+import { type IncomingMessage, type RequestListener, type Server, type ServerResponse, setMaxIdleHTTPParsers } from "node:http"
 import type { Socket } from "node:net"
 import { Server as TlsServer } from "node:tls"
+import { intakeLine } from "@effectmq/network/internal/IntakeLine"
 import { guaranteedBytes } from "@effectmq/network/MemoryBudget"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
@@ -24,6 +26,9 @@ export const openRequestsMax = 500
 const trailerBytesMax = 256 * 1024
 /** About what the objects of a request and its response take. */
 const requestBytes = 2048
+
+/** Node keeps up to 1,000 parsers of closed connections, and each of them keeps the unfinished headers of its last request. */
+const idleParsersMax = 8
 
 const unlimited = Number.POSITIVE_INFINITY
 
@@ -58,7 +63,7 @@ export class HttpConnection {
   private openCount = 0
   /** Node does not show unfinished trailers, so this counts the bytes of chunked requests that have not been read as their body. */
   private trailerBytes = 0
-  /** The body waits for its turn, so the silence is not the client's. */
+  /** The body waits for its turn or for the intake, so the silence is not the client's. */
   private isQueued = false
   private latest: IncomingMessage | undefined
   private endTurn: (() => void) | undefined
@@ -79,7 +84,9 @@ export class HttpConnection {
   /** Passes the server's requests to `handler`. `onEvicted` is called for each connection that is closed to free memory. */
   static serve(server: Server, handler: RequestListener, onEvicted: () => void): void {
     server.on(server instanceof TlsServer ? "secureConnection" : "connection", (socket: Socket) => {
-      if (!processMemory.isAmple) connectionsBySocket.set(socket, new HttpConnection(socket, onEvicted))
+      if (processMemory.isAmple) return
+      setMaxIdleHTTPParsers(idleParsersMax)
+      connectionsBySocket.set(socket, new HttpConnection(socket, onEvicted))
     })
     server.on("request", (request, response) => {
       settleOnClose(response)
@@ -109,6 +116,18 @@ export class HttpConnection {
     let takenBytes = 0
     this.endTurn?.()
     request.pause()
+    const sender = {
+      pause: () => {
+        this.isQueued = true
+        request.pause()
+      },
+      resume: () => {
+        this.isQueued = false
+        this.silence?.refresh()
+        request.resume()
+      }
+    }
+    const slow = ({ length }: Buffer): void => intakeLine.received(sender, length)
     // Half of the limit stays available for other requests.
     this.isQueued = longBodies.waitingCount * shortBodyBytesMax < heldBytesMax() / 2
     const leave = longBodies.enter(requester, () => {
@@ -119,14 +138,16 @@ export class HttpConnection {
       longBodyBytes += bodyBytes
       this.silence = setTimeout(() => {
         if (request.complete) return
-        if (longBodies.waitingCount > 0) this.evict()
+        if (longBodies.waitingCount > 0 && !this.isQueued) this.evict()
         else this.silence?.refresh()
       }, silentTurnMsMax).unref()
-      request.resume()
+      request.on("data", slow).resume()
     })
     this.endTurn = () => {
       this.endTurn = undefined
       this.isQueued = false
+      request.off("data", slow)
+      if (intakeLine.forget(sender)) request.resume()
       clearTimeout(this.silence)
       this.silence = undefined
       longBodyBytes -= takenBytes

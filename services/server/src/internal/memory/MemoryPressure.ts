@@ -52,6 +52,7 @@ export class MemoryPressure {
   private overAtMs = 0
   private collectedAtMs = Number.NEGATIVE_INFINITY
   private collectionMs = 0
+  private restUntilMs = Number.NEGATIVE_INFINITY
 
   constructor(
     readonly limitBytes: number,
@@ -125,6 +126,8 @@ export class MemoryPressure {
       this.acceptedResidentBytes = Math.min(residentBytes, this.limitBytes - this.gapBytes / 2)
     this.noteResident(residentBytes)
     this.liveBytes = liveBytes
+    const pauseMs = nowMs - tookMs - this.collectedAtMs
+    if (pauseMs < 2 * tookMs) this.restUntilMs = nowMs + 2 * tookMs
     this.collectedAtMs = nowMs
     this.collectionMs = tookMs
     if (liveBytes < this.markBytes) {
@@ -143,6 +146,14 @@ export class MemoryPressure {
   /** Consumers were shed. New state is refused only if that has not helped in time. */
   noteShed(nowMs: number): void {
     this.stageSinceMs = nowMs
+  }
+
+  /**
+   * Near the ceiling, a few large requests make enough garbage for a collection. Once collections take a third of the time, clients must
+   * pause after each. Node accepts one connection in each turn of its event loop, so without idle turns a probe would wait behind hundreds.
+   */
+  needsRest(nowMs: number): boolean {
+    return nowMs < this.restUntilMs && this.intakeBytes() !== Number.POSITIVE_INFINITY
   }
 
   /** What all clients together may send in the next tenth of a second. */

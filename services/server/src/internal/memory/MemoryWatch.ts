@@ -31,6 +31,8 @@ export const busyTickMs = 100
 const quietTickMs = 1000
 const surveyMs = 500
 const estimateMs = 20
+/** Clients make some progress even if they are not the ones that cause the collections. */
+const restMsMax = 1000
 
 export class MemoryWatch {
   readonly pressure: MemoryPressure
@@ -38,6 +40,7 @@ export class MemoryWatch {
   private toldStage: MemoryStage = memoryStage.normal
   private surveyedAtMs = Number.NEGATIVE_INFINITY
   private estimatedAtMs = Number.NEGATIVE_INFINITY
+  private refilledAtMs = Number.NEGATIVE_INFINITY
   private socketBytes = 0
   private socketsReadAtMs = Number.NEGATIVE_INFINITY
   private needsRelief = false
@@ -128,7 +131,11 @@ export class MemoryWatch {
     this.toldStage = stage
     if (processMemory.lacksFailoverRoom) this.events.failoverRoomUsedUp()
     if (this.needsRelief) this.relieve()
-    this.refill(this.pressure.intakeBytes())
+    const nowMs = this.probe.nowMs()
+    if (!this.pressure.needsRest(nowMs) || nowMs - this.refilledAtMs >= restMsMax) {
+      this.refilledAtMs = nowMs
+      this.refill(this.pressure.intakeBytes())
+    } else processMemory.intakeBytes = 0
     this.schedule(this.isQuiet ? quietTickMs : busyTickMs)
   }
 
