@@ -6,6 +6,7 @@ import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
+import * as Stream from "effect/Stream"
 import { expect, it, onTestFinished } from "vitest"
 import { bodyText } from "../src/http/bodyText.js"
 import { HttpConnection } from "../src/http/internal/HttpConnection.js"
@@ -16,6 +17,7 @@ it.each([
   ["during its body", "POST / HTTP/1.1\r\nhost: a\r\ncontent-length: 9\r\n\r\nx", 1],
   ["during a long response", get("/long"), 1],
   ["behind a long response", get("/long") + get("/").repeat(20), 21],
+  ["while streams wait behind a long response", get("/long") + get("/stream").repeat(2), 3],
   ["after its response", get("/"), 1]
 ])("a request whose client disconnects %s ends once", async (_, requests, count) => {
   const fibers = { begun: 0, ended: 0 }
@@ -24,6 +26,8 @@ it.each([
     yield* Effect.addFinalizer(() => Effect.sync(() => fibers.ended++))
     const request = yield* HttpServerRequest
     yield* Effect.ignore(bodyText(request, 100))
+    if (request.url === "/stream")
+      return HttpServerResponse.stream(Stream.concat(Stream.make(Buffer.alloc(100_000)), Stream.never))
     return HttpServerResponse.uint8Array(Buffer.alloc(request.url === "/long" ? 32 * 1024 * 1024 : 1))
   })
   const server = createServer()

@@ -7,7 +7,7 @@
  * - Headers, short bodies and unsent responses share one limit. Above it, the connections that have been silent for longest are closed.
  *   A `MemoryBudget` would close the largest ones, so that many small stalled clients could lock out a larger request.
  */
-import { type IncomingMessage, type RequestListener, type Server, type ServerResponse, setMaxIdleHTTPParsers } from "node:http"
+import http, { type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http"
 import type { Socket } from "node:net"
 import { Server as TlsServer } from "node:tls"
 import { intakeLine } from "@effectmq/network/internal/IntakeLine"
@@ -20,6 +20,8 @@ import { settleOnClose } from "./settleOnClose.js"
 export const shortBodyBytesMax = 128 * 1024
 /** A client that is silent for so long in its turn is disconnected, if others wait. */
 export const silentTurnMsMax = 5000
+/** The timeout of a request keeps running while its body is slowed. */
+const slowedMsMax = 5000
 /** Node stops reading only while output waits, and a request that waits for an earlier one writes none. */
 export const openRequestsMax = 500
 /** Node applies the limit on headers to trailers too. */
@@ -85,7 +87,8 @@ export class HttpConnection {
   static serve(server: Server, handler: RequestListener, onEvicted: () => void): void {
     server.on(server instanceof TlsServer ? "secureConnection" : "connection", (socket: Socket) => {
       if (processMemory.isAmple) return
-      setMaxIdleHTTPParsers(idleParsersMax)
+      // Other runtimes may lack this function.
+      http.setMaxIdleHTTPParsers?.(idleParsersMax)
       connectionsBySocket.set(socket, new HttpConnection(socket, onEvicted))
     })
     server.on("request", (request, response) => {
@@ -127,7 +130,13 @@ export class HttpConnection {
         request.resume()
       }
     }
-    const slow = ({ length }: Buffer): void => intakeLine.received(sender, length)
+    let [uncountedBytes, slowedUntilMs] = [0, 0]
+    const slow = ({ length }: Buffer): void => {
+      uncountedBytes += length
+      if (uncountedBytes < guaranteedBytes || performance.now() >= slowedUntilMs) return
+      intakeLine.received(sender, uncountedBytes)
+      uncountedBytes = 0
+    }
     // Half of the limit stays available for other requests.
     this.isQueued = longBodies.waitingCount * shortBodyBytesMax < heldBytesMax() / 2
     const leave = longBodies.enter(requester, () => {
@@ -135,6 +144,7 @@ export class HttpConnection {
       // The silence starts anew.
       this.hold(this.bytes)
       takenBytes = bodyBytes
+      slowedUntilMs = performance.now() + slowedMsMax
       longBodyBytes += bodyBytes
       this.silence = setTimeout(() => {
         if (request.complete) return

@@ -5,7 +5,7 @@
 import type { ServerResponse } from "node:http"
 import type { Socket } from "node:net"
 
-/** One listener serves all responses of a connection. A pipelined response that still waits for the socket gets no event of its own. */
+/** One listener serves all responses of a connection. */
 const callbacksBySocket = new WeakMap<Socket, Set<() => void>>()
 
 const callbacksOf = (socket: Socket): Set<() => void> => {
@@ -19,9 +19,18 @@ const callbacksOf = (socket: Socket): Set<() => void> => {
   return callbacks
 }
 
-/** Makes `response.end` also call back when the connection has closed. It still calls back only once. */
+/** Until Node 24, a pipelined response that waits for the socket never closes. That event is what interrupts the fiber of its request. */
+const closeWithConnection = (response: ServerResponse): void => {
+  const callbacks = callbacksOf(response.req.socket)
+  const close = (): void => void (response.destroyed || response.emit("close"))
+  callbacks.add(close)
+  response.once("socket", () => callbacks.delete(close))
+}
+
+/** When the connection has closed, the response closes too, and `response.end` calls back. It still calls back only once. */
 export const settleOnClose = (response: ServerResponse): void => {
   const { socket } = response.req
+  if (response.socket === null) closeWithConnection(response)
   const end = response.end.bind(response) as (...values: ReadonlyArray<unknown>) => ServerResponse
   response.end = (...values: ReadonlyArray<unknown>) => {
     const callback = values.at(-1)
