@@ -10,12 +10,12 @@ beforeEach(() => void vi.useFakeTimers({ toFake: ["performance"] }))
 afterEach(() => void vi.useRealTimers())
 
 /** Starts a reader for each partition of a job. Each reads a full batch and keeps it. Returns those that have one so far. */
-const stall = async (partitions: number, limitBytes = 256 * mebibyte) => {
+const stall = async (partitions: number, limitBytes = 256 * mebibyte, { isRead = true, job = {} } = {}) => {
   Object.assign(processMemory, { limitBytes, workingBytes: limitBytes - 176 * mebibyte })
-  const [job, holding] = [{}, [] as Array<BatchRoom>]
+  const holding: Array<BatchRoom> = []
   const rooms = Array.from({ length: partitions }, () => new BatchRoom(job, { bytesMax: mebibyte }))
   const read = (room: BatchRoom) => {
-    room.hold(room.bytesMax, room.bytesMax)
+    if (isRead) room.hold(room.bytesMax, room.bytesMax)
     holding.push(room)
   }
   const readers = rooms.map((room) => Effect.runFork(Effect.map(room.enter(), () => read(room))))
@@ -88,4 +88,12 @@ it("a reader gives way to the waiting partitions of its job after its turn", asy
   expect(first.mayStay).toBe(false)
   first.leave()
   await vi.waitUntil(() => holding.length > count)
+})
+
+it("after a batch that has decompressed to much, the next readers of its job reserve as much", async () => {
+  const job = {}
+  const room = new BatchRoom(job, { bytesMax: mebibyte })
+  room.hold(mebibyte, 8 * mebibyte)
+  room.leave()
+  expect(await stall(20, 256 * mebibyte, { job, isRead: false })).toHaveLength(1)
 })

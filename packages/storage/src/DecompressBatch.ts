@@ -6,6 +6,7 @@ import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { batchCompression, batchHeaderSizeBytes, batchSizeBytes, type Compression } from "@effectmq/schemas/record/RecordBatch"
 import { codecOf } from "./batches/internal/Codecs.js"
 import { withPackedRecords } from "./batches/internal/withPackedRecords.js"
+import { withReadRoom } from "./internal/file/readRoom.js"
 
 /** The maximum decompressed size of a batch's records. */
 export const unpackedBytesMax = 64 * 1024 * 1024
@@ -78,6 +79,7 @@ export const unpackRecordsAsync = async (batch: Uint8Array, bytesMax: number = u
 
 const withRecords = (batch: Uint8Array, records: Buffer | undefined): Buffer => {
   if (records === undefined) throw new BytesError(`the records of a batch decompress to more than ${unpackedBytesMax} bytes`)
+  processMemory.allocated(records.length)
   return withPackedRecords(batch, records, "none")
 }
 
@@ -86,10 +88,14 @@ export const decompressBatch = (batch: Uint8Array): Uint8Array =>
   batchCompression(batch) === "none" ? batch : withRecords(batch, unpackRecords(batch, unpackedBytesMax))
 
 /** Like `decompressBatch`, but a large batch is decompressed on the thread pool. */
-export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Array> =>
-  batchCompression(batch) === "none"
-    ? batch
-    : withRecords(batch, unpackRecords(batch, unpackedInlineBytesMax) ?? (await unpackRecordsAsync(batch)))
+export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Array> => {
+  if (batchCompression(batch) === "none") return batch
+  const records = unpackRecords(batch, unpackedInlineBytesMax)
+  if (records !== undefined) return withRecords(batch, records)
+  // The size is not known yet, so this waits for as much memory as a batch that this node accepts may take.
+  const expectedBytes = processMemory.capped(unpackedBytesMax, 1 / 8)
+  return withReadRoom(expectedBytes, async () => withRecords(batch, await unpackRecordsAsync(batch)))
+}
 
 /** Replaces the records of a batch with the same number of other records. By default, it uses the batch's compression. */
 export const repackBatch = async (

@@ -31,6 +31,8 @@ interface JobUsage {
   /** When each reader that holds memory began its current batch. */
   readonly begunAtMsByReader: Map<BatchRoom, number>
   readonly waiting: Set<(pool: Pool) => void>
+  /** What the buffers of the latest batch took. A compressed batch can take many times its stored size. */
+  latestBufferBytes: number
 }
 
 const usageByJob = new WeakMap<object, JobUsage>()
@@ -90,7 +92,12 @@ export class BatchRoom {
     job: object,
     private readonly sink: { readonly bytesMax: number }
   ) {
-    this.usage = usageByJob.get(job) ?? { bytes: { main: 0, reserve: 0 }, begunAtMsByReader: new Map(), waiting: new Set() }
+    this.usage = usageByJob.get(job) ?? {
+      bytes: { main: 0, reserve: 0 },
+      begunAtMsByReader: new Map(),
+      waiting: new Set(),
+      latestBufferBytes: 0
+    }
     usageByJob.set(job, this.usage)
   }
 
@@ -115,7 +122,7 @@ export class BatchRoom {
         // This reader may stall too, so it takes as little of the reserve as it can.
         const shareBytes = pool === "reserve" ? 0 : Math.floor(batchShare * (roomOf(usage, pool) + 2 * this.bytes))
         this.bytesMax = Math.min(this.sink.bytesMax, Math.max(batchBytesMin, shareBytes))
-        this.resize(Math.max(this.bytes, this.bytesMax + storedBatchBytes))
+        this.resize(Math.max(this.bytes, this.bytesMax + Math.max(storedBatchBytes, usage.latestBufferBytes)))
         resume(Effect.void)
       }
       if (this.bytes > 0) return admit(this.pool)
@@ -128,6 +135,7 @@ export class BatchRoom {
 
   /** Replaces the reservation with the sizes of the records that were read, and of the buffers that they and the reader keep. */
   hold(recordBytes: number, bufferBytes: number): void {
+    if (bufferBytes > 0) this.usage.latestBufferBytes = bufferBytes
     this.resize(copiesOfRecords * recordBytes + bufferBytes)
     processMemory.allocated(copiesOfRecords * recordBytes)
     admitWaiting()
