@@ -102,18 +102,19 @@ const limited =
 const scryptAsync = limited(promisify<Uint8Array, Uint8Array, number, ScryptOptions, Buffer>(scrypt))
 const pbkdf2Async = limited(promisify(pbkdf2))
 
-/** The memory of the latest hash, which is the estimate for the next ones. */
-let latestScryptBytes = memoryBytesOf({ costLog2: costLog2Default, blockSize })
+/** Tenants may choose their costs, so the largest hash so far is the estimate for the next ones. */
+let largestScryptBytes = memoryBytesOf({ costLog2: costLog2Default, blockSize })
 
 const compute = (password: Uint8Array, parameters: Omit<ScryptHash, "hash">, length: number): Effect.Effect<Buffer> =>
   Effect.promise(() => {
-    latestScryptBytes = memoryBytesOf(parameters)
-    processMemory.allocated(latestScryptBytes)
+    const bytes = memoryBytesOf(parameters)
+    largestScryptBytes = Math.max(largestScryptBytes, bytes)
+    processMemory.allocated(bytes)
     return scryptAsync(password, parameters.salt, length, {
       N: 2 ** parameters.costLog2,
       r: parameters.blockSize,
       p: parameters.parallelism,
-      maxmem: 2 * latestScryptBytes + 1024 * 1024
+      maxmem: 2 * bytes + 1024 * 1024
     })
   })
 
@@ -198,7 +199,7 @@ export const make = (given: Options<PasswordHashOptions> = {}): PasswordHashServ
   const remembered = new Remembered(() => live.current.rememberedMax ?? 100_000)
   const refusal = () => new PasswordHashBusy({ waitingMax })
   // No relief can free the memory of a running hash, so a process that has little to spare computes one at a time.
-  const runningMax = () => (processMemory.spareBytes < concurrencyMax * latestScryptBytes ? 1 : concurrencyMax)
+  const runningMax = () => (processMemory.spareBytes < concurrencyMax * largestScryptBytes ? 1 : concurrencyMax)
   const line = new FairQueue({ runningMax, waiting: { max: waitingMax, refusal } })
 
   const bounded = <A>(work: Effect.Effect<A>): Effect.Effect<A, PasswordHashBusy> =>

@@ -22,7 +22,7 @@ it.each([
     processMemory.spareBytes = Number.POSITIVE_INFINITY
   })
   const passwords = PasswordHash.make({ costLog2: 14 })
-  await Effect.runPromise(passwords.hash(Buffer.from("first")))
+  await Effect.runPromise(PasswordHash.make({ costLog2: 4 }).hash(Buffer.from("a cheap hash lowers no estimate")))
   await Effect.runPromise(Effect.forEach(["a", "b", "c"], (text) => passwords.hash(Buffer.from(text)), { concurrency: 3 }))
   expect(runningMax).toBe(expected)
 })

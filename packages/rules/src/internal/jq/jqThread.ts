@@ -24,6 +24,14 @@ WebAssembly.Memory.prototype.grow = function (pages) {
   return grow.call(this, pages)
 }
 
+// The library collects a program's output in an array that it replaces with larger ones.
+globalThis.Uint8Array = new Proxy(Uint8Array, {
+  construct: (target, values) => {
+    if (typeof values[0] === "number" && values[0] > memoryBytesMax) throw new RangeError("jq has reached its limit of output")
+    return Reflect.construct(target, values)
+  }
+})
+
 const jq = await loadJq()
 
 /** jq continues after an error in one of several input values, and its exit code is that of the last. The output of `debug` is no error. */
