@@ -97,3 +97,9 @@ it("after a batch that has decompressed to much, the next readers of its job res
   room.leave()
   expect(await stall(20, 256 * mebibyte, { job, isRead: false })).toHaveLength(1)
 })
+
+it("of the readers that find much larger batches than they have reserved, only the first keeps its batch", async () => {
+  const readers = await stall(20, 256 * mebibyte, { isRead: false })
+  expect(readers.length).toBeGreaterThan(2)
+  expect(readers.slice(0, 3).map((room) => room.hold(mebibyte, 8 * mebibyte))).toEqual([true, false, false])
+})

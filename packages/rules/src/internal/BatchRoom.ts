@@ -6,7 +6,7 @@
  * - A job's readers begin a batch only while the job holds less than is still free. So stalled jobs leave room for the others.
  * - A job that holds nothing may always read one batch, so it never waits for another job.
  * - If all batches of a job are stalled, its other partitions take turns in a reserve, which is shared like the main pool.
- * - A batch is never taken away, because a retry must send the same records.
+ * - A batch that the sink has seen is never taken away, because a retry must send the same records.
  */
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
@@ -103,11 +103,16 @@ export class BatchRoom {
 
   /** Whether the reader may keep its reservation for the next batch. Otherwise it must call `leave` and wait for a new turn. */
   get mayStay(): boolean {
-    const { bytes, enteredAtMs, pool, usage } = this
+    const { enteredAtMs, pool, usage } = this
     const isTurnOver = performance.now() - enteredAtMs >= stayMsMax
     if (pool === "reserve") return !isTurnOver
     if (usage.waiting.size > 0 && isTurnOver) return false
-    return usage.bytes.main === bytes || roomOf(usage, pool) + 2 * bytes > 0
+    return this.hasRoomBesideOthers
+  }
+
+  private get hasRoomBesideOthers(): boolean {
+    const { bytes, pool, usage } = this
+    return usage.bytes[pool] === bytes || roomOf(usage, pool) + 2 * bytes > 0
   }
 
   /** Reserves the memory for a read. It waits for that unless the reader has stayed. */
@@ -133,12 +138,17 @@ export class BatchRoom {
     })
   }
 
-  /** Replaces the reservation with the sizes of the records that were read, and of the buffers that they and the reader keep. */
-  hold(recordBytes: number, bufferBytes: number): void {
+  /**
+   * Replaces the reservation with the sizes of the records that were read, and of the buffers that they and the reader keep. Returns false if
+   * the buffers exceed the reservation, and the job's other batches leave no room. The reader must then `leave` without sending the batch.
+   */
+  hold(recordBytes: number, bufferBytes: number): boolean {
     if (bufferBytes > 0) this.usage.latestBufferBytes = bufferBytes
+    if (bufferBytes > this.bytes && !this.hasRoomBesideOthers) return false
     this.resize(copiesOfRecords * recordBytes + bufferBytes)
     processMemory.allocated(copiesOfRecords * recordBytes)
     admitWaiting()
+    return true
   }
 
   leave(): void {

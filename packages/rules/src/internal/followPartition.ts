@@ -166,7 +166,8 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
         position.passRemoved()
         let read = ahead?.from === position.offset ? ahead.read : yield* readBatch(limitsNow())
         ahead = undefined
-        if (turns === undefined) room.hold(sizeOf(read.records), reader.heldBytes)
+        if (turns === undefined && !room.hold(sizeOf(read.records), reader.heldBytes))
+          read = { records: [], until: position.offset, isFull: false }
         if (read.until > position.until) read = endingAt(read, position.until)
         const end = sink.endOf?.(read.records)
         if (end !== undefined) read = endingAt(read, end)
