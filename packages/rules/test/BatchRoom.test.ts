@@ -103,3 +103,14 @@ it("of the readers that find much larger batches than they have reserved, only t
   expect(readers.length).toBeGreaterThan(2)
   expect(readers.slice(0, 3).map((room) => room.hold(mebibyte, 8 * mebibyte))).toEqual([true, false, false])
 })
+
+it("a reader that has given a batch back keeps it at its next turn, although the job has read small ones meanwhile", async () => {
+  const [first, large, ...others] = await stall(3, 256 * mebibyte, { isRead: false })
+  first.hold(mebibyte, 8 * mebibyte)
+  expect(large.hold(mebibyte, 8 * mebibyte)).toBe(false)
+  for (const room of [large, ...others]) room.leave()
+  first.hold(100, 100)
+  await Effect.runPromise(large.enter())
+  first.hold(2 * mebibyte, 100)
+  expect(large.hold(mebibyte, 8 * mebibyte)).toBe(true)
+})

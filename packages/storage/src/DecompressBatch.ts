@@ -3,10 +3,10 @@
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { batchCompression, batchHeaderSizeBytes, batchSizeBytes, type Compression } from "@effectmq/schemas/record/RecordBatch"
 import { codecOf } from "./batches/internal/Codecs.js"
 import { withPackedRecords } from "./batches/internal/withPackedRecords.js"
-import { withReadRoom } from "./internal/file/readRoom.js"
 
 /** The maximum decompressed size of a batch's records. */
 export const unpackedBytesMax = 64 * 1024 * 1024
@@ -87,14 +87,22 @@ const withRecords = (batch: Uint8Array, records: Buffer | undefined): Buffer => 
 export const decompressBatch = (batch: Uint8Array): Uint8Array =>
   batchCompression(batch) === "none" ? batch : withRecords(batch, unpackRecords(batch, unpackedBytesMax))
 
+/** The size of a batch is not known before it is decompressed, and it then takes twice that size. So scarce memory is given to one at a time. */
+const largeBatches = new FairQueue({ runningMax: 1 })
+
 /** Like `decompressBatch`, but a large batch is decompressed on the thread pool. */
 export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Array> => {
   if (batchCompression(batch) === "none") return batch
   const records = unpackRecords(batch, unpackedInlineBytesMax)
   if (records !== undefined) return withRecords(batch, records)
-  // The size is not known yet, so this waits for as much memory as a batch that this node accepts may take.
-  const expectedBytes = processMemory.capped(unpackedBytesMax, 1 / 8)
-  return withReadRoom(expectedBytes, async () => withRecords(batch, await unpackRecordsAsync(batch)))
+  if (!processMemory.isScarce) return withRecords(batch, await unpackRecordsAsync(batch))
+  let leave = (): void => {}
+  await new Promise((begin) => (leave = largeBatches.enter({ tenant: "" }, begin)))
+  try {
+    return withRecords(batch, await unpackRecordsAsync(batch))
+  } finally {
+    leave()
+  }
 }
 
 /** Replaces the records of a batch with the same number of other records. By default, it uses the batch's compression. */

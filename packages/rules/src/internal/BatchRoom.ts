@@ -84,6 +84,8 @@ export class BatchRoom {
   /** The size of the next batch. */
   bytesMax = batchBytesMin
   private bytes = 0
+  /** The buffers of a batch that this reader has given back. It reserves as much, so that it gives a batch back only once. */
+  private givenBackBytes = 0
   private pool: Pool = "main"
   private enteredAtMs = 0
   private readonly usage: JobUsage
@@ -127,7 +129,9 @@ export class BatchRoom {
         // This reader may stall too, so it takes as little of the reserve as it can.
         const shareBytes = pool === "reserve" ? 0 : Math.floor(batchShare * (roomOf(usage, pool) + 2 * this.bytes))
         this.bytesMax = Math.min(this.sink.bytesMax, Math.max(batchBytesMin, shareBytes))
-        this.resize(Math.max(this.bytes, this.bytesMax + Math.max(storedBatchBytes, usage.latestBufferBytes)))
+        this.resize(
+          Math.max(this.bytes, this.bytesMax + Math.max(storedBatchBytes, usage.latestBufferBytes, this.givenBackBytes))
+        )
         resume(Effect.void)
       }
       if (this.bytes > 0) return admit(this.pool)
@@ -143,8 +147,11 @@ export class BatchRoom {
    * the buffers exceed the reservation, and the job's other batches leave no room. The reader must then `leave` without sending the batch.
    */
   hold(recordBytes: number, bufferBytes: number): boolean {
-    if (bufferBytes > 0) this.usage.latestBufferBytes = bufferBytes
-    if (bufferBytes > this.bytes && !this.hasRoomBesideOthers) return false
+    if (bufferBytes > 0) {
+      this.usage.latestBufferBytes = bufferBytes
+      this.givenBackBytes = bufferBytes > this.bytes && !this.hasRoomBesideOthers ? bufferBytes : 0
+      if (this.givenBackBytes > 0) return false
+    }
     this.resize(copiesOfRecords * recordBytes + bufferBytes)
     processMemory.allocated(copiesOfRecords * recordBytes)
     admitWaiting()

@@ -24,10 +24,13 @@ WebAssembly.Memory.prototype.grow = function (pages) {
   return grow.call(this, pages)
 }
 
+let hasLostOutput = false
+
 // The library collects a program's output in an array that it replaces with larger ones.
 globalThis.Uint8Array = new Proxy(Uint8Array, {
   construct: (target, values) => {
-    if (typeof values[0] === "number" && values[0] > memoryBytesMax) throw new RangeError("jq has reached its limit of output")
+    hasLostOutput ||= typeof values[0] === "number" && values[0] > memoryBytesMax
+    if (hasLostOutput) throw new RangeError("jq has reached its limit of output")
     return Reflect.construct(target, values)
   }
 })
@@ -40,6 +43,8 @@ const errorIn = (stderr: string): string | undefined => /jq: (error \(at .*)/s.e
 const resultOf = ({ input, program }: JqCall): JqResult => {
   // The space keeps a program that begins with a dash from being read as an option.
   const { exitCode, stderr, stdout } = jq.raw(input, ` ${program}`, ["--compact-output"])
+  // jq goes on after a failed write, and its streams stay broken, so the thread must end.
+  if (hasLostOutput) throw new RangeError("jq has reached its limit of output")
   if (exitCode !== 0) return { error: stderr.replace(/^jq: /, "").slice(0, 500) || `the program has halted with ${exitCode}` }
   const error = errorIn(stderr)
   if (error !== undefined) return { error: error.slice(0, 500) }

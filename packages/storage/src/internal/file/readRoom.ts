@@ -1,6 +1,6 @@
 /**
- * Lets reads of segments, and the decompression of large batches, wait while the process has no memory to spare for them. Hundreds of sessions
- * may each ask for a large record in one turn, and a read that has begun cannot be stopped.
+ * Lets reads of segments wait while the process has no memory to spare for them. Hundreds of sessions may each ask for a large record in one
+ * turn, and a read that has begun cannot be stopped.
  *
  * Without spare memory, a mebibyte or one read passes each time the memory is checked, because reading may be what frees the memory.
  */
