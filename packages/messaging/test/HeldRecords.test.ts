@@ -186,3 +186,32 @@ it.scopedLive("the commits of all tenants share one bound, and each tenant may h
     expect(whileStalled).toEqual([4, 2, 2, 2])
   }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
 )
+
+it.scopedLive("a commit that is repeated while it is under way succeeds with it, and stores the record once", () =>
+  Effect.gen(function* () {
+    const metadata = yield* Metadata
+    yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t" })
+    const shard = yield* (yield* ShardEngine).open(
+      { tenant: "default", topic: "held", partition: 0 },
+      { durability: "fsync", cleanup: "compact" }
+    )
+    const stored = Effect.unsafeMakeLatch()
+    let appendCount = 0
+    const appendOne = () => Effect.suspend(() => Effect.as(stored.await, appendCount++))
+    const writers = { appendOne } as unknown as PartitionWriters
+    const held = yield* HeldRecords.open("default", shard, {
+      metadata,
+      writers,
+      run: () => {},
+      rules: { heldBytesMax: () => 1e6 }
+    })
+    const record = packRecord({ timestampMs: 1, key: undefined, value: Buffer.from("x"), headers: [] })
+    const place = placeOf(topicOf(metadata.image(), "default", "t") as Topic, 0)
+    yield* held.hold({ ...place, id: "1", record, dueMs: Date.now() + 3_600_000, user: "", producer: "producers" })
+    const commit = held.resolve({ tenant: "default", id: "1", user: "", isCommitted: true })
+    const commits = yield* Effect.fork(Effect.all([commit, commit], { concurrency: 2 }))
+    yield* Effect.promise(() => expect.poll(() => appendCount).toBe(1))
+    yield* stored.open
+    expect([yield* Fiber.join(commits), appendCount]).toEqual([[true, true], 1])
+  }).pipe(Effect.provide([MemoryEngine.layer(), MetadataStore.layerMemory()]))
+)

@@ -104,6 +104,8 @@ export class HeldRecords {
   private readonly checks = new Map<string, { readonly producer: string; atMs: number }>()
   /** Ids of those that are being appended. */
   private readonly leaving = new Set<string>()
+  /** Each opens when the commit or rollback of its record has ended, with or without success. */
+  private readonly resolutionsById = new Map<string, Effect.Latch>()
   private readonly inTurn = inTurns(appendingMax)
   /** A commit is a short request that makes the node copy a whole record, so a burst of commits takes turns. */
   private readonly commits = new FairQueue({ runningMax: () => (this.committing.isFull ? 0 : Number.POSITIVE_INFINITY) })
@@ -162,17 +164,27 @@ export class HeldRecords {
     })
   }
 
-  resolve({ id, isCommitted, user }: CallOf<"Resolve">): Effect.Effect<boolean, ConsumerRefused> {
-    return Effect.suspend(() => {
+  /** A producer that has reconnected may repeat a commit that is still under way. It gets its answer once that has ended. */
+  resolve(call: CallOf<"Resolve">): Effect.Effect<boolean, ConsumerRefused> {
+    const { id, isCommitted, user } = call
+    return Effect.uninterruptibleMask((restore) => {
       const entry = this.delayed.get(delayedPrefix + id)
       const key = `${id} ${user}`
       if (entry === undefined) return Effect.succeed(isCommitted && (this.committed.has(key) || this.committedBefore.has(key)))
       if ((entry.scheduling?.user ?? "") !== user) return Effect.succeed(false)
+      const earlier = this.resolutionsById.get(entry.id)
+      if (earlier !== undefined) return restore(Effect.zipRight(earlier.await, this.resolve(call)))
       if (this.leaving.has(entry.id)) return Effect.fail(refused("elsewhere", "the message is being delivered"))
       if (isCommitted && !this.checks.has(entry.id)) return Effect.succeed(false)
       const commit = Effect.map(this.commit(entry.message), () => this.noteCommit(key))
       const resolved = Effect.zipRight(isCommitted ? commit : Effect.void, this.remove(entry))
-      return Effect.as(Effect.uninterruptible(this.leave(entry.id, resolved)), true)
+      const resolution = Effect.unsafeMakeLatch()
+      this.resolutionsById.set(entry.id, resolution)
+      const end = Effect.sync(() => {
+        this.resolutionsById.delete(entry.id)
+        resolution.unsafeOpen()
+      })
+      return Effect.as(Effect.ensuring(this.leave(entry.id, resolved), end), true)
     })
   }
 
