@@ -20,7 +20,7 @@ export const wrongPasswords: Cause = async (world) => {
   }
 }
 
-/** jq takes about fifty times the size of such a payload. The largest ones may fail, and the rule must go on after them. */
+/** jq takes about fifty times the size of such a payload. The largest ones may fail, and the rule must still handle later ones. */
 export const largeJqInputs: Cause = async (world) => {
   const topic = world.newName()
   const actions = [{ to: "mqtt", topic: `${topic}counts`, payload: "${count}", qos: 1 }]

@@ -43,7 +43,7 @@ const errorIn = (stderr: string): string | undefined => /jq: (error \(at .*)/s.e
 const resultOf = ({ input, program }: JqCall): JqResult => {
   // The space keeps a program that begins with a dash from being read as an option.
   const { exitCode, stderr, stdout } = jq.raw(input, ` ${program}`, ["--compact-output"])
-  // jq goes on after a failed write, and its streams stay broken, so the thread must end.
+  // jq continues after a failed write, and its streams stay broken, so the thread must end.
   if (hasLostOutput) throw new RangeError("jq has reached its limit of output")
   if (exitCode !== 0) return { error: stderr.replace(/^jq: /, "").slice(0, 500) || `the program has halted with ${exitCode}` }
   const error = errorIn(stderr)
