@@ -158,10 +158,10 @@ describe.runIf(needs("Windows", "wine", "wineserver"))("Windows", () => {
 
 it("on arm64, a broker survives a kill", { timeout: 600_000 }, async () => {
   const at = (path: string) => join(installed("node-arm64"), path)
-  // With these flags the command does not start Node again, which would leave the emulator.
+  // With these flags and this variable the command does not start Node again, which would leave the emulator.
   const node = [at("bin/node"), "--max-old-space-size=2048", "--min-semi-space-size=4"]
   const command = [at("usr/bin/qemu-aarch64-static"), "-cpu", "cortex-a72", "-L", at("usr/aarch64-linux-gnu"), ...node]
-  const project = new Installation(tarball, { command, binaries: "binaries-arm64" })
+  const project = new Installation(tarball, { command, binaries: "binaries-arm64", env: { UV_THREADPOOL_SIZE: "6" } })
   await pressCtrlC(project, await survivesKill(project, ...set("node.warmUp=false")))
 })
 
