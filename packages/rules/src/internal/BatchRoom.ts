@@ -13,7 +13,7 @@ import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 
 /** A sink converts the records, joins them into a request, and its client library copies that. */
-const copiesOfRecords = 4
+export const copiesOfRecords = 4
 const batchBytesMin = 64 * 1024
 /** A batch takes this share of its job's room, so that many partitions fit. */
 const batchShare = 1 / 32
@@ -54,7 +54,9 @@ const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
 /** The pool in which a further reader of the job may begin now. */
 const poolFor = (usage: JobUsage): Pool | undefined => {
   if (usage.bytes.main === 0 || roomOf(usage, "main") > 0) return "main"
-  return roomOf(usage, "reserve") > 0 && isStalled(usage) ? "reserve" : undefined
+  // The jobs retry their stalled batches at about the same time, and each retry copies its batch again. One batch may always use the reserve.
+  const hasSpare = processBytes.reserve === 0 || processMemory.spareBytes > processBytes.main + processBytes.reserve
+  return hasSpare && roomOf(usage, "reserve") > 0 && isStalled(usage) ? "reserve" : undefined
 }
 
 const admitWaiting = (): void => {

@@ -1,7 +1,9 @@
 /** Runs the delivery loop for a batch of a stored topic. */
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
+import { copiesOfRecords } from "./BatchRoom.js"
 import { type Batch, type LogRecord, type Outage, PositionLost, type Sink } from "./Connector.js"
 import { Delivery } from "./Delivery.js"
 import { finishFirst } from "./finishFirst.js"
@@ -20,13 +22,19 @@ export interface BatchReader {
 export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchReader): Effect.Effect<void, Outage> => {
   const { logId, name, partition, records } = batch
   let passedCount = 0
+  let hasSent = false
   const delivery = new Delivery<LogRecord>(job, records, {
     attemptsMax: sink.attemptsMax,
     classifiedTogether: sink.classifiedTogether,
     sendsSingly: sink.sendsSingly,
     pausesOnePartition: sink.pausesOnePartition,
     inTurn: sink.inTurn,
-    send: (some, outcomes) => sink.send({ ...batch, records: some }, outcomes),
+    send: (some, outcomes) => {
+      // The copies of an earlier attempt are garbage now, and may have to be collected before new ones are made.
+      if (hasSent) processMemory.allocated(copiesOfRecords * some.reduce((sum, { value }) => sum + (value?.length ?? 0), 0))
+      hasSent = true
+      return sink.send({ ...batch, records: some }, outcomes)
+    },
     around: (request) => Effect.zipRight(reader.admitted, finishFirst(request, reader.isLost)),
     storeDeadLetter: (record, { reason, summary }) => {
       const { offset, timestampMs, value } = record
