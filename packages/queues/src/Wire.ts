@@ -14,6 +14,7 @@ import type { Time } from "@effectmq/runtime/clock/Time"
 
 const batchBytesMax = 128 * 1024
 const keptBytesMax = 4 * batchBytesMax
+const noFrame = Buffer.alloc(0)
 
 export interface WireHandler<In> {
   control(received: In, message: QueueMessage | undefined): void
@@ -38,7 +39,7 @@ export class Wire<Out, In> implements NodeLinkHandler {
   private readonly reader = new ByteReader()
   private readonly written = new Head()
   private readonly read = new Head()
-  private frame: Buffer = Buffer.alloc(0)
+  private frame: Buffer = noFrame
   private receivedAtMs = 0
   private isFlushDue = false
 
@@ -167,6 +168,10 @@ export class Wire<Out, In> implements NodeLinkHandler {
       if (!(error instanceof BytesError || error instanceof SyntaxError)) throw error
       this.onUnreadable?.(error.message)
       this.close(`a message cannot be read: ${error.message}`)
+    } finally {
+      // A frame can hold a message of many megabytes, and the next one may never come.
+      this.frame = noFrame
+      reader.reset(noFrame)
     }
   }
 

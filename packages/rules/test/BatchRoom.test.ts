@@ -25,6 +25,7 @@ const stall = async (partitions: number, limitBytes = 256 * mebibyte, { isRead =
     Object.assign(processMemory, {
       limitBytes: Number.POSITIVE_INFINITY,
       workingBytes: Number.POSITIVE_INFINITY,
+      spareBytes: Number.POSITIVE_INFINITY,
       stage: memoryStage.normal
     })
   })
@@ -113,4 +114,22 @@ it("a reader that has given a batch back keeps it at its next turn, although the
   await Effect.runPromise(large.enter())
   first.hold(2 * mebibyte, 100)
   expect(large.hold(mebibyte, 8 * mebibyte)).toBe(true)
+})
+
+it("once stalled batches have used up the spare memory, further jobs wait and begin in their order", async () => {
+  processMemory.spareBytes = 0
+  const jobs = []
+  for (let count = 0; count < 12; count++) jobs.push(await stall(2, 256 * mebibyte, { isRead: false }))
+  const waiting = jobs.filter((holding) => holding.length === 0)
+  expect(waiting.length).toBeGreaterThan(1)
+
+  const [[first]] = jobs
+  vi.advanceTimersByTime(1000)
+  expect(first.mayStay).toBe(false)
+  for (const room of jobs[0]) room.leave()
+  await vi.waitUntil(() => waiting[0].length > 0)
+  expect(waiting.at(-1)).toEqual([])
+
+  processMemory.spareBytes = 100 * mebibyte
+  await vi.waitUntil(() => waiting.every((holding) => holding.length > 0), 5000)
 })

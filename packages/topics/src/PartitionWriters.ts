@@ -130,7 +130,7 @@ export class PartitionWriters {
     else busy.openNext = () => this.open(topic, partition, lane, waiting)
   }
 
-  private open(topic: Topic, partition: number, lane: Lane, waiting: ReadonlyArray<Append>): void {
+  private open(topic: Topic, partition: number, lane: Lane, waiting: Array<Append>): void {
     const key = keyOf(topic, partition)
     const lanes = this.lanesByTopic.get(topic) ?? []
     const finish = (appends: ReadonlyArray<Append>, baseOffset: number, error: StorageError | undefined) => {
@@ -153,6 +153,7 @@ export class PartitionWriters {
     }
     // The newest lane waits behind this one if the topic has changed.
     const isUnawaited = () => lane.awaitedCount === 0 && this.busyByPartition.get(key)?.awaitedCount === 0
+    // The writer keeps these closures alive, and with them `waiting`. So that array is emptied.
     this.run(
       Effect.match(this.openShard(topic, partition, isUnawaited), {
         onFailure: (error) => finish(waiting, -1, error),
@@ -168,7 +169,7 @@ export class PartitionWriters {
           )
           writer.compression = () => this.compressionOf?.(topic)
           lane.target = writer
-          for (const append of waiting) write(lane, writer, append)
+          for (const append of waiting.splice(0)) write(lane, writer, append)
         }
       })
     )

@@ -1,3 +1,5 @@
+import { setFlagsFromString } from "node:v8"
+import { runInNewContext } from "node:vm"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -80,4 +82,22 @@ it.each([
   for (; !isAnswered; shard.commit()) await endOfTick()
   writers.appendUnawaited(later, 0, [record], () => {})
   expect(isUnawaited()).toBe(true)
+})
+
+it("an idle writer does not keep the records that waited for it to open", async () => {
+  setFlagsFromString("--expose-gc")
+  const shard = new OverflowingShard()
+  const writers = new PartitionWriters(() => Effect.succeed(shard as unknown as Shard), Effect.runSync)
+  const first = new WeakRef(Buffer.alloc(100_000))
+  writers.append(topic, 0, [{ ...record, value: first.deref() }], () => {})
+  await endOfTick()
+  shard.commit()
+  await endOfTick()
+  runInNewContext("gc")()
+  expect(first.deref()).toBeUndefined()
+
+  const second = new Promise((resolve) => writers.append(topic, 0, [record], (_, offset) => resolve(offset)))
+  await endOfTick()
+  shard.commit()
+  expect(await second).toBe(1)
 })

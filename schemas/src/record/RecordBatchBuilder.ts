@@ -1,7 +1,9 @@
 /**
  * Gathers records into one v2 batch, encoding each straight into a growing slab. Reusable; one batch at a time.
  *
- * Invariant: what `finish` returned is never written to again by the builder.
+ * Invariants
+ * - The builder never writes to a batch that `finish` has returned.
+ * - Between two batches, the builder keeps no memory from the garbage collector. A node can have thousands of idle builders.
  */
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { BytesError } from "@effectmq/bytes/BytesError"
@@ -40,7 +42,11 @@ export class RecordBatchBuilder {
   /** Records gathered. */
   count = 0
   readonly #writer = new ByteWriter({ sizeBytes: 0 })
-  /** Of the next slab, which its first record takes: an idle builder holds none. */
+  /** The slab of the previous batch, if it can be used again. */
+  #spare: WeakRef<Buffer> | undefined = undefined
+  /** Most builders make a single batch. A weak reference would keep their slabs until a full collection. */
+  #isReused = false
+  /** The size of the next new slab. */
   #nextSizeBytes: number
   #slabSizeBytes: number
   #sizeBytesMax: number
@@ -119,7 +125,7 @@ export class RecordBatchBuilder {
     if (writer.position + recordSize > this.#sizeBytesMax) {
       throw new BytesError(`record of ${recordSize} bytes does not fit a batch of at most ${this.#sizeBytesMax}`)
     }
-    if (writer.buffer.length === 0) writer.buffer = Buffer.allocUnsafeSlow(this.#nextSizeBytes)
+    if (writer.buffer.length === 0) writer.buffer = this.#spare?.deref() ?? Buffer.allocUnsafeSlow(this.#nextSizeBytes)
     let at = writer.ensure(recordSize)
     const target = writer.buffer
     at = writeVarint(target, at, bodySize)
@@ -161,20 +167,16 @@ export class RecordBatchBuilder {
     writer.uint32(this.count)
     const slab = writer.buffer
     sealBatch(slab, 0, end, this.count)
-    this.count = 0
-    // A slab that is nearly full is handed over, one that is nearly empty copied from. The next batch may be as large as this one.
+    // The next batch may be as large as this one.
+    this.#nextSizeBytes = Math.max(this.#slabSizeBytes, Math.ceil(end * 1.25))
+    // A slab that is nearly full is handed over. Otherwise the batch is copied out of it.
     if (end > slab.length * 0.75) {
-      const batch = slab.subarray(0, end)
-      this.#nextSizeBytes = Math.max(this.#slabSizeBytes, Math.ceil(end * 1.25))
-      writer.buffer = noSlab
-      writer.position = batchHeaderSizeBytes
-      this.#key = undefined
-      this.#keySizeBytes = -1
-      return batch
+      this.#reset(0)
+      return slab.subarray(0, end)
     }
     const batch = Buffer.allocUnsafe(end)
     slab.copy(batch, 0, 0, end)
-    this.#reset(end * 2)
+    this.#reset(Math.max(this.#slabSizeBytes * 4, end * 2))
     return batch
   }
 
@@ -191,14 +193,19 @@ export class RecordBatchBuilder {
 
   /** Drops what was gathered. A slab that grew far over its first size is let go. */
   clear(): void {
-    this.count = 0
-    this.#reset(0)
+    if (this.#writer.buffer.length > 0) this.#reset(this.#slabSizeBytes * 4)
   }
 
-  #reset(keepBytesMax: number): void {
+  /** Empties the builder. Its slab becomes the spare one unless it is larger than `spareBytesMax`. */
+  #reset(spareBytesMax: number): void {
+    const writer = this.#writer
+    if (!this.#isReused || writer.buffer.length > spareBytesMax) this.#spare = undefined
+    else if (this.#spare?.deref() !== writer.buffer) this.#spare = new WeakRef(writer.buffer)
+    this.#isReused = true
+    this.count = 0
     this.#key = undefined
     this.#keySizeBytes = -1
-    this.#writer.reset(Math.max(this.#slabSizeBytes * 4, keepBytesMax))
-    this.#writer.position = batchHeaderSizeBytes
+    writer.buffer = noSlab
+    writer.position = batchHeaderSizeBytes
   }
 }

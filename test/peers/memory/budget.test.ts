@@ -9,6 +9,7 @@ import * as amqp from "./amqpCauses.js"
 import { type Cause, together } from "./Cause.js"
 import * as compute from "./computeCauses.js"
 import * as connectors from "./connectorCauses.js"
+import * as idle from "./idleCauses.js"
 import * as kafka from "./kafkaCauses.js"
 import * as mqtt from "./mqttCauses.js"
 import * as rocketMq from "./rocketMqCauses.js"
@@ -47,7 +48,11 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "RocketMQ pulls wait at the end of a queue": rocketMq.waitingPulls,
   "RocketMQ gRPC consumers neither read nor acknowledge": rocketMq.unreadReceives,
   "RocketMQ gRPC calls stay unfinished": mqtt.besideBacklog(rocketMq.unfinishedGrpcCalls),
-  "webhooks behind a rule get no answer": connectors.stalledWebhooks,
+  "webhooks behind a rule get no answer": connectors.stalledWebhooks(12, 100),
+  "a hundred webhooks get no answer": connectors.stalledWebhooks(100, 3),
+  "idle MQTT clients and partitions have had messages": idle.idleMqttClients,
+  "idle AMQP clients, queues and streams have had messages": idle.idleQueues,
+  "idle Kafka producers and partitions have had messages": idle.idleProducers,
   "wrong passwords arrive beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.wrongPasswords),
   "jq gets large inputs beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.largeJqInputs),
   "large schemas arrive beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.largeSchemas),

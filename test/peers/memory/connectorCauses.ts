@@ -5,39 +5,45 @@ import { type Request, webhookServer } from "../../support/Pipelines.js"
 import { type Cause, int32, range, receipts } from "./Cause.js"
 import { produceCompressed } from "./kafkaCauses.js"
 
-/** A rule fills a topic, and twelve webhooks begin on its backlog while their server does not answer. The first must catch up. */
-export const stalledWebhooks: Cause = async (world) => {
-  const topic = world.newName()
-  await world.admin("PUT", `topics/${topic}`, { partitions: 100 })
-  const actions = [{ to: "topic", topic, payload: "${payload}" }]
-  await world.admin("PUT", `rules/${topic}`, { sql: `SELECT * FROM "${topic}/#"`, actions })
-  const [publisher, filling] = [await world.mqtt(), "x".repeat(world.messageBytes)]
-  const publish = (_: Buffer, number: number) => publisher.publishAsync(`${topic}/${number}`, `${number}:${filling}`, { qos: 1 })
-  const received = receipts(world, await world.flood(publish, 1 / 4))
+/** Each of these webhooks then gets the whole backlog, unless it is deleted first. */
+const recoveringCount = 12
 
-  let [isStalled, recover] = [true, () => {}]
-  const recovery = new Promise<void>((resolve) => {
-    recover = resolve
-  })
-  const statusOf = ({ body, url }: Request) => {
-    if (isStalled) return 503
-    if (url === "/0") for (const line of body.trimEnd().split("\n")) received.add(int32(Number.parseInt(line, 10)))
-    return 204
+/** A rule fills a topic, and webhooks begin on its backlog while their server does not answer. The first must catch up. */
+export const stalledWebhooks =
+  (count: number, partitions: number): Cause =>
+  async (world) => {
+    const topic = world.newName()
+    await world.admin("PUT", `topics/${topic}`, { partitions })
+    const actions = [{ to: "topic", topic, payload: "${payload}" }]
+    await world.admin("PUT", `rules/${topic}`, { sql: `SELECT * FROM "${topic}/#"`, actions })
+    const [publisher, filling] = [await world.mqtt(), "x".repeat(world.messageBytes)]
+    const publish = (_: Buffer, number: number) =>
+      publisher.publishAsync(`${topic}/${number}`, `${number}:${filling}`, { qos: 1 })
+    const received = receipts(world, await world.flood(publish, 1 / 4))
+
+    let [isStalled, recover] = [true, () => {}]
+    const recovery = new Promise<void>((resolve) => {
+      recover = resolve
+    })
+    const statusOf = ({ body, url }: Request) => {
+      if (isStalled || Number(url.slice(1)) >= recoveringCount) return 503
+      if (url === "/0") for (const line of body.trimEnd().split("\n")) received.add(int32(Number.parseInt(line, 10)))
+      return 204
+    }
+    const { host } = await webhookServer(statusOf, () => recovery)
+    const paths = range(count).map((at) => `connectors/${topic}${at}`)
+    const webhook = { type: "webhook", topic, batch: "text", start: "earliest", timeoutSeconds: 5 }
+    for (const [at, path] of paths.entries()) await world.admin("PUT", path, { ...webhook, url: `http://${host}/${at}` })
+    const hasTimedOut = async () => /no answer/.test((await world.admin("GET", paths[11])).status?.problem ?? "")
+    await world.until(hasTimedOut, "the twelfth webhook has waited in vain")
+    return async () => {
+      isStalled = false
+      recover()
+      for (const path of paths.slice(1)) await world.admin("DELETE", path)
+      await received.all()
+      for (const path of [paths[0], `rules/${topic}`, `topics/${topic}`]) await world.admin("DELETE", path)
+    }
   }
-  const { host } = await webhookServer(statusOf, () => recovery)
-  const paths = range(12).map((at) => `connectors/${topic}${at}`)
-  const webhook = { type: "webhook", topic, batch: "text", start: "earliest", timeoutSeconds: 5 }
-  for (const [at, path] of paths.entries()) await world.admin("PUT", path, { ...webhook, url: `http://${host}/${at}` })
-  const hasTimedOut = async () => /no answer/.test((await world.admin("GET", paths[11])).status?.problem ?? "")
-  await world.until(hasTimedOut, "the last webhook has waited in vain")
-  return async () => {
-    isStalled = false
-    recover()
-    for (const path of paths.slice(1)) await world.admin("DELETE", path)
-    await received.all()
-    for (const path of [paths[0], `rules/${topic}`, `topics/${topic}`]) await world.admin("DELETE", path)
-  }
-}
 
 /** A webhook has to decompress the batches of all partitions, while its server fails. */
 export const compressedBatches: Cause = async (world) => {

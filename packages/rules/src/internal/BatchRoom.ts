@@ -4,7 +4,7 @@
  *
  * Invariants
  * - A job's readers begin a batch only while the job holds less than is still free. So stalled jobs leave room for the others.
- * - A job that holds nothing may always read one batch, so it never waits for another job.
+ * - A job that holds nothing may read one batch beyond that part. It waits for other jobs only if their batches have used up the spare memory.
  * - If all batches of a job are stalled, its other partitions take turns in a reserve, which is shared like the main pool.
  * - A batch that the sink has seen is never taken away, because a retry must send the same records.
  */
@@ -22,7 +22,7 @@ const storedBatchBytes = 1024 * 1024
 /** After this time, a reader gives way to the waiting readers of its job. It then has to fetch some records again. A slower batch counts as stalled. */
 const stayMsMax = 1000
 /** No event tells that a reader has stalled or that memory is sufficient again, so waiting readers are checked at this interval. */
-const checkEveryMs = 250
+export const checkEveryMs = 250
 
 type Pool = "main" | "reserve"
 
@@ -38,7 +38,13 @@ interface JobUsage {
 const usageByJob = new WeakMap<object, JobUsage>()
 const waitingJobs = new Set<JobUsage>()
 const processBytes: Record<Pool, number> = { main: 0, reserve: 0 }
+/** The part of `processBytes` that is not reserved for copies, which `withCopyRoom` limits. */
+let processBufferBytes = 0
 let stopCheck: (() => void) | undefined
+
+/** Whether a kind of memory that all jobs share may grow further. Spare memory already excludes these bytes, so they take at most half of it. */
+export const hasRoomBeyond = (bytes: number): boolean =>
+  !processMemory.isScarce || bytes < Math.max(processMemory.workingBytes / 8, processMemory.spareBytes)
 
 const roomOf = ({ bytes }: JobUsage, pool: Pool): number =>
   processMemory.isAmple && !processMemory.isShort
@@ -53,6 +59,7 @@ const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
 
 /** The pool in which a further reader of the job may begin now. */
 const poolFor = (usage: JobUsage): Pool | undefined => {
+  if (!hasRoomBeyond(processBufferBytes)) return undefined
   if (usage.bytes.main === 0 || roomOf(usage, "main") > 0) return "main"
   // The jobs retry their stalled batches at about the same time, and each retry copies its batch again. One batch may always use the reserve.
   const hasSpare = processBytes.reserve === 0 || processMemory.spareBytes > processBytes.main + processBytes.reserve
@@ -65,6 +72,9 @@ const admitWaiting = (): void => {
       const pool = poolFor(usage)
       if (pool === undefined) break
       usage.waiting.delete(admit)
+      // The job moves behind the other waiting jobs.
+      waitingJobs.delete(usage)
+      waitingJobs.add(usage)
       admit(pool)
     }
     if (usage.waiting.size === 0) waitingJobs.delete(usage)
@@ -86,6 +96,7 @@ export class BatchRoom {
   /** The size of the next batch. */
   bytesMax = batchBytesMin
   private bytes = 0
+  private bufferBytes = 0
   /** The buffers of a batch that this reader has given back. It reserves as much, so that it gives a batch back only once. */
   private givenBackBytes = 0
   private pool: Pool = "main"
@@ -110,7 +121,7 @@ export class BatchRoom {
     const { enteredAtMs, pool, usage } = this
     const isTurnOver = performance.now() - enteredAtMs >= stayMsMax
     if (pool === "reserve") return !isTurnOver
-    if (usage.waiting.size > 0 && isTurnOver) return false
+    if (isTurnOver && (usage.waiting.size > 0 || !hasRoomBeyond(processBufferBytes))) return false
     return this.hasRoomBesideOthers
   }
 
@@ -131,9 +142,8 @@ export class BatchRoom {
         // This reader may stall too, so it takes as little of the reserve as it can.
         const shareBytes = pool === "reserve" ? 0 : Math.floor(batchShare * (roomOf(usage, pool) + 2 * this.bytes))
         this.bytesMax = Math.min(this.sink.bytesMax, Math.max(batchBytesMin, shareBytes))
-        this.resize(
-          Math.max(this.bytes, this.bytesMax + Math.max(storedBatchBytes, usage.latestBufferBytes, this.givenBackBytes))
-        )
+        const readBytes = this.bytesMax + Math.max(storedBatchBytes, usage.latestBufferBytes, this.givenBackBytes)
+        this.resize(Math.max(this.bytes, readBytes), readBytes)
         resume(Effect.void)
       }
       if (this.bytes > 0) return admit(this.pool)
@@ -154,7 +164,7 @@ export class BatchRoom {
       this.givenBackBytes = bufferBytes > this.bytes && !this.hasRoomBesideOthers ? bufferBytes : 0
       if (this.givenBackBytes > 0) return false
     }
-    this.resize(copiesOfRecords * recordBytes + bufferBytes)
+    this.resize(copiesOfRecords * recordBytes + bufferBytes, bufferBytes)
     processMemory.allocated(copiesOfRecords * recordBytes)
     admitWaiting()
     return true
@@ -164,7 +174,9 @@ export class BatchRoom {
     this.hold(0, 0)
   }
 
-  private resize(bytes: number): void {
+  private resize(bytes: number, bufferBytes: number): void {
+    processBufferBytes += bufferBytes - this.bufferBytes
+    this.bufferBytes = bufferBytes
     this.usage.bytes[this.pool] += bytes - this.bytes
     processBytes[this.pool] += bytes - this.bytes
     this.bytes = bytes

@@ -12,7 +12,7 @@ import type { RunningRule } from "./RunningRule.js"
 
 export class OutcomeReaders {
   private readonly queue = new EventQueue("outcome", "the events of messages")
-  /** The events of one message share its parsed payload. */
+  /** The events that a message causes in one tick share its parsed payload. */
   private last: MessageInput | undefined
 
   constructor(private readonly space: TenantSpace) {}
@@ -31,6 +31,7 @@ export class OutcomeReaders {
     const { space } = this
     const message = given.compact()
     const input = this.last?.message === message ? this.last : new MessageInput(message, space)
+    if (this.last === undefined) queueMicrotask(() => (this.last = undefined))
     this.last = input
     const fields = {
       event,

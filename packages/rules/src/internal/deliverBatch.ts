@@ -2,12 +2,14 @@
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import { copiesOfRecords } from "./BatchRoom.js"
 import { type Batch, type LogRecord, type Outage, PositionLost, type Sink } from "./Connector.js"
 import { Delivery } from "./Delivery.js"
 import { finishFirst } from "./finishFirst.js"
 import type { Job } from "./Job.js"
+import { withCopyRoom } from "./withCopyRoom.js"
 
 export interface BatchReader {
   /** Is checked before each request. */
@@ -16,6 +18,16 @@ export interface BatchReader {
   isLost(): boolean
   /** The records before `next` are settled, or all records if it is undefined. This is also reported while the reader is being stopped. */
   pass(next: LogRecord | undefined): void
+}
+
+const valueBytesOf = (records: ReadonlyArray<LogRecord>): number =>
+  records.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)
+
+/** A rule limits its outputs itself, and a sink with `turns` its batches. A connector that its target has paused holds no room meanwhile. */
+const requestTurnsOf = (job: Job, { inTurn = (request) => request, turns }: Sink, { records }: Batch): InTurn => {
+  if (job.kind === "rule" || turns !== undefined) return inTurn
+  const bytes = valueBytesOf(records)
+  return (request) => inTurn(Effect.zipRight(job.awaitTarget(), withCopyRoom(bytes, request)))
 }
 
 /** Retries until all records are settled. It fails only with `PositionLost`, or for a sink with `turns`, which gives up its batch to wait. */
@@ -28,10 +40,10 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
     classifiedTogether: sink.classifiedTogether,
     sendsSingly: sink.sendsSingly,
     pausesOnePartition: sink.pausesOnePartition,
-    inTurn: sink.inTurn,
+    inTurn: requestTurnsOf(job, sink, batch),
     send: (some, outcomes) => {
       // The copies of an earlier attempt are garbage now, and may have to be collected before new ones are made.
-      if (hasSent) processMemory.allocated(copiesOfRecords * some.reduce((sum, { value }) => sum + (value?.length ?? 0), 0))
+      if (hasSent) processMemory.allocated(copiesOfRecords * valueBytesOf(some))
       hasSent = true
       return sink.send({ ...batch, records: some }, outcomes)
     },

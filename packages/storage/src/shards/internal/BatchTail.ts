@@ -45,7 +45,6 @@ export class BatchTail {
   sizeBytes = 0
   #batches: Array<Uint8Array> = []
   #head = 0
-  #cursor: RecordCursor | undefined
 
   /** `total` is kept at the sum of the sizes of all tails that share it. */
   constructor(private total?: { sizeBytes: number }) {}
@@ -154,6 +153,7 @@ export class BatchTail {
     const batches: Array<Uint8Array> = []
     const filter = options.keyFilter
     let bytes = 0
+    let cursor: RecordCursor | undefined
     let seenBytes = 0
     let nextOffset = fromOffset
     for (let index = this.indexOf(fromOffset); index < this.count; index++) {
@@ -162,8 +162,8 @@ export class BatchTail {
       if (endOffset > limitOffset) break
       if (filter !== undefined) {
         seenBytes += batch.length
-        this.#cursor ??= new RecordCursor()
-        if (!batchPasses(batch, filter, this.#cursor)) {
+        cursor ??= new RecordCursor()
+        if (!batchPasses(batch, filter, cursor)) {
           nextOffset = endOffset
           if (seenBytes > filterBytesMax) return { batches, nextOffset }
           continue

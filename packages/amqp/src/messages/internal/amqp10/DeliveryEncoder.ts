@@ -63,7 +63,8 @@ export class DeliveryEncoder {
     this.footer = noBytes
     if (this.isAt(codes.footer)) {
       skipValue(reader)
-      this.footer = bytes.subarray(bareEnd, reader.position)
+      // A view would keep the whole message in memory while the link is idle.
+      this.footer = Buffer.from(bytes.subarray(bareEnd, reader.position))
     }
     if (reader.remaining > 0) writeBodyHead(writer, readMark(reader, readDescriptor(reader)), message.bodySize)
     return writer

@@ -1,0 +1,47 @@
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
+import { expect, it, onTestFinished, vi } from "vitest"
+import { withCopyRoom } from "../src/internal/withCopyRoom.js"
+
+const mebibyte = 2 ** 20
+
+/** Starts ten requests of 1 MiB that get no answer, on a node without spare memory. */
+const stall = async (limitBytes: number) => {
+  Object.assign(processMemory, { limitBytes, workingBytes: 80 * mebibyte, spareBytes: 0 })
+  const sent: Array<number> = []
+  const request = (number: number) =>
+    Effect.zipRight(
+      Effect.sync(() => sent.push(number)),
+      Effect.never
+    )
+  const requests = Array.from({ length: 10 }, (_, number) => Effect.runFork(withCopyRoom(mebibyte, request(number))))
+  onTestFinished(async () => {
+    await Effect.runPromise(Fiber.interruptAll(requests))
+    const none = Number.POSITIVE_INFINITY
+    Object.assign(processMemory, { limitBytes: none, workingBytes: none, spareBytes: none })
+  })
+  await new Promise((resolve) => setImmediate(resolve))
+  return { requests, sent }
+}
+
+it("no request waits on a node with ample memory", async () => {
+  expect((await stall(2048 * mebibyte)).sent).toHaveLength(10)
+})
+
+it("large requests take turns in their order, and a small one passes them", async () => {
+  const { requests, sent } = await stall(256 * mebibyte)
+  expect(sent).toEqual([0, 1, 2])
+  expect(Effect.runSync(withCopyRoom(1000, Effect.succeed("sent")))).toBe("sent")
+  await Effect.runPromise(Fiber.interrupt(requests[3]))
+  await Effect.runPromise(Fiber.interrupt(requests[0]))
+  await vi.waitUntil(() => sent.length > 3)
+  expect(sent).toEqual([0, 1, 2, 4])
+})
+
+it("waiting requests are sent once memory is spare again", async () => {
+  const { sent } = await stall(256 * mebibyte)
+  processMemory.spareBytes = 100 * mebibyte
+  await vi.waitUntil(() => sent.length === 10, 5000)
+  expect(sent).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
+})
