@@ -44,6 +44,7 @@ export class MessageWriter {
   /** A batch is complete: lets go of the bytes that its last message came in. */
   forget(): void {
     this.last = undefined
+    this.headers = noHeaders
   }
 }
 

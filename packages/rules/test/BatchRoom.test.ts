@@ -133,3 +133,9 @@ it("once stalled batches have used up the spare memory, further jobs wait and be
   processMemory.spareBytes = 100 * mebibyte
   await vi.waitUntil(() => waiting.every((holding) => holding.length > 0), 5000)
 })
+
+it("one stalled job does not stop the others when memory becomes short, however much it holds", async () => {
+  expect(await stall(400, 2048 * mebibyte)).toHaveLength(400)
+  Object.assign(processMemory, { stage: memoryStage.reclaiming, spareBytes: 0 })
+  expect(await stall(1, 2048 * mebibyte)).toHaveLength(1)
+})

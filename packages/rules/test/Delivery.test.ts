@@ -1,6 +1,7 @@
 import type { Content } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
-import { afterEach, beforeEach, expect, it, vi } from "vitest"
+import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest"
 import {
   ErrorResponse,
   type LogRecord,
@@ -62,8 +63,8 @@ const connector = (target: Target, limits: Partial<Sink> = {}) => {
       requests.push({ atMs: performance.now(), offsets: records.map(({ offset }) => offset) })
       return target(records, outcomes)
     })
-  const start = (count: number, partition = 0) => {
-    const records = numbers(count).map((offset) => ({ offset, timestampMs: 1, headers: [] }) as unknown as LogRecord)
+  const start = (count: number, partition = 0, value?: Buffer) => {
+    const records = numbers(count).map((offset) => ({ offset, timestampMs: 1, headers: [], value }) as unknown as LogRecord)
     const reader = {
       admitted: Effect.void,
       isLost: () => false,
@@ -195,4 +196,38 @@ it("reports a request that never ends", async () => {
   void start(1)
   await vi.advanceTimersByTimeAsync(301_000)
   expect(tallies.stalledConnectors(performance.now())).toContain("does not answer")
+})
+
+/** A request of another connector takes all the memory for copies, until the returned function answers it. */
+const fillCopyRoom = () => {
+  Object.assign(processMemory, { limitBytes: 2 ** 28, workingBytes: 2 ** 20, spareBytes: 0 })
+  const none = Number.POSITIVE_INFINITY
+  onTestFinished(() => void Object.assign(processMemory, { limitBytes: none, workingBytes: none, spareBytes: none }))
+  const answered = Effect.unsafeMakeLatch(false)
+  const send: Sink["send"] = ({ records }, outcomes) => Effect.map(answered.await, () => takes(records, outcomes))
+  void connector(takes, { send }).start(1, 0, Buffer.alloc(100_000))
+  return () => answered.unsafeOpen()
+}
+
+it("the small requests of a large batch do not wait for the memory of a stalled connector", async () => {
+  const answer = fillCopyRoom()
+  const { requests, start } = connector(takes, { sendsSingly: () => true })
+  await runTimersUntil(start(100, 0, Buffer.alloc(1000)))
+  expect(requests).toHaveLength(100)
+  answer()
+  await runTimersUntil(start(1, 0, Buffer.alloc(100_000)))
+})
+
+it("a connector that is paused while it waits for memory leaves that memory to the others", async () => {
+  const answer = fillCopyRoom()
+  const [paused, healthy] = [connector(takes), connector(takes)]
+  const startedAtMs = performance.now()
+  const deliveries = [paused, healthy].map(({ start }) => start(1, 0, Buffer.alloc(100_000)))
+  await vi.advanceTimersByTimeAsync(1000)
+  expect(healthy.requests).toEqual([])
+  paused.job.pauseTarget(60_000)
+  answer()
+  await runTimersUntil(Promise.all(deliveries))
+  expect(healthy.requests[0].atMs - startedAtMs).toBeLessThan(60_000)
+  expect(paused.requests[0].atMs - startedAtMs).toBeGreaterThanOrEqual(61_000)
 })

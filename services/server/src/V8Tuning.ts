@@ -17,6 +17,8 @@ const quietGrowingPercent = 50
 /** A process that allocates so many bytes of buffers within a second is busy at once. It would otherwise spend a short burst on collections. */
 const burstBytes = 8 * 1024 * 1024
 
+const poolBytesMax = 8 * 1024
+
 const smallBelowBytes = 512 * 1024 * 1024
 const inlinedBytesFlag = "--max-inlined-bytecode-size-cumulative"
 const inlinedBytesDefault = 920
@@ -112,5 +114,7 @@ export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(functi
   setFlag(inlinedBytesFlag, 3500, inlinedBytesDefault)
   // On one core the helper threads of a young collection cannot run beside the main thread, which then waits for each to be scheduled.
   if (availableParallelism() === 1 && !isGiven("--parallel-scavenge")) change("--parallel-scavenge", "--no-parallel-scavenge")
+  // A small buffer keeps its whole block of Node's pool alive. Node 24 has enlarged these blocks to 64 KiB, which an idle connection could pin.
+  Buffer.poolSize = Math.min(Buffer.poolSize, poolBytesMax)
   yield* Effect.forkScoped(leaveRoomForBuffers)
 })

@@ -24,6 +24,18 @@ it("the heap limit of the process holds for the main thread, and a worker thread
   expect(worker).toBeLessThan(500)
 })
 
+it("a small buffer shares a block of at most 8 KiB, whatever Node's default is", async () => {
+  const poolScript = `
+    import { tuneV8 } from "@effectmq/server/V8Tuning"
+    import * as Effect from "effect/Effect"
+    Buffer.poolSize = 65536
+    await Effect.runPromise(Effect.scoped(tuneV8))
+    console.log(Array.from({ length: 100 }, () => Buffer.allocUnsafe(1000)).pop().buffer.byteLength)
+  `
+  const { stdout } = await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", poolScript])
+  expect(Number(stdout)).toBeLessThan(9 * 1024)
+})
+
 /** Prints the latest flag of a process that uses no processor time: after a trickle of buffers, after a burst, and ten seconds later. */
 const burstScript = `
   import { syncBuiltinESMExports } from "node:module"

@@ -1,6 +1,7 @@
 /**
  * The methods of channel 0 [AMQP 2.2.4]: start, secure, tune, open, close, and a new secret.
  */
+import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 import { bool, tableOf, text, table, type FieldTable } from "../codec/FieldTable.js"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
@@ -44,7 +45,7 @@ const amqPlainSecret = (response: Buffer): Secret | undefined => {
   const login = fields.get("LOGIN")
   const password = fields.get("PASSWORD")
   if (login?.type !== "S" || (password?.type !== "S" && password?.type !== "S-bytes")) return undefined
-  return { username: login.value, password: Buffer.from(password.value) }
+  return { username: login.value, password: ownCopy(Buffer.from(password.value)) }
 }
 
 interface OpeningConnection

@@ -4,7 +4,7 @@
  *
  * Invariants
  * - A job's readers begin a batch only while the job holds less than is still free. So stalled jobs leave room for the others.
- * - A job that holds nothing may read one batch beyond that part. It waits for other jobs only if their batches have used up the spare memory.
+ * - A job that holds nothing may read one batch beyond that part. It waits for other jobs only if many of them have used up the spare memory.
  * - If all batches of a job are stalled, its other partitions take turns in a reserve, which is shared like the main pool.
  * - A batch that the sink has seen is never taken away, because a retry must send the same records.
  */
@@ -40,11 +40,16 @@ const waitingJobs = new Set<JobUsage>()
 const processBytes: Record<Pool, number> = { main: 0, reserve: 0 }
 /** The part of `processBytes` that is not reserved for copies, which `withCopyRoom` limits. */
 let processBufferBytes = 0
+/** The jobs that hold memory in the main pool. */
+let holdingJobCount = 0
 let stopCheck: (() => void) | undefined
 
 /** Whether a kind of memory that all jobs share may grow further. Spare memory already excludes these bytes, so they take at most half of it. */
 export const hasRoomBeyond = (bytes: number): boolean =>
   !processMemory.isScarce || bytes < Math.max(processMemory.workingBytes / 8, processMemory.spareBytes)
+
+/** Each job counts with at most one usual batch, so a few stalled jobs never stop the others, however much they hold. */
+const hasRoomForJob = (): boolean => hasRoomBeyond(Math.min(processBufferBytes, holdingJobCount * 2 * storedBatchBytes))
 
 const roomOf = ({ bytes }: JobUsage, pool: Pool): number =>
   processMemory.isAmple && !processMemory.isShort
@@ -59,8 +64,8 @@ const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
 
 /** The pool in which a further reader of the job may begin now. */
 const poolFor = (usage: JobUsage): Pool | undefined => {
-  if (!hasRoomBeyond(processBufferBytes)) return undefined
-  if (usage.bytes.main === 0 || roomOf(usage, "main") > 0) return "main"
+  if (usage.bytes.main === 0) return hasRoomForJob() ? "main" : undefined
+  if (roomOf(usage, "main") > 0) return "main"
   // The jobs retry their stalled batches at about the same time, and each retry copies its batch again. One batch may always use the reserve.
   const hasSpare = processBytes.reserve === 0 || processMemory.spareBytes > processBytes.main + processBytes.reserve
   return hasSpare && roomOf(usage, "reserve") > 0 && isStalled(usage) ? "reserve" : undefined
@@ -121,7 +126,7 @@ export class BatchRoom {
     const { enteredAtMs, pool, usage } = this
     const isTurnOver = performance.now() - enteredAtMs >= stayMsMax
     if (pool === "reserve") return !isTurnOver
-    if (isTurnOver && (usage.waiting.size > 0 || !hasRoomBeyond(processBufferBytes))) return false
+    if (isTurnOver && (usage.waiting.size > 0 || !hasRoomForJob())) return false
     return this.hasRoomBesideOthers
   }
 
@@ -177,7 +182,9 @@ export class BatchRoom {
   private resize(bytes: number, bufferBytes: number): void {
     processBufferBytes += bufferBytes - this.bufferBytes
     this.bufferBytes = bufferBytes
+    holdingJobCount -= Math.sign(this.usage.bytes.main)
     this.usage.bytes[this.pool] += bytes - this.bytes
+    holdingJobCount += Math.sign(this.usage.bytes.main)
     processBytes[this.pool] += bytes - this.bytes
     this.bytes = bytes
     if (bytes === 0) this.usage.begunAtMsByReader.delete(this)

@@ -26,6 +26,8 @@ export interface DeliveryOptions<A> extends DeliveryLimits {
   storeDeadLetter(record: A, refusal: Refusal): Promise<void>
   /** Is called once for each record. `leadingCount` is the number of records before the first one that is not settled. */
   onSettled(records: ReadonlyArray<A>, leadingCount: number): void
+  /** Waits for the memory that a request with these records needs, and holds it while `request` runs. */
+  readonly withRoom?: (<B>(records: ReadonlyArray<A>, request: Effect.Effect<B, Outage>) => Effect.Effect<B, Outage>) | undefined
   /** Wraps each request together with the handling of its outcomes. */
   readonly around?: (request: Effect.Effect<Outage | undefined, Outage>) => Effect.Effect<Outage | undefined, Outage>
 }
@@ -57,11 +59,11 @@ export class Delivery<A> {
    */
   run(working: () => void): Effect.Effect<void, Outage> {
     return Effect.gen(this, function* () {
-      const { around = (request) => request, inTurn = (effect) => effect } = this.options
+      const { inTurn = (effect) => effect } = this.options
       yield* this.settleRefused()
       while (this.leadingCount < this.records.length) {
         const settledBefore = this.settled.size
-        const outage = yield* inTurn(Effect.zipRight(this.job.awaitTarget(), around(this.request())))
+        const outage = yield* inTurn(this.requestWhenDue())
         const hasAdvanced = this.settled.size > settledBefore
         if (hasAdvanced) working()
         if (outage === undefined) continue
@@ -90,6 +92,18 @@ export class Delivery<A> {
         throw error
       })
     }
+  }
+
+  /** A pause that begins during the wait for memory gives that memory back, because it can last for an hour. */
+  private requestWhenDue(): Effect.Effect<Outage | undefined, Outage> {
+    const { job } = this
+    const { around = (request) => request, withRoom } = this.options
+    if (withRoom === undefined) return Effect.zipRight(job.awaitTarget(), around(this.request()))
+    const unlessPaused = Effect.suspend(() => (job.isTargetPaused ? Effect.succeedNone : Effect.asSome(around(this.request()))))
+    return job.awaitTarget().pipe(
+      Effect.flatMap(() => withRoom(this.nextRecords(), unlessPaused)),
+      Effect.flatMap((sent) => (sent._tag === "Some" ? Effect.succeed(sent.value) : this.requestWhenDue()))
+    )
   }
 
   /** Sends the next records, and returns the outage that the target has reported, if any. */

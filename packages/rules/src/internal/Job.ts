@@ -169,6 +169,10 @@ export class Job {
     this.targetPausedUntilMs = Math.max(this.targetPausedUntilMs, performance.now() + ms)
   }
 
+  get isTargetPaused(): boolean {
+    return this.targetPausedUntilMs > performance.now()
+  }
+
   /** Waits for the end of the pauses that the target has asked for, in an answer for any partition. */
   awaitTarget(): Effect.Effect<void> {
     return Effect.suspend(() => {

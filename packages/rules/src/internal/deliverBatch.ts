@@ -2,7 +2,6 @@
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import { copiesOfRecords } from "./BatchRoom.js"
 import { type Batch, type LogRecord, type Outage, PositionLost, type Sink } from "./Connector.js"
@@ -23,13 +22,6 @@ export interface BatchReader {
 const valueBytesOf = (records: ReadonlyArray<LogRecord>): number =>
   records.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)
 
-/** A rule limits its outputs itself, and a sink with `turns` its batches. A connector that its target has paused holds no room meanwhile. */
-const requestTurnsOf = (job: Job, { inTurn = (request) => request, turns }: Sink, { records }: Batch): InTurn => {
-  if (job.kind === "rule" || turns !== undefined) return inTurn
-  const bytes = valueBytesOf(records)
-  return (request) => inTurn(Effect.zipRight(job.awaitTarget(), withCopyRoom(bytes, request)))
-}
-
 /** Retries until all records are settled. It fails only with `PositionLost`, or for a sink with `turns`, which gives up its batch to wait. */
 export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchReader): Effect.Effect<void, Outage> => {
   const { logId, name, partition, records } = batch
@@ -40,7 +32,10 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
     classifiedTogether: sink.classifiedTogether,
     sendsSingly: sink.sendsSingly,
     pausesOnePartition: sink.pausesOnePartition,
-    inTurn: requestTurnsOf(job, sink, batch),
+    inTurn: sink.inTurn,
+    // A rule limits its outputs itself, and a sink with `turns` its batches.
+    withRoom:
+      job.kind === "rule" || sink.turns !== undefined ? undefined : (some, request) => withCopyRoom(valueBytesOf(some), request),
     send: (some, outcomes) => {
       // The copies of an earlier attempt are garbage now, and may have to be collected before new ones are made.
       if (hasSent) processMemory.allocated(copiesOfRecords * valueBytesOf(some))

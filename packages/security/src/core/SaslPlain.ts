@@ -1,6 +1,7 @@
 /**
  * The message of SASL PLAIN [RFC 4616]: `authorization identity NUL user name NUL password`.
  */
+import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 export interface PlainMessage {
   readonly actsAs: string
   readonly username: string
@@ -14,6 +15,7 @@ export const parsePlain = (message: Buffer): PlainMessage | undefined => {
   return {
     actsAs: message.toString("utf8", 0, first),
     username: message.toString("utf8", first + 1, second),
-    password: message.subarray(second + 1)
+    // A connection may keep the password, and a view would keep the buffer that it arrived in.
+    password: ownCopy(message.subarray(second + 1))
   }
 }
