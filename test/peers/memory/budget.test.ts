@@ -53,7 +53,7 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "idle MQTT clients and partitions have had messages": idle.idleMqttClients,
   "idle AMQP clients, queues and streams have had messages": idle.idleQueues,
   "idle Kafka producers and partitions have had messages": idle.idleProducers,
-  "wrong passwords arrive beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.wrongPasswords),
+  "wrong passwords arrive beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.costlyPasswords),
   "jq gets large inputs beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.largeJqInputs),
   "large schemas arrive beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.largeSchemas),
   "admin headers stay unfinished": mqtt.besideBacklog(admin.unfinishedHeaders),

@@ -4,7 +4,7 @@
 import { expect } from "vitest"
 import { type Cause, range } from "./Cause.js"
 
-export const wrongPasswords: Cause = async (world) => {
+const wrongPasswords: Cause = async (world) => {
   const username = world.newName()
   await world.admin("PUT", `users/${username}`, { password: "the right password" })
   await world.repeat(20, 100, async (at) => {
@@ -17,6 +17,17 @@ export const wrongPasswords: Cause = async (world) => {
       "the user logs in"
     )
     await world.admin("DELETE", `users/${username}`)
+  }
+}
+
+/** The highest cost takes 64 MiB for each hash, which a small node must refuse. */
+export const costlyPasswords: Cause = async (world) => {
+  const raised = world.admin("PUT", "password-policy", { hashCost: 16 })
+  await (world.limitBytes < 512 * 2 ** 20 ? expect(raised).rejects.toThrow(/400.*needs a memory budget/) : raised)
+  const logIn = await wrongPasswords(world)
+  return async () => {
+    await logIn()
+    await world.admin("PUT", "password-policy", {})
   }
 }
 

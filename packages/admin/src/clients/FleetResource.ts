@@ -9,6 +9,7 @@ import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { userOf } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { DeviceReport } from "@effectmq/schemas/admin/Users"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
@@ -17,7 +18,7 @@ import { passwordPolicyOf } from "@effectmq/security/TenantPasswords"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import * as Effect from "effect/Effect"
-import { AdminError, audited, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
+import { AdminError, audited, badRequest, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
 import { handle } from "../http/handle.js"
 
 /** Each is a change of its own; those that wait together are written together. */
@@ -76,6 +77,10 @@ const showPolicy = handle(coreRoutes, "GET /password-policy", function* () {
   return okWithTag(passwordPolicyOf((yield* Metadata).image(), yield* tenant) ?? {})
 })
 
+/** A hash of a higher cost takes 32 or 64 MiB at once, which no relief can free. */
+const smallNodeCostMax = 14
+const smallNodeBelowBytes = 512 * 1024 * 1024
+
 const putPolicy = handle(coreRoutes, "PUT /password-policy", function* (request) {
   const tenantId = yield* tenant
   const policy = yield* request.body()
@@ -83,6 +88,9 @@ const putPolicy = handle(coreRoutes, "PUT /password-policy", function* (request)
     const { revision = 0, value = {} } =
       Definitions.get((yield* Metadata).image(), passwordPolicies, tenantId, passwordPolicyName) ?? {}
     yield* checkIfMatch("the password policy", value)
+    const isRaised = (policy.hashCost ?? 0) > Math.max(smallNodeCostMax, value.hashCost ?? 0)
+    if (isRaised && processMemory.limitBytes < smallNodeBelowBytes)
+      return yield* badRequest(`a hash cost above ${smallNodeCostMax} needs a memory budget of 512 MiB for each process`)
     yield* Definitions.change(tenantId, [Definitions.put(passwordPolicies, passwordPolicyName, policy, revision)])
   })
   yield* readThenWrite(attempt)
