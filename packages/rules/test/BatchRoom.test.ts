@@ -130,7 +130,7 @@ it("once stalled batches have used up the spare memory, further jobs wait and be
   await vi.waitUntil(() => waiting[0].length > 0)
   expect(waiting.at(-1)).toEqual([])
 
-  processMemory.spareBytes = 100 * mebibyte
+  processMemory.spareBytes = 200 * mebibyte
   await vi.waitUntil(() => waiting.every((holding) => holding.length > 0), 5000)
 })
 
@@ -138,4 +138,21 @@ it("one stalled job does not stop the others when memory becomes short, however 
   expect(await stall(400, 2048 * mebibyte)).toHaveLength(400)
   Object.assign(processMemory, { stage: memoryStage.reclaiming, spareBytes: 0 })
   expect(await stall(1, 2048 * mebibyte)).toHaveLength(1)
+})
+
+it("of many jobs whose batches decompress to much, only those that fit keep them, also at their next turn", async () => {
+  processMemory.spareBytes = 200 * mebibyte
+  const rooms: Array<BatchRoom> = []
+  for (let count = 0; count < 30; count++) rooms.push(...(await stall(1, 256 * mebibyte, { isRead: false })))
+  expect(rooms).toHaveLength(30)
+  const refused = rooms.filter((room) => {
+    const isKept = room.hold(100, 10 * mebibyte)
+    if (!isKept) room.leave()
+    return !isKept
+  })
+  let keptCount = rooms.length - refused.length
+  const retries = refused.map((room) => Effect.runFork(Effect.map(room.enter(), () => keptCount++)))
+  await new Promise((resolve) => setImmediate(resolve))
+  await Effect.runPromise(Fiber.interruptAll(retries))
+  expect(keptCount).toBe(6)
 })

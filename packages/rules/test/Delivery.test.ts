@@ -198,14 +198,14 @@ it("reports a request that never ends", async () => {
   expect(tallies.stalledConnectors(performance.now())).toContain("does not answer")
 })
 
-/** A request of another connector takes all the memory for copies, until the returned function answers it. */
+/** The requests of two other connectors take all the memory for copies, until the returned function answers them. */
 const fillCopyRoom = () => {
   Object.assign(processMemory, { limitBytes: 2 ** 28, workingBytes: 2 ** 20, spareBytes: 0 })
   const none = Number.POSITIVE_INFINITY
   onTestFinished(() => void Object.assign(processMemory, { limitBytes: none, workingBytes: none, spareBytes: none }))
   const answered = Effect.unsafeMakeLatch(false)
   const send: Sink["send"] = ({ records }, outcomes) => Effect.map(answered.await, () => takes(records, outcomes))
-  void connector(takes, { send }).start(1, 0, Buffer.alloc(100_000))
+  for (const _ of numbers(2)) void connector(takes, { send }).start(1, 0, Buffer.alloc(100_000))
   return () => answered.unsafeOpen()
 }
 
@@ -220,12 +220,12 @@ it("the small requests of a large batch do not wait for the memory of a stalled 
 
 it("a connector that is paused while it waits for memory leaves that memory to the others", async () => {
   const answer = fillCopyRoom()
-  const [paused, healthy] = [connector(takes), connector(takes)]
+  const [paused, alsoPaused, healthy] = [connector(takes), connector(takes), connector(takes)]
   const startedAtMs = performance.now()
-  const deliveries = [paused, healthy].map(({ start }) => start(1, 0, Buffer.alloc(100_000)))
+  const deliveries = [paused, alsoPaused, healthy].map(({ start }) => start(1, 0, Buffer.alloc(100_000)))
   await vi.advanceTimersByTimeAsync(1000)
   expect(healthy.requests).toEqual([])
-  paused.job.pauseTarget(60_000)
+  for (const { job } of [paused, alsoPaused]) job.pauseTarget(60_000)
   answer()
   await runTimersUntil(Promise.all(deliveries))
   expect(healthy.requests[0].atMs - startedAtMs).toBeLessThan(60_000)

@@ -5,6 +5,11 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { withCopyRoom } from "../src/internal/withCopyRoom.js"
 
 const mebibyte = 2 ** 20
+const job = {}
+
+const refill = () => {
+  for (const listener of [...processMemory.refillListeners]) listener()
+}
 
 /** Starts ten requests of 1 MiB that get no answer, on a node without spare memory. */
 const stall = async (limitBytes: number) => {
@@ -15,11 +20,11 @@ const stall = async (limitBytes: number) => {
       Effect.sync(() => sent.push(number)),
       Effect.never
     )
-  const requests = Array.from({ length: 10 }, (_, number) => Effect.runFork(withCopyRoom(mebibyte, request(number))))
+  const requests = Array.from({ length: 10 }, (_, number) => Effect.runFork(withCopyRoom(job, mebibyte, request(number))))
   onTestFinished(async () => {
     await Effect.runPromise(Fiber.interruptAll(requests))
     const none = Number.POSITIVE_INFINITY
-    Object.assign(processMemory, { limitBytes: none, workingBytes: none, spareBytes: none })
+    Object.assign(processMemory, { limitBytes: none, workingBytes: none, spareBytes: none, intakeBytes: none })
   })
   await new Promise((resolve) => setImmediate(resolve))
   return { requests, sent }
@@ -32,7 +37,7 @@ it("no request waits on a node with ample memory", async () => {
 it("large requests take turns in their order, and a small one passes them", async () => {
   const { requests, sent } = await stall(256 * mebibyte)
   expect(sent).toEqual([0, 1, 2])
-  expect(Effect.runSync(withCopyRoom(1000, Effect.succeed("sent")))).toBe("sent")
+  expect(Effect.runSync(withCopyRoom(job, 1000, Effect.succeed("sent")))).toBe("sent")
   await Effect.runPromise(Fiber.interrupt(requests[3]))
   await Effect.runPromise(Fiber.interrupt(requests[0]))
   await vi.waitUntil(() => sent.length > 3)
@@ -41,7 +46,24 @@ it("large requests take turns in their order, and a small one passes them", asyn
 
 it("waiting requests are sent once memory is spare again", async () => {
   const { sent } = await stall(256 * mebibyte)
-  processMemory.spareBytes = 100 * mebibyte
+  processMemory.spareBytes = 200 * mebibyte
+  refill()
   await vi.waitUntil(() => sent.length === 10, 5000)
   expect(sent).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9])
+})
+
+it("the request of another job passes those of one stalled job", async () => {
+  await stall(256 * mebibyte)
+  expect(await Effect.runPromise(withCopyRoom({}, mebibyte, Effect.succeed("sent")))).toBe("sent")
+})
+
+it("while clients are slowed, each refill admits a request and leaves the clients their intake", async () => {
+  processMemory.intakeBytes = 100_000
+  const { sent } = await stall(256 * mebibyte)
+  for (const expected of [[], [0], [0, 1]]) {
+    expect(sent).toEqual(expected)
+    refill()
+    await new Promise((resolve) => setImmediate(resolve))
+  }
+  expect(processMemory.intakeBytes).toBe(100_000)
 })

@@ -45,27 +45,33 @@ export const stalledWebhooks =
     }
   }
 
-/** A webhook has to decompress the batches of all partitions, while its server fails. */
-export const compressedBatches: Cause = async (world) => {
-  const [topic, partitions] = [world.newName(), 36]
-  await world.admin("PUT", `topics/${topic}`, { partitions })
-  const count = await produceCompressed(world, topic, partitions)
-  let isStalled = true
-  const keys = new Set<unknown>()
-  const { host } = await webhookServer(({ headers }) => {
-    if (!isStalled) keys.add(headers["idempotency-key"])
-    return isStalled ? 503 : 204
-  })
-  const path = `connectors/${topic}`
-  await world.admin("PUT", path, { type: "webhook", topic, start: "earliest", url: `http://${host}/`, body: "${offset}" })
-  await world.until(async () => /503/.test((await world.admin("GET", path)).status?.problem ?? ""), "the webhook has failed")
-  await world.isServed()
-  return async () => {
-    isStalled = false
-    await world.until(
-      () => keys.size === count,
-      () => `all ${count} acknowledged records arrive, but only ${keys.size} did`
-    )
-    for (const one of [path, `topics/${topic}`]) await world.admin("DELETE", one)
+/** Webhooks have to decompress the batches of all partitions, while their server fails. Only the first one recovers. */
+export const compressedBatches =
+  (webhookCount: number): Cause =>
+  async (world) => {
+    const [topic, partitions] = [world.newName(), 36]
+    await world.admin("PUT", `topics/${topic}`, { partitions })
+    const count = await produceCompressed(world, topic, partitions)
+    let isStalled = true
+    const keys = new Set<unknown>()
+    const { host } = await webhookServer(({ headers, url }) => {
+      if (isStalled || url !== "/0") return 503
+      keys.add(headers["idempotency-key"])
+      return 204
+    })
+    const paths = range(webhookCount).map((at) => `connectors/${topic}${at}`)
+    const [path, ...others] = paths
+    const webhook = { type: "webhook", topic, start: "earliest", body: "${offset}" }
+    for (const [at, one] of paths.entries()) await world.admin("PUT", one, { ...webhook, url: `http://${host}/${at}` })
+    await world.until(async () => /503/.test((await world.admin("GET", path)).status?.problem ?? ""), "the webhook has failed")
+    await world.isServed()
+    return async () => {
+      isStalled = false
+      for (const other of others) await world.admin("DELETE", other)
+      await world.until(
+        () => keys.size === count,
+        () => `all ${count} acknowledged records arrive, but only ${keys.size} did`
+      )
+      for (const one of [path, `topics/${topic}`]) await world.admin("DELETE", one)
+    }
   }
-}

@@ -4,13 +4,14 @@
  *
  * Invariants
  * - A job's readers begin a batch only while the job holds less than is still free. So stalled jobs leave room for the others.
- * - A job that holds nothing may read one batch beyond that part. It waits for other jobs only if many of them have used up the spare memory.
+ * - A job that holds nothing may read one batch beyond that part. It waits for other jobs only if several of them have used up their share of the spare memory.
  * - If all batches of a job are stalled, its other partitions take turns in a reserve, which is shared like the main pool.
  * - A batch that the sink has seen is never taken away, because a retry must send the same records.
  */
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
+import { SpareShare } from "./SpareShare.js"
 
 /** A sink converts the records, joins them into a request, and its client library copies that. */
 export const copiesOfRecords = 4
@@ -22,7 +23,7 @@ const storedBatchBytes = 1024 * 1024
 /** After this time, a reader gives way to the waiting readers of its job. It then has to fetch some records again. A slower batch counts as stalled. */
 const stayMsMax = 1000
 /** No event tells that a reader has stalled or that memory is sufficient again, so waiting readers are checked at this interval. */
-export const checkEveryMs = 250
+const checkEveryMs = 250
 
 type Pool = "main" | "reserve"
 
@@ -39,17 +40,8 @@ const usageByJob = new WeakMap<object, JobUsage>()
 const waitingJobs = new Set<JobUsage>()
 const processBytes: Record<Pool, number> = { main: 0, reserve: 0 }
 /** The part of `processBytes` that is not reserved for copies, which `withCopyRoom` limits. */
-let processBufferBytes = 0
-/** The jobs that hold memory in the main pool. */
-let holdingJobCount = 0
+const buffers = new SpareShare()
 let stopCheck: (() => void) | undefined
-
-/** Whether a kind of memory that all jobs share may grow further. Spare memory already excludes these bytes, so they take at most half of it. */
-export const hasRoomBeyond = (bytes: number): boolean =>
-  !processMemory.isScarce || bytes < Math.max(processMemory.workingBytes / 8, processMemory.spareBytes)
-
-/** Each job counts with at most one usual batch, so a few stalled jobs never stop the others, however much they hold. */
-const hasRoomForJob = (): boolean => hasRoomBeyond(Math.min(processBufferBytes, holdingJobCount * 2 * storedBatchBytes))
 
 const roomOf = ({ bytes }: JobUsage, pool: Pool): number =>
   processMemory.isAmple && !processMemory.isShort
@@ -64,7 +56,7 @@ const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
 
 /** The pool in which a further reader of the job may begin now. */
 const poolFor = (usage: JobUsage): Pool | undefined => {
-  if (usage.bytes.main === 0) return hasRoomForJob() ? "main" : undefined
+  if (usage.bytes.main === 0) return buffers.hasRoomFor(usage) ? "main" : undefined
   if (roomOf(usage, "main") > 0) return "main"
   // The jobs retry their stalled batches at about the same time, and each retry copies its batch again. One batch may always use the reserve.
   const hasSpare = processBytes.reserve === 0 || processMemory.spareBytes > processBytes.main + processBytes.reserve
@@ -126,7 +118,7 @@ export class BatchRoom {
     const { enteredAtMs, pool, usage } = this
     const isTurnOver = performance.now() - enteredAtMs >= stayMsMax
     if (pool === "reserve") return !isTurnOver
-    if (isTurnOver && (usage.waiting.size > 0 || !hasRoomForJob())) return false
+    if (isTurnOver && (usage.waiting.size > 0 || !buffers.hasRoomFor(usage))) return false
     return this.hasRoomBesideOthers
   }
 
@@ -161,12 +153,13 @@ export class BatchRoom {
 
   /**
    * Replaces the reservation with the sizes of the records that were read, and of the buffers that they and the reader keep. Returns false if
-   * the buffers exceed the reservation, and the job's other batches leave no room. The reader must then `leave` without sending the batch.
+   * the buffers exceed the reservation, and other batches leave no room. The reader must then `leave` without sending the batch.
    */
   hold(recordBytes: number, bufferBytes: number): boolean {
     if (bufferBytes > 0) {
       this.usage.latestBufferBytes = bufferBytes
-      this.givenBackBytes = bufferBytes > this.bytes && !this.hasRoomBesideOthers ? bufferBytes : 0
+      const fits = bufferBytes <= this.bytes || (this.hasRoomBesideOthers && buffers.hasRoomFor(this.usage))
+      this.givenBackBytes = fits ? 0 : bufferBytes
       if (this.givenBackBytes > 0) return false
     }
     this.resize(copiesOfRecords * recordBytes + bufferBytes, bufferBytes)
@@ -180,11 +173,9 @@ export class BatchRoom {
   }
 
   private resize(bytes: number, bufferBytes: number): void {
-    processBufferBytes += bufferBytes - this.bufferBytes
+    buffers.add(this.usage, bufferBytes - this.bufferBytes)
     this.bufferBytes = bufferBytes
-    holdingJobCount -= Math.sign(this.usage.bytes.main)
     this.usage.bytes[this.pool] += bytes - this.bytes
-    holdingJobCount += Math.sign(this.usage.bytes.main)
     processBytes[this.pool] += bytes - this.bytes
     this.bytes = bytes
     if (bytes === 0) this.usage.begunAtMsByReader.delete(this)

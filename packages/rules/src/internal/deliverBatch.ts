@@ -35,7 +35,9 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
     inTurn: sink.inTurn,
     // A rule limits its outputs itself, and a sink with `turns` its batches.
     withRoom:
-      job.kind === "rule" || sink.turns !== undefined ? undefined : (some, request) => withCopyRoom(valueBytesOf(some), request),
+      job.kind === "rule" || sink.turns !== undefined
+        ? undefined
+        : (some, request) => withCopyRoom(job, valueBytesOf(some), request),
     send: (some, outcomes) => {
       // The copies of an earlier attempt are garbage now, and may have to be collected before new ones are made.
       if (hasSent) processMemory.allocated(copiesOfRecords * valueBytesOf(some))

@@ -3,28 +3,44 @@
  *
  * A connector keeps its batch between two attempts, but not the copies. So stalled connectors pass their turn on with each timeout.
  */
-import { systemTime } from "@effectmq/runtime/clock/Time"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
-import { checkEveryMs, copiesOfRecords, hasRoomBeyond } from "./BatchRoom.js"
+import { copiesOfRecords } from "./BatchRoom.js"
+import { SpareShare } from "./SpareShare.js"
 
 /** A connector that keeps up with a topic of small messages sends no more than this, and never waits behind a stalled one. */
 const smallRequestBytes = 16 * 1024
 
-const waiting = new Set<() => void>()
-let copyBytes = 0
-let stopCheck: (() => void) | undefined
+/** The job of each waiting request, by the function that admits it. */
+const waiting = new Map<() => void, object>()
+const copies = new SpareShare()
+/**
+ * While clients are slowed, requests get the same pace and the same pauses, without taking any of the clients' intake. Their copies would
+ * otherwise cause so many garbage collections that the node could not answer its peers in time.
+ */
+let pacedBytes = 0
 
 const admitWaiting = (): void => {
-  for (const admit of waiting) {
-    if (!hasRoomBeyond(copyBytes)) break
+  for (const [admit, job] of waiting) {
+    if (pacedBytes <= 0 && Number.isFinite(processMemory.intakeBytes)) break
+    if (!copies.hasRoomFor(job)) continue
     waiting.delete(admit)
     admit()
   }
-  stopCheck?.()
-  stopCheck = waiting.size > 0 ? systemTime.after(checkEveryMs, admitWaiting) : undefined
+  if (waiting.size > 0) processMemory.refillListeners.add(onRefill)
+  else processMemory.refillListeners.delete(onRefill)
 }
 
-export const withCopyRoom = <A, E, R>(recordBytes: number, request: Effect.Effect<A, E, R>): Effect.Effect<A, E, R> =>
+const onRefill = (): void => {
+  pacedBytes = Number.isFinite(processMemory.intakeBytes) ? Math.max(1, processMemory.intakeBytes) : 0
+  admitWaiting()
+}
+
+export const withCopyRoom = <A, E, R>(
+  job: object,
+  recordBytes: number,
+  request: Effect.Effect<A, E, R>
+): Effect.Effect<A, E, R> =>
   recordBytes <= smallRequestBytes
     ? request
     : Effect.suspend(() => {
@@ -32,17 +48,18 @@ export const withCopyRoom = <A, E, R>(recordBytes: number, request: Effect.Effec
         const turn = Effect.unsafeMakeLatch(false)
         const admit = () => {
           heldBytes = copiesOfRecords * recordBytes
-          copyBytes += heldBytes
+          copies.add(job, heldBytes)
+          pacedBytes -= heldBytes
           turn.unsafeOpen()
         }
         const enter = Effect.suspend(() => {
-          waiting.add(admit)
+          waiting.set(admit, job)
           admitWaiting()
           return turn.whenOpen(request)
         })
         const leave = Effect.sync(() => {
           waiting.delete(admit)
-          copyBytes -= heldBytes
+          copies.add(job, -heldBytes)
           admitWaiting()
         })
         return Effect.ensuring(enter, leave)
