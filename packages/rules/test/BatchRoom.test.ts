@@ -119,7 +119,7 @@ it("a reader that has given a batch back keeps it at its next turn, although the
 it("once stalled batches have used up the spare memory, further jobs wait and begin in their order", async () => {
   processMemory.spareBytes = 0
   const jobs = []
-  for (let count = 0; count < 12; count++) jobs.push(await stall(2, 256 * mebibyte, { isRead: false }))
+  for (let count = 0; count < 16; count++) jobs.push(await stall(2, 256 * mebibyte, { isRead: false }))
   const waiting = jobs.filter((holding) => holding.length === 0)
   expect(waiting.length).toBeGreaterThan(1)
 
@@ -134,10 +134,22 @@ it("once stalled batches have used up the spare memory, further jobs wait and be
   await vi.waitUntil(() => waiting.every((holding) => holding.length > 0), 5000)
 })
 
-it("one stalled job does not stop the others when memory becomes short, however much it holds", async () => {
-  expect(await stall(400, 2048 * mebibyte)).toHaveLength(400)
+it("a few stalled jobs do not stop the others when memory becomes short, however many batches they hold", async () => {
+  for (let count = 0; count < 4; count++) expect(await stall(400, 2048 * mebibyte)).toHaveLength(400)
   Object.assign(processMemory, { stage: memoryStage.reclaiming, spareBytes: 0 })
   expect(await stall(1, 2048 * mebibyte)).toHaveLength(1)
+})
+
+it("a large batch that is stalled in the reserve does not stop the other partitions of its job", async () => {
+  const job = {}
+  const holding = await stall(100, 256 * mebibyte, { job })
+  const count = holding.length
+  vi.advanceTimersByTime(1000)
+  await vi.waitUntil(() => holding.length > count, 5000)
+  expect(holding[count].hold(100, 12 * mebibyte)).toBe(true)
+  processMemory.spareBytes = 0
+  for (const room of holding.slice(0, count)) room.leave()
+  await vi.waitUntil(() => holding.length > count + 1, 5000)
 })
 
 it("of many jobs whose batches decompress to much, only those that fit keep them, also at their next turn", async () => {

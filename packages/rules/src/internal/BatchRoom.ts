@@ -4,7 +4,7 @@
  *
  * Invariants
  * - A job's readers begin a batch only while the job holds less than is still free. So stalled jobs leave room for the others.
- * - A job that holds nothing may read one batch beyond that part. It waits for other jobs only if several of them have used up their share of the spare memory.
+ * - A job that holds nothing may read one batch beyond that part. It waits for other jobs only if one batch of each is too much for the spare memory.
  * - If all batches of a job are stalled, its other partitions take turns in a reserve, which is shared like the main pool.
  * - A batch that the sink has seen is never taken away, because a retry must send the same records.
  */
@@ -34,12 +34,16 @@ interface JobUsage {
   readonly waiting: Set<(pool: Pool) => void>
   /** What the buffers of the latest batch took. A compressed batch can take many times its stored size. */
   latestBufferBytes: number
+  /** The buffers of all its readers. */
+  bufferBytes: number
+  /** The job's part of `buffers`, which is about its largest batch. */
+  countedBytes: number
 }
 
 const usageByJob = new WeakMap<object, JobUsage>()
 const waitingJobs = new Set<JobUsage>()
 const processBytes: Record<Pool, number> = { main: 0, reserve: 0 }
-/** The part of `processBytes` that is not reserved for copies, which `withCopyRoom` limits. */
+/** One batch of each job, without its copies, which `withCopyRoom` limits. The pools limit the further batches. */
 const buffers = new SpareShare()
 let stopCheck: (() => void) | undefined
 
@@ -56,7 +60,7 @@ const isStalled = ({ begunAtMsByReader }: JobUsage): boolean => {
 
 /** The pool in which a further reader of the job may begin now. */
 const poolFor = (usage: JobUsage): Pool | undefined => {
-  if (usage.bytes.main === 0) return buffers.hasRoomFor(usage) ? "main" : undefined
+  if (usage.bytes.main === 0) return buffers.hasRoomFor(usage, true) ? "main" : undefined
   if (roomOf(usage, "main") > 0) return "main"
   // The jobs retry their stalled batches at about the same time, and each retry copies its batch again. One batch may always use the reserve.
   const hasSpare = processBytes.reserve === 0 || processMemory.spareBytes > processBytes.main + processBytes.reserve
@@ -108,7 +112,9 @@ export class BatchRoom {
       bytes: { main: 0, reserve: 0 },
       begunAtMsByReader: new Map(),
       waiting: new Set(),
-      latestBufferBytes: 0
+      latestBufferBytes: 0,
+      bufferBytes: 0,
+      countedBytes: 0
     }
     usageByJob.set(job, this.usage)
   }
@@ -173,11 +179,15 @@ export class BatchRoom {
   }
 
   private resize(bytes: number, bufferBytes: number): void {
-    buffers.add(this.usage, bufferBytes - this.bufferBytes)
+    const { usage } = this
+    usage.bufferBytes += bufferBytes - this.bufferBytes
     this.bufferBytes = bufferBytes
-    this.usage.bytes[this.pool] += bytes - this.bytes
+    const countedBytes = Math.min(usage.bufferBytes, Math.max(usage.countedBytes, bufferBytes))
+    buffers.add(usage, countedBytes - usage.countedBytes)
+    usage.countedBytes = countedBytes
+    usage.bytes[this.pool] += bytes - this.bytes
     processBytes[this.pool] += bytes - this.bytes
     this.bytes = bytes
-    if (bytes === 0) this.usage.begunAtMsByReader.delete(this)
+    if (bytes === 0) usage.begunAtMsByReader.delete(this)
   }
 }

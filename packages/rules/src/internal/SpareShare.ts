@@ -18,11 +18,11 @@ export class SpareShare {
     else this.bytesByJob.set(job, jobBytes)
   }
 
-  /** For a job that holds nothing, the largest job does not count. So one stalled job never stops the others, however much it holds. */
-  hasRoomFor(job: object): boolean {
+  /** For the first work of a job, the largest job does not count. So one stalled job never stops the others, however much it holds. */
+  hasRoomFor(job: object, isFirst = !this.bytesByJob.has(job)): boolean {
     const bytesMax = Math.max(processMemory.workingBytes / 8, shareOfSpare * processMemory.spareBytes)
     if (!processMemory.isScarce || this.totalBytes < bytesMax) return true
-    if (this.bytesByJob.has(job)) return false
+    if (!isFirst) return false
     for (const bytes of this.bytesByJob.values()) if (this.totalBytes - bytes < bytesMax) return true
     return false
   }
