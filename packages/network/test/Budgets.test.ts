@@ -12,6 +12,11 @@ const nothing = () => {}
 /** Keeps what it is sent until the test calls `onSent`. */
 const carrier: Carrier = { send: () => false, end: nothing, abort: nothing, pauseReading: nothing, resumeReading: nothing }
 
+const refill = (intakeBytes: number) => {
+  processMemory.intakeBytes = intakeBytes
+  for (const listener of [...processMemory.refillListeners]) listener()
+}
+
 /** A protocol in which each letter costs half a turn. */
 const makeNode = (nowMs?: () => number) => {
   const tasks: Array<() => void> = []
@@ -158,10 +163,6 @@ describe("the memory budget", () => {
   })
 
   it("does not hold an incomplete request against a client while the broker slows it", () => {
-    const refill = (intakeBytes: number) => {
-      processMemory.intakeBytes = intakeBytes
-      for (const listener of [...processMemory.refillListeners]) listener()
-    }
     onTestFinished(() => refill(Number.POSITIVE_INFINITY))
     const connection = makeNode().connect()
     connection.budget.memory.take(100_000)
@@ -176,6 +177,34 @@ describe("the memory budget", () => {
     connection.budget.memory.bytes -= 2 ** 23
     refill(1000)
     expect(connection.budget.heldBytes()).toBe(150_000)
+  })
+
+  it("turns large senders away once those that wait leave no spare memory, and never a few of them", () => {
+    const none = Number.POSITIVE_INFINITY
+    Object.assign(processMemory, { workingBytes: 80 * 2 ** 20, spareBytes: 0 })
+    onTestFinished(() => {
+      Object.assign(processMemory, { workingBytes: none, spareBytes: none })
+      refill(none)
+    })
+    const { connect, seen } = makeNode()
+    const send = (name: string, bytes = 65_536) => {
+      const connection = connect(name)
+      connection.home.noteReceived(connection, bytes)
+      return seen()
+    }
+    refill(0)
+    expect(Array.from({ length: 40 }, () => send("early")).join("")).toBe("")
+    expect([send("late"), send("small", 1000)]).toEqual(["evicted late", ""])
+    processMemory.spareBytes = 20 * 2 ** 20
+    expect(send("fitting")).toBe("")
+  })
+
+  it("counts the input of a connection only while it is paused", () => {
+    const connection = makeNode().connect()
+    connection.budget.memory.take(1000)
+    expect(connection.budget.pausedInput()).toBeUndefined()
+    connection.pause(1)
+    expect(connection.budget.pausedInput()).toEqual({ bytes: 1000, position: 0 })
   })
 
   it("makes answers smaller when little resident memory is spare, and refuses no request for that", () => {

@@ -13,19 +13,25 @@ const watched = ({ canTrim = false, collectionMs = 0 } = {}) => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "Date"] })
   const held = { state: 100, garbage: 0, cache: 0, unreturned: 0, native: 0, sockets: 0, collections: 0, movable: 0 }
   const backlogs = new Map<string, number>()
+  const inputs = new Map<string, { readonly mebibytes: number; readonly position: number }>()
   const told: Array<number | string> = []
   const cache = { bytes: 0, clear: () => void Object.assign(held, { cache: 0 }) }
   registerCache(cache)
   const consumers = ["small", "large", "busy"].map(
     (name): MemoryConsumer => ({
       heldBytes: () => (backlogs.get(name) ?? 0) * mebibyte,
+      pausedInput: () => {
+        const input = inputs.get(name)
+        return input && { bytes: input.mebibytes * mebibyte, position: input.position }
+      },
       describe: () => name,
-      shed: () => void backlogs.delete(name)
+      shed: () => void [backlogs.delete(name), inputs.delete(name)]
     })
   )
   processMemory.consumers.add(consumers)
   const measure = () => {
-    const used = [...backlogs.values()].reduce((sum, one) => sum + one, held.state + held.garbage + held.cache)
+    const clients = [...backlogs.values(), ...Array.from(inputs.values(), ({ mebibytes }) => mebibytes)]
+    const used = clients.reduce((sum, one) => sum + one, held.state + held.garbage + held.cache)
     return { usedBytes: used * mebibyte, residentBytes: (used + held.unreturned + held.native) * mebibyte }
   }
   const collect = () => {
@@ -59,7 +65,7 @@ const watched = ({ canTrim = false, collectionMs = 0 } = {}) => {
     processMemory.consumers.delete(consumers)
     vi.useRealTimers()
   })
-  return { backlogs, held, told }
+  return { backlogs, held, inputs, told }
 }
 
 it("does nothing while memory is ample, and only collects garbage that fills it", () => {
@@ -105,6 +111,26 @@ it("refuses state last, sheds nobody for it, and recovers although the allocator
   Object.assign(held, { state: 100, unreturned: 860 })
   vi.advanceTimersByTime(3000)
   expect([processMemory.stage, processMemory.isExhausted]).toEqual([memoryStage.normal, false])
+})
+
+it("sheds a sender whose paused input keeps memory short, and spares one that is still read in turns", () => {
+  const { held, inputs, told } = watched()
+  held.state = 600
+  inputs.set("small", { mebibytes: 5, position: 0 }).set("large", { mebibytes: 100, position: 0 })
+  for (let second = 0; second < 30; second++) {
+    inputs.set("busy", { mebibytes: 120, position: Math.floor(second / 5) })
+    vi.advanceTimersByTime(1000)
+    if (second === 10) expect(told).toEqual([1, 2, 3, 4])
+  }
+  expect(told).toEqual([1, 2, 3, 4, "large", memoryStage.normal])
+})
+
+it("keeps paused senders while the memory is elsewhere", () => {
+  const { held, inputs, told } = watched()
+  held.state = 830
+  inputs.set("large", { mebibytes: 10, position: 0 })
+  vi.advanceTimersByTime(60_000)
+  expect(told).toEqual([1, 2, 3, 4])
 })
 
 it("lowers the mark when memory that it cannot see nears the limit", () => {

@@ -2,6 +2,7 @@
  * A way in which clients make a broker hold memory, and what the causes of several protocols share.
  */
 import type { Socket } from "node:net"
+import { setTimeout as sleep } from "node:timers/promises"
 import { expect } from "vitest"
 import { numberOf, type World } from "./World.js"
 
@@ -25,6 +26,46 @@ export const destroying = (sockets: ReadonlyArray<{ destroy(): unknown }>) => as
   for (const socket of sockets) socket.destroy()
 }
 
+export const leaving = (world: World, sockets: ReadonlyArray<Socket>) => async () => {
+  await destroying(sockets)()
+  await Promise.all([world.isServed(), world.hasDroppedInput()])
+}
+
+/** Opens connections that each send `opening`, and waits for the broker's answers. */
+export const connectedFleet = async (world: World, connect: () => Socket, opening: Buffer, count: number) => {
+  const sockets: Array<Socket> = []
+  await world.repeat(50, count, async () => {
+    const socket = connect().resume()
+    sockets.push(socket)
+    socket.write(opening)
+    await new Promise((resolve, reject) => socket.once("data", resolve).once("close", reject))
+    return 0
+  })
+  return sockets
+}
+
+/** A thousand sockets begin to send in each second, which fills their buffers of 128 KiB as a network of 1 Gbit/s would. */
+export const writeAtLineRate = async (sockets: ReadonlyArray<Socket>, bytes: Buffer) => {
+  for (const [at, socket] of sockets.entries()) {
+    socket.write(bytes)
+    if (at % 10 === 9) await sleep(10)
+  }
+}
+
+/** The clients are already connected when they begin to send, so refusing new connections does not help. Each repeats `request` for 400 KB. */
+export const simultaneousSenders = async (
+  world: World,
+  connect: () => Socket,
+  opening: Buffer,
+  request: Buffer,
+  count = 2000
+) => {
+  const sockets = await connectedFleet(world, connect, opening, count)
+  await writeAtLineRate(sockets, Buffer.concat(new Array(Math.ceil(400_000 / request.length)).fill(request)))
+  await world.hasReadInput()
+  return leaving(world, sockets)
+}
+
 /** Opens connections that each send `bytesOf` and then fall silent, until they have sent as much as the limit or number 4,000. */
 export const silentConnections = async (world: World, port: number, bytesOf: (at: number) => Buffer) => {
   const sockets: Array<Socket> = []
@@ -36,8 +77,7 @@ export const silentConnections = async (world: World, port: number, bytesOf: (at
   })
   await world.hasReadInput()
   return async () => {
-    await destroying(sockets)()
-    await Promise.all([world.isServed(), world.hasDroppedInput()])
+    await leaving(world, sockets)()
     // Under pressure, the broker may close all connections of one protocol. Without pressure, only invalid input is closed.
     const socket = world.socket(port).resume()
     await written(socket, bytesOf(0))

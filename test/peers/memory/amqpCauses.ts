@@ -5,7 +5,17 @@ import { once } from "node:events"
 import type { Socket } from "node:net"
 import type { Channel, ConfirmChannel } from "amqplib"
 import rhea, { type Delivery } from "rhea"
-import { type Cause, destroying, int32, range, receipts, silentConnections } from "./Cause.js"
+import {
+  type Cause,
+  connectedFleet,
+  destroying,
+  int32,
+  leaving,
+  range,
+  receipts,
+  silentConnections,
+  writeAtLineRate
+} from "./Cause.js"
 import type { World } from "./World.js"
 
 const socketOf = (channel: Channel): Socket => (channel.connection as unknown as { stream: Socket }).stream
@@ -73,9 +83,9 @@ const opening = Buffer.concat([
   frame(1, 1, [0, 20, 0, 10, 0])
 ])
 
-const publishFrames = (sizeBytes: number): Buffer =>
+const publishFrames = (sizeBytes: number, queue = "probe"): Buffer =>
   Buffer.concat([
-    frame(1, 1, [0, 60, 0, 40, 0, 0, 0], shortString("probe"), [0]),
+    frame(1, 1, [0, 60, 0, 40, 0, 0, 0], shortString(queue), [0]),
     frame(2, 1, [0, 60, 0, 0], int32(0, sizeBytes), [0, 0]),
     ...range(Math.ceil(sizeBytes / 100_000)).map((at) => frame(3, 1, Buffer.alloc(Math.min(100_000, sizeBytes - at * 100_000))))
   ])
@@ -83,6 +93,22 @@ const publishFrames = (sizeBytes: number): Buffer =>
 export const unfinishedMessages: Cause = (world) => {
   const beginning = Buffer.concat([opening, publishFrames(world.unfinishedBytes).subarray(0, -2)])
   return silentConnections(world, world.nodes[0].amqpPort, () => beginning)
+}
+
+/** An alarm blocks these publishers, and their input then holds enough memory to keep the alarm raised. They have no heartbeats. */
+export const blockedPublishers: Cause = async (world) => {
+  const sockets = await connectedFleet(world, () => world.socket(world.nodes[0].amqpPort), opening, 600)
+  await world.admin("PUT", "config/alarms.memoryPercent", { value: 1 })
+  await world.until(
+    async () => JSON.stringify((await world.admin("GET", "alarms")).active).includes("memory-high"),
+    "the alarm is raised"
+  )
+  const publishes = Buffer.concat(new Array(20).fill(publishFrames(20_000, "nowhere")))
+  await writeAtLineRate(sockets, publishes)
+  await world.hasReadInput()
+  await world.admin("DELETE", "config/alarms.memoryPercent")
+  await world.isServed()
+  return leaving(world, sockets)
 }
 
 export const openAmqpTransactions: Cause = (world) => {

@@ -5,7 +5,7 @@ import { CompressionTypes } from "kafkajs"
 import { expect } from "vitest"
 import { ShareMember } from "../../../packages/kafka/test/support/ShareMember.js"
 import type { Fields } from "../../conformance/RawKafkaClient.js"
-import { type Cause, destroying, int32, range, silentConnections, unreadResponses } from "./Cause.js"
+import { type Cause, destroying, int32, range, silentConnections, simultaneousSenders, unreadResponses } from "./Cause.js"
 import type { World } from "./World.js"
 
 const int16 = (value: number) => int32(value).subarray(2)
@@ -222,4 +222,9 @@ export const groupMembers: Cause = async (world) => {
 export const unfinishedProduces: Cause = (world) => {
   const beginning = request(0, 7, Buffer.alloc(world.unfinishedBytes)).subarray(0, -1)
   return silentConnections(world, world.nodes[0].kafkaPort, () => beginning)
+}
+
+export const simultaneousProducers: Cause = (world) => {
+  const beginning = request(0, 7, Buffer.alloc(500_000)).subarray(0, -1)
+  return simultaneousSenders(world, () => world.socket(world.nodes[0].kafkaPort), request(18, 0), beginning)
 }

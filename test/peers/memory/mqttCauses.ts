@@ -2,10 +2,11 @@
  * The ways in which MQTT clients make a broker hold memory.
  */
 import { once } from "node:events"
+import { connect as connectTls } from "node:tls"
 import type { IClientOptions, MqttClient } from "mqtt"
 import { generate, parser } from "mqtt-packet"
 import { expect } from "vitest"
-import { type Cause, destroying, int32, range, receipts, silentConnections } from "./Cause.js"
+import { type Cause, destroying, int32, range, receipts, silentConnections, simultaneousSenders } from "./Cause.js"
 import type { World } from "./World.js"
 
 const stalledSubscriber = async (world: World, filter: string, qos: 0 | 1 | 2, options?: IClientOptions): Promise<MqttClient> => {
@@ -152,6 +153,25 @@ export const unfinishedPublishes: Cause = (world) => {
   const beginning = Buffer.concat([connect, publish.subarray(0, -1)])
   return silentConnections(world, world.nodes[0].port, () => beginning)
 }
+
+export const simultaneousPublishers =
+  ({ isSecure = false } = {}): Cause =>
+  (world) => {
+    const [{ port, tlsPort }] = world.nodes
+    const connect = () =>
+      isSecure
+        ? connectTls({ socket: world.socket(tlsPort), rejectUnauthorized: false }).on("error", () => {})
+        : world.socket(port)
+    const payload = Buffer.alloc(world.messageBytes)
+    const publish = generate({ cmd: "publish", topic: "nobody", payload, qos: 0, dup: false, retain: false })
+    return simultaneousSenders(
+      world,
+      connect,
+      generate({ cmd: "connect", clientId: "", keepalive: 0 }),
+      publish,
+      isSecure ? 1000 : 2000
+    )
+  }
 
 /** Returns a function that publishes with QoS 2 and waits for PUBREC. It never sends PUBREL, which MQTT 3.1.1 does not limit. */
 const unreleasingPublisher = (world: World, clientId: string) => {

@@ -30,6 +30,8 @@ export interface Carrier {
   abort(connection: StreamConnection): void
   /** The socket or handle whose buffers are in the system, if there is one. */
   systemSocket?(connection: StreamConnection): object
+  /** The input that the carrier has read for a paused connection, and still holds. */
+  unreadBytes?(connection: StreamConnection): number
   pauseReading(connection: StreamConnection): void
   resumeReading(connection: StreamConnection): void
 }

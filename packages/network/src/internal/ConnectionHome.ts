@@ -20,7 +20,7 @@ import type { Carrier, PeerAddress } from "./Carrier.js"
 import { ConnectionDeadlines } from "./ConnectionDeadlines.js"
 import { ConnectionSet } from "./ConnectionSet.js"
 import { endInSteps } from "./endInSteps.js"
-import { intakeLine } from "./IntakeLine.js"
+import { intakeLine, longChunkBytesMin, pausedBytesOf } from "./IntakeLine.js"
 import { InputLine } from "./InputLine.js"
 import { NewcomerTurns, waitsInLine } from "./NewcomerTurns.js"
 import { closing, open } from "./ConnectionState.js"
@@ -60,6 +60,14 @@ const expire = (connection: StreamConnection): void => {
 const dismiss = (connection: StreamConnection): void => {
   if (connection.state === open) connection.handler.onShutdown()
   connection.close("drain")
+}
+
+/** Says goodbye, but does not wait for the client, because only the end of the socket frees the system's buffer. */
+const turnAway = (connection: StreamConnection, chunkBytes: number): void => {
+  processMemory.noteShed(connection.budget, pausedBytesOf(chunkBytes))
+  connection.runHandler(() => connection.handler.onEvicted?.())
+  connection.flush()
+  connection.destroy("closed-by-broker")
 }
 
 export class ConnectionHome {
@@ -151,8 +159,12 @@ export class ConnectionHome {
   noteReceived(connection: StreamConnection, bytes: number): void {
     this.receivedBytes.value += bytes
     processMemory.allocated(bytes)
-    if (processMemory.intakeBytes !== Number.POSITIVE_INFINITY && this.memoryBudgets.length > 0)
-      intakeLine.received(connection, bytes)
+    if (processMemory.intakeBytes === Number.POSITIVE_INFINITY || this.memoryBudgets.length === 0) return
+    if (bytes < longChunkBytesMin || processMemory.intakeBytes > 0) intakeLine.received(connection, bytes)
+    // A closing connection cannot be paused, and dropping its input would cause one garbage collection after another.
+    else if (connection.state >= closing && connection.bufferedBytes() === 0) connection.destroy(connection.reasonGiven())
+    else if (connection.state === open && intakeLine.isFull) turnAway(connection, bytes)
+    else intakeLine.received(connection, bytes)
   }
 
   /** The clients that may be shed to free memory. */

@@ -32,7 +32,8 @@ export interface HandleSite {
 
 class CarriedHandle implements HandleOwner {
   private flags = 0
-  private held: Buffer | undefined = undefined
+  /** The input that was read during a pause. */
+  held: Buffer | undefined = undefined
   /** These bytes are sent in front of the next write. */
   header: Buffer | undefined = undefined
   private readonly connection: StreamConnection
@@ -148,6 +149,7 @@ export const handleCarrier: Carrier = {
   end: (connection) => carriedOf(connection).end(),
   abort: (connection) => carriedOf(connection).close(),
   systemSocket: (connection) => carriedOf(connection).handle,
+  unreadBytes: (connection) => carriedOf(connection).held?.length ?? 0,
   pauseReading: (connection) => carriedOf(connection).pause(),
   resumeReading: (connection) => carriedOf(connection).resume()
 }

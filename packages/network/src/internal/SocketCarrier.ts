@@ -62,6 +62,7 @@ export const socketCarrier: Carrier = {
     ;(connection.socket as Duplex).destroy()
   },
   systemSocket: (connection) => connection.socket as Duplex,
+  unreadBytes: (connection) => (connection.socket as Duplex).readableLength,
   pauseReading(connection) {
     ;(connection.socket as Duplex).pause()
   },

@@ -4,11 +4,11 @@
  * Invariant: input that arrives while the protocol has yielded (chunks, the peer's end) is replayed in order after it has resumed. A client that
  * sends and hangs up loses nothing by a yield.
  */
-import { type MemoryConsumer, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { type MemoryConsumer, type PausedInput, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ConnectionHandler } from "../Connection.js"
 import { type ConnectionBudget, indirectWork } from "../ConnectionBudget.js"
 import { MemoryAccount, type MemoryBudget, type MemoryHolder } from "../MemoryBudget.js"
-import { waitsForMemory } from "./IntakeLine.js"
+import { pausedBytesOf, waitsForMemory } from "./IntakeLine.js"
 import type { HeldBack } from "./LargeTurns.js"
 import type { WorkTurns } from "./WorkTurns.js"
 
@@ -19,6 +19,8 @@ interface BudgetedConnection extends HeldBack {
   readonly localPort: number
   readonly pauseBits: number
   readonly saturated: boolean
+  readonly receivedBytes: number
+  readonly carrier: { unreadBytes?(connection: BudgetedConnection): number }
   bufferedBytes(): number
   /** Runs protocol code as `onData` is run. */
   runHandler(task: () => void): void
@@ -169,14 +171,24 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
     this.memory.give(sentBytes)
   }
 
+  private get accountBytes(): number {
+    return this.memory.bytes - this.unsentBytes + (this.limited?.bytes ?? 0)
+  }
+
   heldBytes(): number {
-    const { connection } = this
-    const accountBytes = this.memory.bytes - this.unsentBytes + (this.limited?.bytes ?? 0)
+    const { accountBytes, connection } = this
     // A publisher that the broker is slowing cannot complete its request any sooner, so that request is not held against it.
     const isSlowed = (connection.pauseBits & waitsForMemory) !== 0
     const requestBytes = isSlowed ? (connection.handler.transactionBytes?.() ?? 0) : accountBytes
     const systemBytes = connection.saturated ? (processMemory.sockets?.outputBytesMax ?? 0) : 0
     return requestBytes + connection.bufferedBytes() + systemBytes + (connection.handler.evictableBytes?.() ?? 0)
+  }
+
+  pausedInput(): PausedInput | undefined {
+    const { connection } = this
+    if (connection.pauseBits === 0) return undefined
+    const bytes = this.accountBytes + pausedBytesOf(connection.carrier.unreadBytes?.(connection) ?? 0)
+    return { bytes, position: connection.receivedBytes }
   }
 
   describe(): string {

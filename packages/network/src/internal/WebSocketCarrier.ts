@@ -122,6 +122,7 @@ const webSocketCarrier: Carrier = {
     linkOn(connection).socket.destroy()
   },
   systemSocket: (connection) => linkOn(connection).socket,
+  unreadBytes: (connection) => linkOn(connection).socket.readableLength,
   pauseReading(connection) {
     linkOn(connection).socket.pause()
   },

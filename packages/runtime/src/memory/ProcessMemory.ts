@@ -8,10 +8,19 @@ export const memoryStage = { normal: 0, reclaiming: 1, slowing: 2, shedding: 3, 
 
 export type MemoryStage = (typeof memoryStage)[keyof typeof memoryStage]
 
+/** The input of a client from which the broker has stopped reading. */
+export interface PausedInput {
+  /** An estimate of the memory that the input holds, including the system's buffer. */
+  readonly bytes: number
+  /** This figure changes whenever the broker reads from the client. */
+  readonly position: number
+}
+
 /** A client for which the process holds memory. */
 export interface MemoryConsumer {
   /** An estimate of the bytes that `shed` frees. */
   heldBytes(): number
+  pausedInput?(): PausedInput | undefined
   /** Names the client in the log. */
   describe(): string
   /** Disconnects the client in the way of its protocol. */
@@ -55,6 +64,8 @@ class ProcessMemory {
   readonly refillListeners = new Set<() => void>()
   /** The connections of each listener. */
   readonly consumers = new Set<Iterable<MemoryConsumer>>()
+  /** Reports a client that a listener has disconnected at once, because it could not wait for the relief. */
+  noteShed: (consumer: MemoryConsumer, bytes: number) => void = () => {}
   /** A timer alone would be too slow to notice a burst, so `check` is also called after this many bytes. */
   uncheckedBytesLeft = Number.POSITIVE_INFINITY
   check: () => void = () => {}

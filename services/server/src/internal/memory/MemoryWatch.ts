@@ -4,8 +4,9 @@
  * The whole process is measured, so a part that counts nothing itself is covered too.
  */
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
-import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { type MemoryConsumer, type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { MemoryPressure } from "./MemoryPressure.js"
+import { PausedSenders } from "./PausedSenders.js"
 import { type Holding, largestOf, StalledConsumers } from "./StalledConsumers.js"
 
 export interface MemoryProbe {
@@ -31,12 +32,17 @@ export const busyTickMs = 100
 const quietTickMs = 1000
 const surveyMs = 500
 const estimateMs = 20
+/** A paused sender may wait so long for memory, unless that is exhausted. */
+const pauseMsMax = 10_000
 /** Clients make some progress even if they are not the ones that cause the collections. */
 const restMsMax = 1000
 
 export class MemoryWatch {
   readonly pressure: MemoryPressure
   private readonly consumers = new StalledConsumers()
+  private readonly senders = new PausedSenders()
+  /** The clients that listeners have disconnected since the last tick. */
+  private readonly turnedAway: Array<Holding> = []
   private toldStage: MemoryStage = memoryStage.normal
   private surveyedAtMs = Number.NEGATIVE_INFINITY
   private estimatedAtMs = Number.NEGATIVE_INFINITY
@@ -56,7 +62,12 @@ export class MemoryWatch {
   ) {
     this.pressure = new MemoryPressure(limitBytes, percent)
     this.canTrim = probe.trim !== undefined
-    Object.assign(processMemory, { limitBytes, workingBytes: this.pressure.workingBytes, check: this.check })
+    Object.assign(processMemory, {
+      limitBytes,
+      workingBytes: this.pressure.workingBytes,
+      check: this.check,
+      noteShed: this.noteShed
+    })
     this.tick()
   }
 
@@ -119,6 +130,8 @@ export class MemoryWatch {
       this.schedule(0)
   }
 
+  private readonly noteShed = (consumer: MemoryConsumer, bytes: number): void => void this.turnedAway.push({ consumer, bytes })
+
   private schedule(delayMs: number): void {
     clearTimeout(this.timer)
     this.timer = setTimeout(() => this.tick(), delayMs).unref()
@@ -130,6 +143,7 @@ export class MemoryWatch {
     if (stage !== this.toldStage) this.events.stageChanged(stage)
     this.toldStage = stage
     if (processMemory.lacksFailoverRoom) this.events.failoverRoomUsedUp()
+    if (this.turnedAway.length > 0) this.events.shedding(this.turnedAway.splice(0))
     if (this.needsRelief) this.relieve()
     const nowMs = this.probe.nowMs()
     if (!this.pressure.needsRest(nowMs) || nowMs - this.refilledAtMs >= restMsMax) {
@@ -154,7 +168,11 @@ export class MemoryWatch {
     const stalled = this.consumers.survey(processMemory.consumers)
     if (pressure.stage < memoryStage.shedding) return
     const { excessBytes, workingBytes } = pressure
-    const chosen = largestOf(stalled, excessBytes + workingBytes / 4, workingBytes / 16)
+    const pauseMs = pressure.isExhausted ? surveyMs : pauseMsMax
+    const paused = pressure.stage === memoryStage.refusing ? this.senders.survey(processMemory.consumers, nowMs, pauseMs) : []
+    let chosen = largestOf(stalled, excessBytes + workingBytes / 4, workingBytes / 16)
+    // Paused senders are not at fault, so they are the last resort, and only if their input explains much of the shortage.
+    if (chosen.length === 0) chosen = largestOf(paused, excessBytes + workingBytes / 16, excessBytes / 2)
     if (chosen.length === 0) return
     pressure.noteShed(nowMs)
     this.events.shedding(chosen)

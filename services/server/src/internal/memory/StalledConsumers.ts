@@ -4,7 +4,7 @@
 import type { MemoryConsumer } from "@effectmq/runtime/memory/ProcessMemory"
 
 /** Disconnecting a client that holds less is not worth its reconnect. */
-const heldBytesMin = 16 * 1024
+export const heldBytesMin = 16 * 1024
 
 export interface Holding {
   readonly consumer: MemoryConsumer
