@@ -9,8 +9,15 @@ import { TickFlush } from "../src/internal/TickFlush.js"
 import { MemoryAccount, MemoryBudget } from "../src/MemoryBudget.js"
 
 const nothing = () => {}
-/** Keeps what it is sent until the test calls `onSent`. */
-const carrier: Carrier = { send: () => false, end: nothing, abort: nothing, pauseReading: nothing, resumeReading: nothing }
+/** Keeps what it is sent until the test calls `onSent`. Its socket is the number of unread bytes. */
+const carrier: Carrier = {
+  send: () => false,
+  unreadBytes: ({ socket }) => Number(socket),
+  end: nothing,
+  abort: nothing,
+  pauseReading: nothing,
+  resumeReading: nothing
+}
 
 const refill = (intakeBytes: number) => {
   processMemory.intakeBytes = intakeBytes
@@ -46,8 +53,8 @@ const makeNode = (nowMs?: () => number) => {
     (error) => events.push(String(error)),
     memory
   )
-  const connect = (tenant = "") => {
-    const connection = home.accept(carrier, undefined, { remoteAddress: "", remotePort: 1, localPort: 2 }, undefined)
+  const connect = (tenant = "", unreadBytes = 0) => {
+    const connection = home.accept(carrier, unreadBytes, { remoteAddress: "", remotePort: 1, localPort: 2 }, undefined)
     connection.budget.tenant = tenant
     return connection
   }
@@ -187,24 +194,24 @@ describe("the memory budget", () => {
       refill(none)
     })
     const { connect, seen } = makeNode()
-    const send = (name: string, bytes = 65_536) => {
-      const connection = connect(name)
-      connection.home.noteReceived(connection, bytes)
+    const send = (name: string, unreadBytes = 65_536) => {
+      const connection = connect(name, unreadBytes)
+      connection.home.noteReceived(connection, 20_000)
       return seen()
     }
     refill(0)
     expect(Array.from({ length: 40 }, () => send("early")).join("")).toBe("")
-    expect([send("late"), send("small", 1000)]).toEqual(["evicted late", ""])
-    processMemory.spareBytes = 20 * 2 ** 20
+    expect([send("late"), send("finished", 0)]).toEqual(["evicted late", ""])
+    processMemory.spareBytes = 10 * 2 ** 20
     expect(send("fitting")).toBe("")
   })
 
   it("counts the input of a connection only while it is paused", () => {
-    const connection = makeNode().connect()
+    const connection = makeNode().connect("", 500_000)
     connection.budget.memory.take(1000)
     expect(connection.budget.pausedInput()).toBeUndefined()
     connection.pause(1)
-    expect(connection.budget.pausedInput()).toEqual({ bytes: 1000, position: 0 })
+    expect(connection.budget.pausedInput()).toEqual({ bytes: 501_000, position: 0 })
   })
 
   it("makes answers smaller when little resident memory is spare, and refuses no request for that", () => {

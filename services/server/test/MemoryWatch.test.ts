@@ -116,7 +116,7 @@ it("refuses state last, sheds nobody for it, and recovers although the allocator
 it("sheds a sender whose paused input keeps memory short, and spares one that is still read in turns", () => {
   const { held, inputs, told } = watched()
   held.state = 600
-  inputs.set("small", { mebibytes: 5, position: 0 }).set("large", { mebibytes: 100, position: 0 })
+  inputs.set("large", { mebibytes: 100, position: 0 })
   for (let second = 0; second < 30; second++) {
     inputs.set("busy", { mebibytes: 120, position: Math.floor(second / 5) })
     vi.advanceTimersByTime(1000)
@@ -125,10 +125,13 @@ it("sheds a sender whose paused input keeps memory short, and spares one that is
   expect(told).toEqual([1, 2, 3, 4, "large", memoryStage.normal])
 })
 
-it("keeps paused senders while the memory is elsewhere", () => {
+it.each([
+  { state: 850, mebibytes: 20 },
+  { state: 800, mebibytes: 1 }
+])("keeps a paused sender of $mebibytes MiB while the memory is elsewhere", ({ mebibytes, state }) => {
   const { held, inputs, told } = watched()
-  held.state = 830
-  inputs.set("large", { mebibytes: 10, position: 0 })
+  held.state = state
+  inputs.set("large", { mebibytes, position: 0 })
   vi.advanceTimersByTime(60_000)
   expect(told).toEqual([1, 2, 3, 4])
 })

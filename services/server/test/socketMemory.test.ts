@@ -42,3 +42,16 @@ it("on Linux, keeps the backlog of a client that does not read out of the system
   await new Promise((resolve) => client.once("close", resolve))
   expect(receivedBytes).toBeLessThan(takenBytes - 16_384)
 })
+
+it("on Linux, tells how much input waits in the system", async () => {
+  const limits = socketLimitsFor(256 * 1024 * 1024)
+  expect(limits !== undefined).toBe(process.platform === "linux")
+  if (limits === undefined) return
+  const server = createServer({ pauseOnConnect: true }).listen(0, "127.0.0.1")
+  await once(server, "listening")
+  const client = connect({ port: (server.address() as AddressInfo).port, host: "127.0.0.1" }).on("error", () => {})
+  const [socket] = (await once(server, "connection")) as [Socket]
+  onTestFinished(() => void [socket.destroy(), client.destroy(), server.close()])
+  client.write(Buffer.alloc(1000))
+  await expect.poll(() => limits.inputBytesOf?.(socket), { timeout: 10_000 }).toBe(1000)
+})

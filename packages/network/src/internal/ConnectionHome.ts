@@ -20,12 +20,13 @@ import type { Carrier, PeerAddress } from "./Carrier.js"
 import { ConnectionDeadlines } from "./ConnectionDeadlines.js"
 import { ConnectionSet } from "./ConnectionSet.js"
 import { endInSteps } from "./endInSteps.js"
-import { intakeLine, longChunkBytesMin, pausedBytesOf } from "./IntakeLine.js"
+import { intakeLine } from "./IntakeLine.js"
 import { InputLine } from "./InputLine.js"
 import { NewcomerTurns, waitsInLine } from "./NewcomerTurns.js"
 import { closing, open } from "./ConnectionState.js"
 import { StreamConnection } from "./StreamConnection.js"
 import type { TickFlush } from "./TickFlush.js"
+import { isSpareLow, turnAwaySenders } from "./turnAwaySenders.js"
 
 export { scanIntervalMs } from "./ConnectionDeadlines.js"
 
@@ -60,14 +61,6 @@ const expire = (connection: StreamConnection): void => {
 const dismiss = (connection: StreamConnection): void => {
   if (connection.state === open) connection.handler.onShutdown()
   connection.close("drain")
-}
-
-/** Says goodbye, but does not wait for the client, because only the end of the socket frees the system's buffer. */
-const turnAway = (connection: StreamConnection, chunkBytes: number): void => {
-  processMemory.noteShed(connection.budget, pausedBytesOf(chunkBytes))
-  connection.runHandler(() => connection.handler.onEvicted?.())
-  connection.flush()
-  connection.destroy("closed-by-broker")
 }
 
 export class ConnectionHome {
@@ -160,11 +153,10 @@ export class ConnectionHome {
     this.receivedBytes.value += bytes
     processMemory.allocated(bytes)
     if (processMemory.intakeBytes === Number.POSITIVE_INFINITY || this.memoryBudgets.length === 0) return
-    if (bytes < longChunkBytesMin || processMemory.intakeBytes > 0) intakeLine.received(connection, bytes)
+    if (!intakeLine.received(connection, bytes)) return
+    if (connection.state === open) turnAwaySenders()
     // A closing connection cannot be paused, and dropping its input would cause one garbage collection after another.
-    else if (connection.state >= closing && connection.bufferedBytes() === 0) connection.destroy(connection.reasonGiven())
-    else if (connection.state === open && intakeLine.isFull) turnAway(connection, bytes)
-    else intakeLine.received(connection, bytes)
+    else if (isSpareLow() && connection.bufferedBytes() === 0) connection.destroy(connection.reasonGiven())
   }
 
   /** The clients that may be shed to free memory. */

@@ -11,36 +11,31 @@ export const waitsForMemory = 1 << 20
 /** Acknowledgements, heartbeats and logins are shorter than this, and never wait. */
 const shortChunkBytesMax = 512
 
-/** A sender of such chunks fills its buffers when it is paused. */
-export const longChunkBytesMin = 16 * 1024
-
-/** Estimates the memory of a paused sender from its latest chunk. Full buffers are one read in the protocol, one in the carrier, and two in the system. */
-export const pausedBytesOf = (chunkBytes: number): number => (chunkBytes < longChunkBytesMin ? chunkBytes : 4 * 64 * 1024)
-
 export class IntakeLine {
   /** The size of each connection's latest chunk, which is the estimate for its next one. */
   private readonly waiting = new Map<HeldBack, number>()
-  private heldBytes = 0
 
-  /** Waiting holds memory too. The line is full once it holds much, and so little is spare that the senders of a burst would not fit. */
-  get isFull(): boolean {
-    const { heldBytes } = this
-    return heldBytes >= processMemory.workingBytes / 8 && processMemory.spareBytes < heldBytes / 4
+  get size(): number {
+    return this.waiting.size
   }
 
-  /** Counts a chunk that the connection is about to handle. The pause applies to the chunks after it. */
-  received(connection: HeldBack, bytes: number): void {
+  /** The waiting connections, in the order of their arrival. */
+  senders(): Iterable<HeldBack> {
+    return this.waiting.keys()
+  }
+
+  /** Counts a chunk that the connection is about to handle. Returns true if the connection is paused, which applies to the chunks after it. */
+  received(connection: HeldBack, bytes: number): boolean {
     processMemory.intakeBytes -= bytes
-    if (processMemory.intakeBytes > 0 || bytes <= shortChunkBytesMax) return
+    if (processMemory.intakeBytes > 0 || bytes <= shortChunkBytesMax) return false
     connection.pause(waitsForMemory)
-    this.heldBytes += pausedBytesOf(bytes) - pausedBytesOf(this.waiting.get(connection) ?? 0)
     this.waiting.set(connection, bytes)
     processMemory.refillListeners.add(this.resumeSome)
+    return true
   }
 
   /** Returns true if the connection was waiting. It is not resumed. */
   forget(connection: HeldBack): boolean {
-    this.heldBytes -= pausedBytesOf(this.waiting.get(connection) ?? 0)
     return this.waiting.delete(connection)
   }
 
@@ -49,7 +44,7 @@ export class IntakeLine {
     for (const [connection, bytes] of this.waiting) {
       if (roomBytes <= 0) return
       roomBytes -= bytes
-      this.forget(connection)
+      this.waiting.delete(connection)
       connection.resume(waitsForMemory)
     }
     processMemory.refillListeners.delete(this.resumeSome)

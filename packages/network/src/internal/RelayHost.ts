@@ -84,6 +84,10 @@ export class HostedConnection {
     this.connection?.close("drain")
   }
 
+  get heldBytes(): number {
+    return this.held.reduce((sum, next) => sum + (typeof next === "string" ? 0 : next.length), 0)
+  }
+
   setReading(isReading: boolean): void {
     this.isReading = isReading
     if (isReading && this.held.length > 0) this.host.later(() => this.readOn())
@@ -139,6 +143,7 @@ const relayCarrier: Carrier = {
   send: (connection, bytes) => (connection.socket as HostedConnection).output.write(bytes),
   end: (connection) => (connection.socket as HostedConnection).close(),
   abort: (connection) => (connection.socket as HostedConnection).destroy(),
+  unreadBytes: (connection) => (connection.socket as HostedConnection).heldBytes,
   pauseReading: (connection) => (connection.socket as HostedConnection).setReading(false),
   resumeReading: (connection) => (connection.socket as HostedConnection).setReading(true)
 }

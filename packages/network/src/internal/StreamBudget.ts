@@ -8,7 +8,7 @@ import { type MemoryConsumer, type PausedInput, processMemory } from "@effectmq/
 import type { ConnectionHandler } from "../Connection.js"
 import { type ConnectionBudget, indirectWork } from "../ConnectionBudget.js"
 import { MemoryAccount, type MemoryBudget, type MemoryHolder } from "../MemoryBudget.js"
-import { pausedBytesOf, waitsForMemory } from "./IntakeLine.js"
+import { waitsForMemory } from "./IntakeLine.js"
 import type { HeldBack } from "./LargeTurns.js"
 import type { WorkTurns } from "./WorkTurns.js"
 
@@ -20,7 +20,10 @@ interface BudgetedConnection extends HeldBack {
   readonly pauseBits: number
   readonly saturated: boolean
   readonly receivedBytes: number
-  readonly carrier: { unreadBytes?(connection: BudgetedConnection): number }
+  readonly carrier: {
+    unreadBytes?(connection: BudgetedConnection): number
+    systemSocket?(connection: BudgetedConnection): object
+  }
   bufferedBytes(): number
   /** Runs protocol code as `onData` is run. */
   runHandler(task: () => void): void
@@ -34,6 +37,11 @@ const hasYielded = 1 << 19
 const unitsPerCheck = 1024
 /** The budget in a crowded turn. A quiet connection stays below it, and so never queues behind the busy ones. */
 const crowdedUnitsMax = 4 * unitsPerCheck
+
+/** A paused client with this much unread input is taken to fill its buffers. A carrier stops reading at this size. */
+const stoppedBytesMin = 16 * 1024
+/** The full buffers of a paused connection are one read in the protocol, one in the carrier, and two in the system. */
+export const fullBuffersBytes = 4 * 64 * 1024
 
 type Budgets = ReadonlyArray<MemoryBudget>
 
@@ -184,11 +192,18 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
     return requestBytes + connection.bufferedBytes() + systemBytes + (connection.handler.evictableBytes?.() ?? 0)
   }
 
-  pausedInput(): PausedInput | undefined {
+  /** An estimate of the input that waits in front of the protocol. */
+  get unreadBytes(): number {
     const { connection } = this
-    if (connection.pauseBits === 0) return undefined
-    const bytes = this.accountBytes + pausedBytesOf(connection.carrier.unreadBytes?.(connection) ?? 0)
-    return { bytes, position: connection.receivedBytes }
+    const socket = connection.carrier.systemSocket?.(connection)
+    const systemBytes = socket === undefined ? 0 : (processMemory.sockets?.inputBytesOf?.(socket) ?? 0)
+    const bytes = systemBytes + (connection.carrier.unreadBytes?.(connection) ?? 0)
+    return bytes < stoppedBytesMin ? bytes : Math.max(bytes, fullBuffersBytes)
+  }
+
+  pausedInput(): PausedInput | undefined {
+    const { pauseBits, receivedBytes } = this.connection
+    return pauseBits === 0 ? undefined : { bytes: this.accountBytes + this.unreadBytes, position: receivedBytes }
   }
 
   describe(): string {

@@ -34,6 +34,8 @@ export interface SocketLimits {
   /** A process with ample memory limits a socket only once it has to slow its clients. */
   readonly limitsAlways: boolean
   limitBuffers(socket: object): void
+  /** The input that waits in the system's buffer. */
+  inputBytesOf?(socket: object): number
   /** Makes the coming close reset the connection. The system would otherwise keep the unsent output for minutes. */
   discardOutput(socket: object): void
 }

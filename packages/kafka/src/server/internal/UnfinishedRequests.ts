@@ -3,9 +3,12 @@
  */
 import type { ConnectionBudget } from "@effectmq/network/ConnectionBudget"
 import { MemoryBudget } from "@effectmq/network/MemoryBudget"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { RequestMemory } from "../../codec/RequestFrames.js"
 import type { KafkaOptions } from "../../KafkaOptions.js"
+
+const isShort = (): boolean => processMemory.isShort
 
 export class UnfinishedRequests {
   private readonly limit: MemoryBudget
@@ -18,6 +21,7 @@ export class UnfinishedRequests {
   shareOf(budget: ConnectionBudget): RequestMemory {
     const account = budget.memoryWithin(this.limit)
     return {
+      isShort,
       take: (bytes) => {
         // A request that is larger than the whole limit gets through while it is the only one.
         const within = Math.min(bytes, Math.max(this.limit.bytesMax() - account.bytes, 0))

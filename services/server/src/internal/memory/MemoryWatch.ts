@@ -170,9 +170,10 @@ export class MemoryWatch {
     const { excessBytes, workingBytes } = pressure
     const pauseMs = pressure.isExhausted ? surveyMs : pauseMsMax
     const paused = pressure.stage === memoryStage.refusing ? this.senders.survey(processMemory.consumers, nowMs, pauseMs) : []
-    let chosen = largestOf(stalled, excessBytes + workingBytes / 4, workingBytes / 16)
+    const wantedBytes = excessBytes + workingBytes / 4
+    let chosen = largestOf(stalled, wantedBytes, workingBytes / 16)
     // Paused senders are not at fault, so they are the last resort, and only if their input explains much of the shortage.
-    if (chosen.length === 0) chosen = largestOf(paused, excessBytes + workingBytes / 16, excessBytes / 2)
+    if (chosen.length === 0) chosen = largestOf(paused, wantedBytes, Math.max(excessBytes / 2, workingBytes / 64))
     if (chosen.length === 0) return
     pressure.noteShed(nowMs)
     this.events.shedding(chosen)

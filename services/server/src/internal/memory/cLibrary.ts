@@ -1,5 +1,5 @@
 /**
- * The two calls of Linux's C library that Node lacks and a small container needs. They are made through the optional packages of Koffi.
+ * The calls of Linux's C library that Node lacks and a small container needs. They are made through the optional packages of Koffi.
  */
 import { createRequire } from "node:module"
 import process from "node:process"
@@ -30,6 +30,8 @@ const lazily = (declaration: string): (() => Call | undefined) => {
 const findMallocTrim = lazily("int malloc_trim(size_t)")
 
 export const findSetsockopt = lazily("int setsockopt(int, int, int, const int *, unsigned int)")
+
+export const findIoctl = lazily("int ioctl(int, unsigned long, int *)")
 
 /**
  * Makes the GNU C library give its free pages back to the system. By itself it returns only those above the highest buffer in use,

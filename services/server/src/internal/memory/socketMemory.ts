@@ -3,10 +3,12 @@
  * which the broker could neither see nor free. So the broker limits these buffers, and keeps the backlog of such a client in its own memory.
  */
 import type { SocketLimits } from "@effectmq/runtime/memory/ProcessMemory"
-import { findSetsockopt } from "./cLibrary.js"
+import { findIoctl, findSetsockopt } from "./cLibrary.js"
 
 const [tcpLevel, tcpNotSentLowWater] = [6, 25]
 const [socketLevel, socketReceiveBuffer, socketLinger] = [1, 8, 13]
+/** The request `FIONREAD`, and the place for its answer. */
+const [inputLengthRequest, inputLength] = [0x541b, Int32Array.of(0)]
 const lingerForNoTime = Int32Array.of(1, 0)
 
 /** The system writes whole segments, so it takes up to this much beyond the limit. */
@@ -22,8 +24,8 @@ const descriptorOf = (socket: { fd?: number; _handle?: { fd?: number } | null })
  * Returns undefined if the system cannot be asked.
  */
 export const socketLimitsFor = (budgetBytes: number, isAmple = false, nodeBytes = budgetBytes): SocketLimits | undefined => {
-  const setsockopt = findSetsockopt()
-  if (setsockopt === undefined) return undefined
+  const [setsockopt, ioctl] = [findSetsockopt(), findIoctl()]
+  if (setsockopt === undefined || ioctl === undefined) return undefined
   const unsentBytes = Int32Array.of(Math.min(budgetBytes / 8192, 256 * 1024))
   // The system doubles this figure.
   const inputBytes = Int32Array.of(Math.max(budgetBytes / 4096, segmentBytesMax))
@@ -34,6 +36,7 @@ export const socketLimitsFor = (budgetBytes: number, isAmple = false, nodeBytes 
       setsockopt(descriptorOf(socket), tcpLevel, tcpNotSentLowWater, unsentBytes, 4)
       if (nodeBytes < fixedInputBelowBytes) setsockopt(descriptorOf(socket), socketLevel, socketReceiveBuffer, inputBytes, 4)
     },
+    inputBytesOf: (socket) => (ioctl(descriptorOf(socket), inputLengthRequest, inputLength) === 0 ? inputLength[0] : 0),
     discardOutput: (socket) => void setsockopt(descriptorOf(socket), socketLevel, socketLinger, lingerForNoTime, 8)
   }
 }
