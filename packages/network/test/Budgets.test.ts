@@ -211,7 +211,7 @@ describe("the memory budget", () => {
     connection.budget.memory.take(1000)
     expect(connection.budget.pausedInput()).toBeUndefined()
     connection.pause(1)
-    expect(connection.budget.pausedInput()).toEqual({ bytes: 501_000, position: 0 })
+    expect(connection.budget.pausedInput()).toEqual({ bytes: 501_000 + 65_536, position: 0 })
   })
 
   it("makes answers smaller when little resident memory is spare, and refuses no request for that", () => {

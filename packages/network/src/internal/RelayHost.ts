@@ -29,6 +29,8 @@ export class HostedConnection {
   private isReading = true
   /** Came while the protocol did not read; a reason is the end. */
   private held: Array<Buffer | CloseReason> = []
+  /** The bytes that have arrived, and that the protocol has not been given. */
+  heldBytes = 0
   /** Given to the protocol since the last credit. */
   private taken = 0
   private isOver = false
@@ -46,6 +48,7 @@ export class HostedConnection {
 
   /** What the client sends, or how it has ended. */
   received(next: Buffer | CloseReason): void {
+    if (typeof next !== "string") this.heldBytes += next.length
     if (this.held.length > 0 || !this.isReading) this.held.push(next)
     else this.give(next)
     if (typeof next === "string" && this.onRecalled !== undefined) this.giveHeld()
@@ -84,10 +87,6 @@ export class HostedConnection {
     this.connection?.close("drain")
   }
 
-  get heldBytes(): number {
-    return this.held.reduce((sum, next) => sum + (typeof next === "string" ? 0 : next.length), 0)
-  }
-
   setReading(isReading: boolean): void {
     this.isReading = isReading
     if (isReading && this.held.length > 0) this.host.later(() => this.readOn())
@@ -110,6 +109,7 @@ export class HostedConnection {
       this.finish()
       return
     }
+    this.heldBytes -= next.length
     this.taken += next.length
     connection.onReceived(next)
     if (this.taken < relayWindowBytes / 4 || this.isOver) return

@@ -38,10 +38,8 @@ const unitsPerCheck = 1024
 /** The budget in a crowded turn. A quiet connection stays below it, and so never queues behind the busy ones. */
 const crowdedUnitsMax = 4 * unitsPerCheck
 
-/** A paused client with this much unread input is taken to fill its buffers. A carrier stops reading at this size. */
-const stoppedBytesMin = 16 * 1024
-/** The full buffers of a paused connection are one read in the protocol, one in the carrier, and two in the system. */
-export const fullBuffersBytes = 4 * 64 * 1024
+/** The most that one read from a socket returns. */
+const readBytesMax = 64 * 1024
 
 type Budgets = ReadonlyArray<MemoryBudget>
 
@@ -192,18 +190,20 @@ export class StreamBudget implements ConnectionBudget, MemoryHolder, MemoryConsu
     return requestBytes + connection.bufferedBytes() + systemBytes + (connection.handler.evictableBytes?.() ?? 0)
   }
 
-  /** An estimate of the input that waits in front of the protocol. */
+  /** The input that waits in the system and in the carrier. */
   get unreadBytes(): number {
     const { connection } = this
     const socket = connection.carrier.systemSocket?.(connection)
     const systemBytes = socket === undefined ? 0 : (processMemory.sockets?.inputBytesOf?.(socket) ?? 0)
-    const bytes = systemBytes + (connection.carrier.unreadBytes?.(connection) ?? 0)
-    return bytes < stoppedBytesMin ? bytes : Math.max(bytes, fullBuffersBytes)
+    return systemBytes + (connection.carrier.unreadBytes?.(connection) ?? 0)
   }
 
   pausedInput(): PausedInput | undefined {
     const { pauseBits, receivedBytes } = this.connection
-    return pauseBits === 0 ? undefined : { bytes: this.accountBytes + this.unreadBytes, position: receivedBytes }
+    if (pauseBits === 0) return undefined
+    const { accountBytes, unreadBytes } = this
+    // The protocol usually still holds the read in which it paused.
+    return { bytes: accountBytes + unreadBytes + Math.min(unreadBytes, readBytesMax), position: receivedBytes }
   }
 
   describe(): string {

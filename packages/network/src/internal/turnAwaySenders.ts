@@ -5,8 +5,12 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { open } from "./ConnectionState.js"
 import { intakeLine } from "./IntakeLine.js"
-import { fullBuffersBytes } from "./StreamBudget.js"
 import { StreamConnection } from "./StreamConnection.js"
+
+/** A sender with this much unread input is expected to fill its buffers. A carrier stops reading at this size. */
+const fillingBytesMin = 16 * 1024
+/** Full buffers are one read in the protocol, one in the carrier, and two in the system. */
+const fullBuffersBytes = 4 * 64 * 1024
 
 /** The line is inspected only after so many further pauses, which keeps the work for each pause constant. */
 let pausesUntilCheck = 0
@@ -23,16 +27,16 @@ const turnAway = (connection: StreamConnection, heldBytes: number): void => {
   connection.destroy("closed-by-broker")
 }
 
-/** Call it after a sender has been paused. A few senders always stay, and so do all whose buffers are not full. */
+/** Call it after a sender has been paused. A few senders always stay, and so do all that have little unread input. */
 export const turnAwaySenders = (): void => {
   if (--pausesUntilCheck > 0 || !isSpareLow()) return
   pausesUntilCheck = intakeLine.size / 64
   let roomBytes = Math.max(processMemory.workingBytes / 8, 4 * processMemory.spareBytes)
   for (const sender of intakeLine.senders()) {
     if (!(sender instanceof StreamConnection) || sender.state !== open) continue
-    const heldBytes = sender.budget.unreadBytes
-    if (heldBytes < fullBuffersBytes) continue
-    roomBytes -= heldBytes
-    if (roomBytes < 0) turnAway(sender, heldBytes)
+    const { unreadBytes } = sender.budget
+    if (unreadBytes < fillingBytesMin) continue
+    roomBytes -= Math.max(unreadBytes, fullBuffersBytes)
+    if (roomBytes < 0) turnAway(sender, unreadBytes)
   }
 }

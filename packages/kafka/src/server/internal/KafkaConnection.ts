@@ -129,7 +129,7 @@ export class KafkaConnection implements ConnectionHandler {
   }
 
   onEvicted(): void {
-    this.log("warn", "disconnected a Kafka client: memory is short, and it was among those that held the most", {})
+    this.log("warn", "disconnected a Kafka client: it held memory that the node needs", {})
   }
 
   /** Clients take a closed connection as a broker that goes away, and look for another. A producer with acks=0 is read until it notices. */

@@ -105,7 +105,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =
           const largest = holdings
             .slice(0, namedClientsMax)
             .map(({ bytes, consumer }) => `${consumer.describe()}: ${Math.round(bytes / 1024)} KiB`)
-          const line = Effect.logWarning("disconnected the clients that held the most memory")
+          const line = Effect.logWarning("disconnected clients to free the memory that they held")
           run(Effect.annotateLogs(line, { count: holdings.length, largest: largest.join("; "), ...figures() }))
         }
       }
