@@ -209,3 +209,26 @@ it("keeps few parsers of closed connections, because each keeps its unfinished h
   await expect.poll(() => seen.sockets.every(({ closed }) => closed)).toBe(true)
   expect(parsers.list.length).toBeLessThan(10)
 })
+
+it("closes the oldest connections without a request when their system buffers would not fit the spare memory", async () => {
+  const { post, seen, send } = await serve()
+  processMemory.spareBytes = 100 * 128 * 1024
+  onTestFinished(() => void Object.assign(processMemory, { spareBytes: Number.POSITIVE_INFINITY }))
+  send(get("/never"))
+  await expect.poll(() => seen.requests.length).toBe(1)
+  for (let count = 0; count < 110; count++) send("GET /unfinished")
+  await expect.poll(() => seen.sockets.length).toBe(111)
+  expect(seen.sockets.flatMap(({ destroyed }, at) => (destroyed ? [at] : []))).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
+  expect(await post("abc")).toBe(3)
+})
+
+it("parses no further long headers in a turn in which closed connections still hold much", async () => {
+  const { seen, send } = await serve()
+  for (let count = 0; count < 200; count++) send("GET /")
+  await expect.poll(() => seen.sockets.filter(({ bytesRead }) => bytesRead > 0).length).toBe(200)
+  let parsedBytes = 0
+  for (const socket of seen.sockets) socket.on("data", ({ length }) => void (parsedBytes += length))
+  for (const socket of seen.sockets) socket.emit("data", Buffer.alloc(100_000, "x"))
+  expect(parsedBytes).toBeGreaterThan(heldBytesMax)
+  expect(parsedBytes).toBeLessThan(2 * heldBytesMax)
+})

@@ -32,12 +32,20 @@ const requestBytes = 2048
 /** Node keeps up to 1,000 parsers of closed connections, and each of them keeps the unfinished headers of its last request. */
 const idleParsersMax = 8
 
+/** A client can fill the system's buffer of its connection before the process has read a byte. */
+const systemBufferBytes = 128 * 1024
+const newcomersMin = 64
+
 const unlimited = Number.POSITIVE_INFINITY
 
 const connectionsBySocket = new WeakMap<Socket, HttpConnection>()
 /** The connections that hold more than is guaranteed, in the order of their latest activity. */
 const holders = new Set<HttpConnection>()
+/** The connections that have not completed the headers of a first request, oldest first. */
+const newcomers = new Set<HttpConnection>()
 let heldBytes = 0
+/** Node frees the unfinished headers of a closed connection only after this turn of the event loop, in which many more can arrive. */
+let closingBytes = 0
 let longBodyBytes = 0
 
 const heldBytesMax = (): number => Math.min(processMemory.capped(unlimited, 1 / 4), processMemory.burstBytesMax)
@@ -75,8 +83,18 @@ export class HttpConnection {
     private readonly socket: Socket,
     private readonly onEvicted: () => void
   ) {
-    socket.prependListener("data", (chunk: Buffer) => this.received(chunk.length))
+    // Without a listener, Node's parser reads from the socket directly. A listener could not keep a chunk from the parser, though.
+    const emit = socket.on("data", () => {}).emit.bind(socket) as (event: string, ...values: Array<unknown>) => boolean
+    socket.emit = (event: string, ...values: Array<unknown>) => {
+      if (event === "data") this.received((values[0] as Buffer).length)
+      return (event === "data" && socket.destroyed) || emit(event, ...values)
+    }
     socket.once("close", () => this.release())
+    newcomers.add(this)
+    for (const oldest of newcomers) {
+      if (newcomers.size <= Math.max(newcomersMin, processMemory.spareBytes / systemBufferBytes)) break
+      oldest.evict()
+    }
   }
 
   static of(socket: Socket): HttpConnection | undefined {
@@ -176,13 +194,16 @@ export class HttpConnection {
     this.silence?.refresh()
     if (this.latest?.complete !== false) this.headBytes += bytes
     else if (bodyLengthOf(this.latest) === unlimited) this.trailerBytes += bytes
-    this.recount()
+    const isCrowdedOut = this.headBytes > guaranteedBytes && closingBytes > heldBytesMax() / 2
+    if (isCrowdedOut && !this.socket.destroyed) this.evict()
+    else this.recount()
   }
 
   private accept(request: IncomingMessage, response: ServerResponse, handle: () => void): void {
     if (this.openCount >= openRequestsMax && !this.socket.destroyed) this.evict()
     const [headBytes, bodyBytes] = [headBytesOf(request), bodyLengthOf(request)]
     const bytes = requestBytes + headBytes + Math.min(bodyBytes, shortBodyBytesMax)
+    newcomers.delete(this)
     this.latest = request
     this.headBytes = Math.max(0, this.headBytes - headBytes - bodyBytes)
     this.openBytes += bytes
@@ -237,12 +258,15 @@ export class HttpConnection {
   }
 
   private evict(): void {
-    this.socket.destroy()
+    const { headBytes } = this
+    closingBytes += headBytes
+    this.socket.destroy().once("close", () => (closingBytes -= headBytes))
     this.release()
     this.onEvicted()
   }
 
   private release(): void {
+    newcomers.delete(this)
     this.hold(0)
     this.endTurn?.()
   }
