@@ -195,6 +195,20 @@ it("counts the system's buffers of sockets, and sheds the client that fills them
   expect(told.slice(0, 4)).toEqual([memoryStage.reclaiming, memoryStage.slowing, memoryStage.shedding, "small"])
 })
 
+it("does not collect again at once only because sockets have filled meanwhile", () => {
+  const { held } = watched({ collectionMs: 100 })
+  Object.assign(held, { state: 700, garbage: 300 })
+  processMemory.check()
+  held.sockets = 99
+  vi.setSystemTime(Date.now() + 50)
+  held.garbage = 5
+  processMemory.check()
+  expect(held.collections).toBe(1)
+  vi.setSystemTime(Date.now() + 400)
+  processMemory.check()
+  expect(held.collections).toBe(2)
+})
+
 it("keeps half of the working memory free for the state of a failed node", () => {
   const { held } = watched()
   const lacksRoomAt = (movable: number) => {

@@ -97,13 +97,16 @@ export class MemoryPressure {
     return Math.min(this.markBytes, Math.max(this.limitBytes / 2, this.markBytes - 128 * mebibyte))
   }
 
-  /** `usedBytes` includes garbage. */
-  needsCollection(usedBytes: number, residentBytes: number, nowMs: number): boolean {
+  /** `usedBytes` includes garbage, and `newSocketBytes`, by which the system's buffers have grown since the last collection. */
+  needsCollection(usedBytes: number, residentBytes: number, nowMs: number, newSocketBytes = 0): boolean {
     this.noteResident(residentBytes)
     this.liveBytes = Math.min(this.liveBytes, usedBytes)
     const roomBytes = this.lostBytes > 0 ? 0 : this.ceilingBytes - this.liveBytes
     const garbageBytesMax = Math.max(roomBytes / 2, this.gapBytes / 8)
-    if (usedBytes >= this.watchedBytes && usedBytes - this.liveBytes >= garbageBytesMax) return true
+    // Sockets fill during a collection. If that started the next one at once, the broker would get no time to empty them.
+    const hasJustCollected = nowMs - this.collectedAtMs < 4 * this.collectionMs
+    const newBytes = usedBytes - this.liveBytes - (hasJustCollected ? newSocketBytes : 0)
+    if (usedBytes >= this.watchedBytes && newBytes >= garbageBytesMax) return true
     if (this.stage === memoryStage.normal && usedBytes < this.markBytes) return false
     // A node that has slowed its clients allocates little, so only a timed collection notices that memory has been freed.
     const pauseMs = this.stage === memoryStage.refusing ? 2000 : 250

@@ -48,6 +48,7 @@ export class MemoryWatch {
   private estimatedAtMs = Number.NEGATIVE_INFINITY
   private refilledAtMs = Number.NEGATIVE_INFINITY
   private socketBytes = 0
+  private collectedSocketBytes = 0
   private socketsReadAtMs = Number.NEGATIVE_INFINITY
   private needsRelief = false
   private isQuiet = true
@@ -101,11 +102,12 @@ export class MemoryWatch {
     const { pressure, probe } = this
     const { residentBytes, usedBytes } = this.sample()
     const beganMs = probe.nowMs()
-    if (pressure.needsCollection(usedBytes, residentBytes, beganMs)) {
+    if (pressure.needsCollection(usedBytes, residentBytes, beganMs, Math.max(0, this.socketBytes - this.collectedSocketBytes))) {
       probe.collect()
       this.canTrim = probe.trim?.() === true
       const [after, nowMs] = [this.sample(), probe.nowMs()]
       pressure.collected({ liveBytes: after.usedBytes, residentBytes: after.residentBytes, tookMs: nowMs - beganMs }, nowMs)
+      this.collectedSocketBytes = this.socketBytes
       this.needsRelief = pressure.excessBytes > 0
     }
     const isLow = usedBytes < pressure.watchedBytes
