@@ -6,7 +6,7 @@ it.each([
   { isShort: true, firstBytes: 100_000 }
 ])("takes $firstBytes bytes for the first chunk of a long request if memory is short: $isShort", ({ firstBytes, isShort }) => {
   const body = Buffer.alloc(500_000, "abc")
-  const frames = new RequestFrames({ take: () => true, give: () => {}, isShort: () => isShort }, () => true)
+  const frames = new RequestFrames({ take: () => true, give: () => {}, canSpare: () => !isShort }, () => true)
   const received: Array<boolean> = []
   const read = (chunk: Buffer) => frames.read(chunk, (frame) => received.push(frame.equals(body)))
   const length = Buffer.alloc(4)

@@ -204,6 +204,10 @@ describe("the memory budget", () => {
     expect([send("late"), send("finished", 0)]).toEqual(["evicted late", ""])
     processMemory.spareBytes = 10 * 2 ** 20
     expect(send("fitting")).toBe("")
+    processMemory.spareBytes = 0
+    connect("not read yet", 65_536)
+    connect("blocked", 65_536).pause(1)
+    expect(send("finished", 0)).toBe("evicted fittingevicted not read yet")
   })
 
   it("counts the input of a connection only while it is paused", () => {

@@ -11,7 +11,7 @@ import { leaveFrame, takeFrame } from "@effectmq/storage/batches/FrameMemory"
 const lengthBytes = 4
 /** A buffer is at most so many times what has arrived. One full chunk is enough for the usual request of 1 MiB, which is copied once. */
 const growth = 32
-/** While memory is short, the requests of a crowd would evict each other, and each would leave a large buffer as garbage. */
+/** Without spare memory, the requests of a crowd would evict each other, and each would leave a large buffer as garbage. */
 const growthWhileShort = 2
 
 /** Memory for requests that are not whole yet. */
@@ -19,7 +19,8 @@ export interface RequestMemory {
   /** False where there is none left. */
   take(bytes: number): boolean
   give(bytes: number): void
-  isShort?(): boolean
+  /** Whether so much may be taken for input that has not arrived yet. */
+  canSpare?(bytes: number): boolean
 }
 
 export class RequestFrames {
@@ -78,7 +79,8 @@ export class RequestFrames {
   private frameFor(arrivedBytes: number): Buffer {
     const { frame } = this
     if (frame !== undefined && frame.length >= arrivedBytes) return frame
-    const size = Math.min(this.length, arrivedBytes * (this.memory.isShort?.() === true ? growthWhileShort : growth))
+    const usualSize = Math.min(this.length, arrivedBytes * growth)
+    const size = this.memory.canSpare?.(usualSize) === false ? Math.min(usualSize, arrivedBytes * growthWhileShort) : usualSize
     if (!this.memory.take(size - this.unfinishedBytes))
       throw new BytesError("too many requests in flight: see kafka.unfinishedRequests.bytesMax")
     this.frame = takeFrame(size)

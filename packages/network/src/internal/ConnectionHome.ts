@@ -154,7 +154,7 @@ export class ConnectionHome {
     processMemory.allocated(bytes)
     if (processMemory.intakeBytes === Number.POSITIVE_INFINITY || this.memoryBudgets.length === 0) return
     if (!intakeLine.received(connection, bytes)) return
-    if (connection.state === open) turnAwaySenders()
+    if (connection.state === open) turnAwaySenders(this.connections, this.flush.work.nowMs())
     // A closing connection cannot be paused, and dropping its input would cause one garbage collection after another.
     else if (isSpareLow() && connection.bufferedBytes() === 0) connection.destroy(connection.reasonGiven())
   }

@@ -123,11 +123,11 @@ class CarriedHandle implements HandleOwner {
   close(): void {
     if (this.has(closing)) return
     this.flags |= closing
+    this.held = undefined
     this.site.handles.close(this.handle)
   }
 
   onClosed(): void {
-    this.held = undefined
     this.site.onClosed?.(this.connection.remoteAddress)
     this.connection.onClosed()
   }

@@ -128,7 +128,9 @@ export class KafkaConnection implements ConnectionHandler {
     this.advance()
   }
 
+  /** The unfinished request is freed now, because `onClose` comes only after all other readable sockets have been read. */
   onEvicted(): void {
+    this.frames.clear()
     this.log("warn", "disconnected a Kafka client: it held memory that the node needs", {})
   }
 

@@ -8,8 +8,6 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import type { RequestMemory } from "../../codec/RequestFrames.js"
 import type { KafkaOptions } from "../../KafkaOptions.js"
 
-const isShort = (): boolean => processMemory.isShort
-
 export class UnfinishedRequests {
   private readonly limit: MemoryBudget
 
@@ -21,7 +19,7 @@ export class UnfinishedRequests {
   shareOf(budget: ConnectionBudget): RequestMemory {
     const account = budget.memoryWithin(this.limit)
     return {
-      isShort,
+      canSpare: (bytes) => !processMemory.isShort && bytes <= account.freeBytes / 4,
       take: (bytes) => {
         // A request that is larger than the whole limit gets through while it is the only one.
         const within = Math.min(bytes, Math.max(this.limit.bytesMax() - account.bytes, 0))

@@ -102,7 +102,8 @@ export class MemoryWatch {
     const { pressure, probe } = this
     const { residentBytes, usedBytes } = this.sample()
     const beganMs = probe.nowMs()
-    if (pressure.needsCollection(usedBytes, residentBytes, beganMs, Math.max(0, this.socketBytes - this.collectedSocketBytes))) {
+    this.collectedSocketBytes = Math.min(this.collectedSocketBytes, this.socketBytes)
+    if (pressure.needsCollection(usedBytes, residentBytes, beganMs, this.socketBytes - this.collectedSocketBytes)) {
       probe.collect()
       this.canTrim = probe.trim?.() === true
       const [after, nowMs] = [this.sample(), probe.nowMs()]
