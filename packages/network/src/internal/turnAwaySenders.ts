@@ -44,7 +44,7 @@ function* sendersOf(connections: Connections): Generator<StreamConnection> {
  */
 export const turnAwaySenders = (connections: Connections, nowMs: number): void => {
   if (!isSpareLow() || nowMs < (nextInspectionMs.get(connections) ?? nowMs)) return
-  nextInspectionMs.set(connections, nowMs + Math.floor((connections.size + intakeLine.size) / inspectedPerMs))
+  nextInspectionMs.set(connections, nowMs + Math.floor(Math.max(connections.size, intakeLine.size) / inspectedPerMs))
   let roomBytes = Math.max(processMemory.workingBytes / 8, 4 * processMemory.spareBytes)
   for (const sender of sendersOf(connections)) {
     if (sender.state !== open) continue
