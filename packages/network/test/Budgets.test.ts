@@ -206,6 +206,7 @@ describe("the memory budget", () => {
     expect(send("fitting")).toBe("")
     processMemory.spareBytes = 0
     connect("not read yet", 65_536)
+    connect("long request", 20_000)
     connect("blocked", 65_536).pause(1)
     expect(send("finished", 0)).toBe("evicted fittingevicted not read yet")
   })

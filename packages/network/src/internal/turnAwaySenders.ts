@@ -8,8 +8,10 @@ import { open } from "./ConnectionState.js"
 import { intakeLine } from "./IntakeLine.js"
 import { StreamConnection } from "./StreamConnection.js"
 
-/** A sender with this much unread input is expected to fill its buffers. A carrier stops reading at this size. */
+/** A paused sender with this much unread input is expected to fill its buffers. A carrier stops reading at this size. */
 const fillingBytesMin = 16 * 1024
+/** A client that has not been paused yet may only be a consumer with one long request, or with many acknowledgements. */
+const unpausedFillingBytesMin = 32 * 1024
 /** Full buffers are one read in the protocol, one in the carrier, and two in the system. */
 const fullBuffersBytes = 4 * 64 * 1024
 
@@ -49,7 +51,7 @@ export const turnAwaySenders = (connections: Connections, nowMs: number): void =
   for (const sender of sendersOf(connections)) {
     if (sender.state !== open) continue
     const { unreadBytes } = sender.budget
-    if (unreadBytes < fillingBytesMin) continue
+    if (unreadBytes < (sender.pauseBits === 0 ? unpausedFillingBytesMin : fillingBytesMin)) continue
     roomBytes -= Math.max(unreadBytes, fullBuffersBytes)
     if (roomBytes < 0) turnAway(sender, unreadBytes)
   }
