@@ -19,7 +19,7 @@ export class UnfinishedRequests {
   shareOf(budget: ConnectionBudget): RequestMemory {
     const account = budget.memoryWithin(this.limit)
     return {
-      canSpare: (bytes) => !processMemory.isShort && bytes <= account.freeBytes / 4,
+      canSpare: (bytes) => !processMemory.isShort && (processMemory.isAmple || bytes <= budget.memory.freeBytes / 4),
       take: (bytes) => {
         // A request that is larger than the whole limit gets through while it is the only one.
         const within = Math.min(bytes, Math.max(this.limit.bytesMax() - account.bytes, 0))
