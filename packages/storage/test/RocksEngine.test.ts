@@ -1,6 +1,7 @@
 import { cpSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
+import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -49,6 +50,16 @@ it("has after a start what it had: where shards begin, how large they are, and n
   expect((await readAll(again)).map(({ offset }) => offset)).toEqual(Array.from({ length: 15 }, (_, index) => 25 + index))
   expect(await append(empty, [{ key: "k", value: "v" }])).toBe(40)
   expect([anew.endOffset(), anew.sizeBytes()]).toEqual([0, 0])
+})
+
+it("frees its latest batches under memory pressure, and then reads them from the database", async () => {
+  running = await start(RocksEngine.layer({ directory: temporary() }))
+  const shard = await running.open("kept")
+  for (let index = 0; index < 3; index++) await append(shard, [{ key: "k", value: "v".repeat(100_000) }])
+  expect(emptyCaches()).toBeGreaterThan(300_000)
+  await append(shard, [{ key: "k", value: "v" }])
+  expect((shard as RocksShard).tail.count).toBe(1)
+  expect((await readAll(shard)).map(({ offset }) => offset)).toEqual([0, 1, 2, 3])
 })
 
 it("makes a backup of one moment while it is written to, which is loaded once", async () => {

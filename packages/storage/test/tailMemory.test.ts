@@ -48,3 +48,11 @@ it("a few batches are written early only under memory pressure", async () => {
   expect(fileLog.tails.sizeBytes).toBe(0)
   expect((await run(shard.read(0, { bytesMax: 1 }))).nextOffset).toBe(1)
 })
+
+it("the buffers of a checkpoint are freed under memory pressure", async () => {
+  const { fileLog } = await withBatches(10)
+  emptyCaches()
+  await fileLog.checkpoint()
+  expect(emptyCaches()).toBeGreaterThan(1_000_000)
+  expect(emptyCaches()).toBeLessThan(100_000)
+})

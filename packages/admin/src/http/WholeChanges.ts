@@ -7,6 +7,7 @@ import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import type * as HttpApp from "@effect/platform/HttpApp"
 import type { RouteNotFound } from "@effect/platform/HttpServerError"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
+import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
@@ -19,6 +20,8 @@ type Whole = <R>(app: HttpApp.Default<AdminError | RouteNotFound, R>) => HttpApp
 
 export const make: Effect.Effect<Whole, never, Scope> = Effect.gen(function* () {
   const changes = yield* FiberSet.make<unknown, unknown>()
+  // The set would keep its first failure for ever, and with the error's stack the whole body of that request.
+  yield* Deferred.succeed(changes.deferred, undefined)
   yield* Effect.addFinalizer(() => FiberSet.awaitEmpty(changes).pipe(Effect.interruptible, Timeouts.timeoutOption(endWait)))
   const whole: Whole = (app) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ method }) =>

@@ -1,6 +1,7 @@
 /**
  * Adds runs of batches to a segment's files, and makes them count only once they are synced.
  */
+import { type ProcessCache, registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { isReadByKey } from "@effectmq/schemas/ReservedTopics"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -40,7 +41,7 @@ export class SegmentGrowth {
   }
 }
 
-export class SegmentWriter {
+export class SegmentWriter implements ProcessCache {
   /** There are as many as there were writes at once, within a share of the memory budget. */
   readonly #freeSlabs: Array<Buffer> = []
   /** True when files were made since the directory was synced. */
@@ -54,7 +55,18 @@ export class SegmentWriter {
     readonly large: LargeBatches,
     /** Resolves when a saved catalog has these journals' committed entries in their own segments. */
     readonly storeJournals: (journals: ReadonlyArray<FileShard>) => Promise<void>
-  ) {}
+  ) {
+    registerCache(this)
+  }
+
+  /** The size of the free slabs. */
+  get bytes(): number {
+    return this.#freeSlabs.reduce((sum, { length }) => sum + length, 0)
+  }
+
+  clear(): void {
+    this.#freeSlabs.length = 0
+  }
 
   /** Writes one chunk. One call at a time for each segment. */
   async write(growth: SegmentGrowth, batches: ReadonlyArray<Uint8Array>): Promise<void> {
@@ -134,8 +146,7 @@ export class SegmentWriter {
     }
     if (slab !== free) processMemory.allocated(bytes)
     await writeFully(this.disk, file, slab.subarray(0, bytes), position)
-    const freeBytes = this.#freeSlabs.reduce((sum, { length }) => sum + length, slab.length)
-    if (freeBytes <= processMemory.capped(Number.POSITIVE_INFINITY, 1 / 16)) this.#freeSlabs.push(slab)
+    if (this.bytes + slab.length <= processMemory.capped(Number.POSITIVE_INFINITY, 1 / 16)) this.#freeSlabs.push(slab)
   }
 
   /** Makes what was written durable; `both` also the index. */

@@ -7,6 +7,7 @@
  * - Offsets are given in memory, become durable in order, and are rolled back when a write fails.
  * - After a failed write nothing is written any more; reads go on.
  */
+import { type ProcessCache, registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
@@ -58,7 +59,7 @@ interface Group {
   readonly told: ReadonlyArray<Told>
 }
 
-export class RocksLog implements RocksHost {
+export class RocksLog implements RocksHost, ProcessCache {
   readonly shardsByName = new Map<string, RocksShard>()
   readonly cleanings = { count: 0 }
   nextShardNumber = 1
@@ -89,7 +90,9 @@ export class RocksLog implements RocksHost {
     public options: RocksLogOptions,
     readonly now: () => number,
     readonly reserve: Reserve | undefined = undefined
-  ) {}
+  ) {
+    registerCache(this)
+  }
 
   get batchBytesMax(): number {
     return this.options.batchBytesMax
@@ -397,7 +400,20 @@ export class RocksLog implements RocksHost {
       this.#recent.push(entry)
       this.#recentBytes += entry.batch.length
     }
-    while (this.#recentBytes > this.options.tailBytesMax) {
+    this.#dropRecentAbove(this.options.tailBytesMax)
+  }
+
+  /** The written batches of the tails are a cache, because the database has them too. */
+  get bytes(): number {
+    return this.#recentBytes
+  }
+
+  clear(): void {
+    this.#dropRecentAbove(0)
+  }
+
+  #dropRecentAbove(bytesMax: number): void {
+    while (this.#recentBytes > bytesMax) {
       const oldest = this.#recent[this.#recentHead] as RocksEntry
       this.#recent[this.#recentHead++] = undefined
       this.#recentBytes -= oldest.batch.length
