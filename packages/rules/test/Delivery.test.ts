@@ -68,6 +68,7 @@ const connector = (target: Target, limits: Partial<Sink> = {}) => {
     const reader = {
       admitted: Effect.void,
       isLost: () => false,
+      dropBuffers: () => true,
       pass: (next?: LogRecord) => void state.positions.push(next?.offset)
     }
     const batch = { name: "in", logId: "1", partition, from: 0, records }
@@ -208,6 +209,20 @@ const fillCopyRoom = () => {
   for (const _ of numbers(2)) void connector(takes, { send }).start(1, 0, Buffer.alloc(100_000))
   return () => answered.unsafeOpen()
 }
+
+it("a stalled batch lets go of the buffer that its records came from, and is sent again unchanged", async () => {
+  Object.assign(processMemory, { limitBytes: 2 ** 28 })
+  onTestFinished(() => void Object.assign(processMemory, { limitBytes: Number.POSITIVE_INFINITY }))
+  const [decompressed, values] = [Buffer.alloc(1_000_000, "abc"), [] as Array<Buffer | undefined>]
+  const { start } = connector((records, outcomes) =>
+    values.push(records[0].value) === 1 ? new Outage("down") : takes(records, outcomes)
+  )
+  await runTimersUntil(start(1, 0, decompressed.subarray(1, 4)))
+  expect(values.map((value) => [String(value), value?.buffer === decompressed.buffer])).toEqual([
+    ["bca", true],
+    ["bca", false]
+  ])
+})
 
 it("the small requests of a large batch do not wait for the memory of a stalled connector", async () => {
   const answer = fillCopyRoom()

@@ -17,10 +17,21 @@ export interface BatchReader {
   isLost(): boolean
   /** The records before `next` are settled, or all records if it is undefined. This is also reported while the reader is being stopped. */
   pass(next: LogRecord | undefined): void
+  /** Drops the buffers that the records point into, if they are much larger than the records. Returns whether it did. */
+  dropBuffers?(): boolean
 }
 
 const valueBytesOf = (records: ReadonlyArray<LogRecord>): number =>
   records.reduce((sum, { value }) => sum + (value?.length ?? 0), 0)
+
+const copyOf = (bytes: Uint8Array | undefined): Buffer | undefined => bytes && Buffer.from(bytes)
+
+/** One record can keep a whole decompressed batch alive. The record keeps its identity, because the delivery tracks it by that. */
+const copyBytesOf = (record: LogRecord): void => {
+  if (record.encodedHeaders !== undefined) return
+  const headers = record.headers.map(({ name, value }) => ({ name, value: typeof value === "string" ? value : copyOf(value) }))
+  Object.assign(record, { key: copyOf(record.key), value: copyOf(record.value), headers })
+}
 
 /** Retries until all records are settled. It fails only with `PositionLost`, or for a sink with `turns`, which gives up its batch to wait. */
 export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchReader): Effect.Effect<void, Outage> => {
@@ -68,8 +79,14 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
     }
   })
   if (sink.turns !== undefined) return delivery.run(() => undefined)
+  const shrink = Effect.sync(() => {
+    if (processMemory.isScarce && reader.dropBuffers?.() === true) for (const record of records) copyBytesOf(record)
+  })
   const untilLost = job.retried((_, advanced) =>
-    Effect.catchIf(delivery.run(advanced), (outage) => outage instanceof PositionLost, Effect.succeed)
+    delivery.run(advanced).pipe(
+      Effect.catchIf((outage) => outage instanceof PositionLost, Effect.succeed),
+      Effect.tapError(() => shrink)
+    )
   )
   return Effect.flatMap(untilLost, (lost) => (lost instanceof PositionLost ? Effect.fail(lost) : Effect.void))
 }

@@ -199,9 +199,16 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
         const evidence = yield* position.evidenceFor(records, until)
         const { checksumsFrom, place, sharedIdsFrom } = position
         const batch = { ...place, from, checksumsFrom, sharedIdsFrom, evidenceAt: evidence?.textAt, records }
-        const sent = deliverBatch(job, sink, batch, { admitted, isLost: group.isLost, pass })
+        const readsAhead = sink.readsAhead === true && isFull
+        // The reservation stays, because the next read fetches those buffers again. A read that may be running must not be disturbed.
+        const dropBuffers = () => {
+          if (readsAhead || reader.heldBytes <= 2 * sizeOf(records)) return false
+          reader.release()
+          return true
+        }
+        const sent = deliverBatch(job, sink, batch, { admitted, dropBuffers, isLost: group.isLost, pass })
         if (records.length === 0) pass(undefined)
-        else yield* sink.readsAhead === true && isFull ? Effect.zipLeft(sent, readAhead(until), { concurrent: true }) : sent
+        else yield* readsAhead ? Effect.zipLeft(sent, readAhead(until), { concurrent: true }) : sent
         evidence?.settle()
         if (position.isOwn) position.trim.noteSent(records)
         if (records.length > 0) disconnection = sink.disconnection?.()
