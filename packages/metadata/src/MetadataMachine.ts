@@ -25,6 +25,7 @@ import { decideOffers, entryLimits } from "./core/decideOffers.js"
 import { entryData } from "./core/EntryChain.js"
 import type { Image } from "./core/Image.js"
 import { Replica, type Step, stepOf } from "./core/Replica.js"
+import { budgetedEntriesLimits } from "./internal/budgetedEntriesLimits.js"
 import { ImageView } from "./internal/ImageView.js"
 import { outcomeOf, type Offer, leaderLost, notLeader, unavailable } from "./internal/Outcomes.js"
 import type { NodeLiveness } from "./internal/NodeLiveness.js"
@@ -96,7 +97,7 @@ const isOutrun = ({ attemptsById }: Leading, { command: { commandId }, attempt }
 }
 
 export class MetadataMachine implements StateMachine {
-  readonly replica = new Replica()
+  readonly replica = new Replica(budgetedEntriesLimits)
   readonly view = new ImageView()
   private raft: RaftNodeService | undefined
   private leading: Leading | undefined

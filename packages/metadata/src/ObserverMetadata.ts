@@ -21,6 +21,7 @@ import { ClusterPeers, type MetadataPeer } from "./ClusterPeers.js"
 import { Controller, type ControllerService } from "./Controller.js"
 import { hashToHex } from "./core/EntryChain.js"
 import { Replica } from "./core/Replica.js"
+import { budgetedEntriesLimits } from "./internal/budgetedEntriesLimits.js"
 import * as Control from "./internal/Control.js"
 import { Deadlines } from "./internal/Deadlines.js"
 import { Following } from "./internal/Following.js"
@@ -89,7 +90,7 @@ export const make = (
     const runFork = Runtime.runFork(yield* Effect.runtime<never>())
     const fork = (effect: Effect.Effect<void>): void => void runFork(Effect.forkIn(effect, scope))
     const { nodeId } = options.node
-    const replica = new Replica()
+    const replica = new Replica(budgetedEntriesLimits)
     const view = new ImageView()
     let problemFound: string | undefined
     let fault: MetadataUnavailable | undefined

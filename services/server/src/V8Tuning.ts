@@ -69,10 +69,11 @@ const processorMs = (): number => {
 /**
  * V8's optimising compilers run in the background, so no measurement can foresee their memory. The HTTP parser of `fetch` is WebAssembly,
  * and optimising it takes 30 MiB. A small process therefore leaves WebAssembly as the baseline compiler makes it, and inlines no more than V8 does by default.
+ * It also does without the baseline compiler of JavaScript, whose code grows to 10 MiB as features are used, and is never freed.
  */
 const spareCompilerMemory = (): void => {
   if (processMemory.limitBytes >= smallBelowBytes || tunedByOriginal.has("--wasm-tier-up")) return
-  for (const name of ["wasm-tier-up", "wasm-dynamic-tiering"]) change(`--${name}`, `--no-${name}`)
+  for (const name of ["wasm-tier-up", "wasm-dynamic-tiering", "sparkplug"]) change(`--${name}`, `--no-${name}`)
   setFlag(inlinedBytesFlag, inlinedBytesDefault, inlinedBytesDefault)
 }
 

@@ -88,7 +88,7 @@ it("a small process optimises no WebAssembly, and lets its heap grow only as far
   const flagsAt = async (mebibytes: number) =>
     (await promisify(execFile)(process.execPath, ["--input-type=module", "--eval", flagsScript(mebibytes * 2 ** 20)])).stdout
   const [small, large] = await Promise.all([flagsAt(256), flagsAt(4096)])
-  expect(small).toMatch(/--heap-growing-percent=30\s+--no-wasm-tier-up\s+--no-wasm-dynamic-tiering/)
+  expect(small).toMatch(/--heap-growing-percent=30\s+--no-wasm-tier-up\s+--no-wasm-dynamic-tiering\s+--no-sparkplug/)
   expect(large).toContain("--heap-growing-percent=300")
-  expect(large).not.toContain("wasm")
+  expect(large).not.toMatch(/wasm|sparkplug/)
 })

@@ -62,12 +62,17 @@ export const accessTo = (tenantId: string) =>
 /** The same for the tenant of the request. */
 export const access = Effect.flatMap(tenant, accessTo)
 
+/** The usual text has no white space and is padded, so it is compared without further copies of several megabytes. */
+const isBase64Of = (bytes: Buffer, text: string): boolean => {
+  const encoded = bytes.toString("base64")
+  return encoded === text || encoded.replace(/=+$/, "") === text.replace(/\s|=/g, "")
+}
+
 const messageOf = ({ exchange, isText = false, payload, properties, routingKey }: typeof AmqpPublishBody.Type, nowMs: number) =>
   Effect.gen(function* () {
     const headers = yield* checkedTable(properties.headers ?? {}, routingKey)
     const bytes = Buffer.from(payload, isText ? "utf8" : "base64")
-    if (!isText && bytes.toString("base64").replace(/=+$/, "") !== payload.replace(/\s|=/g, ""))
-      return yield* badRequest("the payload is not valid base64")
+    if (!isText && !isBase64Of(bytes, payload)) return yield* badRequest("the payload is not valid base64")
     const written = writeProperties({ ...properties, headers: properties.headers && headers })
     return yield* attempt(() =>
       framedMessage(exchange, routingKey, written, bytes, {
