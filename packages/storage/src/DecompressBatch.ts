@@ -17,9 +17,12 @@ export const unpackedInlineBytesMax = 4 * 1024 * 1024
 const recordsOf = (batch: Uint8Array): Buffer =>
   Buffer.from(batch.buffer, batch.byteOffset + batchHeaderSizeBytes, batchSizeBytes(batch) - batchHeaderSizeBytes)
 
-/** A small batch can make a large buffer, which the count of received bytes does not show. */
-const reported = (unpacked: Buffer | undefined): Buffer | undefined => {
-  if (unpacked !== undefined) processMemory.allocated(unpacked.length)
+/**
+ * A small batch can make a large buffer, which the count of received bytes does not show. A codec that has given up at `bytesMax` may have
+ * left as much garbage.
+ */
+const reported = (unpacked: Buffer | undefined, bytesMax: number): Buffer | undefined => {
+  processMemory.allocated(unpacked?.length ?? bytesMax)
   return unpacked
 }
 
@@ -32,7 +35,7 @@ const unreadable = (batch: Uint8Array, error: unknown): BytesError =>
 export const unpackRecords = (batch: Uint8Array, bytesMax: number): Buffer | undefined => {
   const compression = batchCompression(batch)
   try {
-    return compression === "none" ? recordsOf(batch) : reported(codecOf(compression).unpack(recordsOf(batch), bytesMax))
+    return compression === "none" ? recordsOf(batch) : reported(codecOf(compression).unpack(recordsOf(batch), bytesMax), bytesMax)
   } catch (error) {
     throw unreadable(batch, error)
   }
@@ -62,7 +65,7 @@ export const unpackBytesAsync = async (
   bytesMax: number
 ): Promise<Buffer | undefined> => {
   try {
-    return reported(await codecOf(compression).unpackAsync(packed, bytesMax))
+    return reported(await codecOf(compression).unpackAsync(packed, bytesMax), bytesMax)
   } catch (error) {
     throw new BytesError(`cannot decompress ${compression}: ${String(error)}`)
   }
@@ -71,7 +74,7 @@ export const unpackBytesAsync = async (
 /** Decompresses the records of a batch on the thread pool, or returns undefined if they could exceed `bytesMax`. */
 export const unpackRecordsAsync = async (batch: Uint8Array, bytesMax: number = unpackedBytesMax): Promise<Buffer | undefined> => {
   try {
-    return reported(await codecOf(batchCompression(batch)).unpackAsync(recordsOf(batch), bytesMax))
+    return reported(await codecOf(batchCompression(batch)).unpackAsync(recordsOf(batch), bytesMax), bytesMax)
   } catch (error) {
     throw unreadable(batch, error)
   }
