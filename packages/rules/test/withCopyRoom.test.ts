@@ -25,6 +25,7 @@ const stall = async (limitBytes: number) => {
     await Effect.runPromise(Fiber.interruptAll(requests))
     const none = Number.POSITIVE_INFINITY
     Object.assign(processMemory, { limitBytes: none, workingBytes: none, spareBytes: none, intakeBytes: none })
+    processMemory.refillBackground(none)
   })
   await new Promise((resolve) => setImmediate(resolve))
   return { requests, sent }
@@ -58,10 +59,11 @@ it("the request of another job passes those of one stalled job", async () => {
 })
 
 it("while clients are slowed, each refill admits a request and leaves the clients their intake", async () => {
-  processMemory.intakeBytes = 100_000
+  Object.assign(processMemory, { intakeBytes: 100_000, backgroundBytes: 0 })
   const { sent } = await stall(256 * mebibyte)
   for (const expected of [[], [0], [0, 1]]) {
     expect(sent).toEqual(expected)
+    processMemory.refillBackground(100_000)
     refill()
     await new Promise((resolve) => setImmediate(resolve))
   }

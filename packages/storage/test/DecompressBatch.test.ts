@@ -1,13 +1,126 @@
+/** Compressed batches as Kafka producers write them, and what is no such thing. */
+import { createRequire } from "node:module"
+import { gzipSync, constants } from "node:zlib"
+import {
+  batchHeaderSizeBytes,
+  batchLayout,
+  batchRecordCount,
+  sealBatch,
+  validateBatch
+} from "@effectmq/schemas/record/RecordBatch"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { expect, it, onTestFinished, vi } from "vitest"
-import { repackBatch, unpackRecords } from "../src/DecompressBatch.js"
-import { batchOf } from "./Support.js"
+import { decompressBatch, decompressBatchAsync, unpackedBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
+import { compressBatch } from "../src/topics/internal/TopicCompression.js"
+import { describe, expect, it, onTestFinished, vi } from "vitest"
 
-it("reports the garbage of a decompression that gives up at its limit", async () => {
-  const plain = batchOf([{ key: "k", value: "v".repeat(200_000) }])
-  const packed = await repackBatch(plain, unpackRecords(plain, 0) as Buffer, "gzip")
-  const allocated = vi.spyOn(processMemory, "allocated")
-  onTestFinished(() => allocated.mockRestore())
-  expect(unpackRecords(packed, 100_000)).toBeUndefined()
-  expect(allocated).toHaveBeenCalledWith(100_000)
+const load = createRequire(import.meta.url)
+const { compressSync: snappyBlock } = load("snappy") as { compressSync: (bytes: Buffer) => Buffer }
+const { compressFrameSync: lz4Frame } = load("lz4-napi") as { compressFrameSync: (bytes: Buffer) => Buffer }
+const { Encoder } = load("@toondepauw/node-zstd") as { Encoder: new (level: number) => { encodeSync: (b: Buffer) => Buffer } }
+
+const uint32 = (value: number): Buffer => {
+  const bytes = Buffer.alloc(4)
+  bytes.writeUInt32BE(value)
+  return bytes
+}
+const xerial = (bytes: Buffer): Buffer => {
+  const parts = [Buffer.from("\u0082SNAPPY\u0000", "latin1"), uint32(1), uint32(1)]
+  for (let at = 0; at < bytes.length; at += 32_768) {
+    const block = snappyBlock(bytes.subarray(at, at + 32_768))
+    parts.push(uint32(block.length), block)
+  }
+  return Buffer.concat(parts)
+}
+
+const codecs: ReadonlyArray<readonly [name: string, number: number, pack: (bytes: Buffer) => Buffer]> = [
+  ["gzip", 1, (bytes) => gzipSync(bytes, { level: constants.Z_BEST_SPEED })],
+  ["snappy", 2, snappyBlock],
+  ["snappy in frames", 2, xerial],
+  ["lz4", 3, lz4Frame],
+  ["zstd", 4, (bytes) => new Encoder(3).encodeSync(bytes)]
+]
+
+const packed = (plain: Buffer, number: number, records: Buffer): Buffer => {
+  const batch = Buffer.concat([plain.subarray(0, batchHeaderSizeBytes), records])
+  batch[batchLayout.attributes + 1] = number
+  sealBatch(batch, 0, batch.length, batchRecordCount(plain))
+  return batch
+}
+
+describe("a batch compressed with", () => {
+  const builder = new RecordBatchBuilder()
+  for (let index = 0; index < 3000; index++) builder.append(index, `key ${index % 7}`, Buffer.from(`value ${index} `.repeat(9)))
+  const plain = builder.finish({ baseOffset: 42 })
+
+  it.each(codecs)("%s is read as what was compressed", (_name, number, pack) => {
+    const batch = packed(plain, number, pack(plain.subarray(batchHeaderSizeBytes)))
+    const unpacked = decompressBatch(batch)
+    expect(validateBatch(unpacked)).toBeUndefined()
+    expect(Buffer.compare(unpacked, plain)).toBe(0)
+  })
+
+  it.each(codecs)("%s that grows over the bound, or is cut off, is refused", (_name, number, pack) => {
+    const bomb = packed(plain, number, pack(Buffer.alloc(unpackedBytesMax + 1)))
+    expect(() => decompressBatch(bomb)).toThrow(expect.objectContaining({ name: "BytesError" }))
+    const records = pack(plain.subarray(batchHeaderSizeBytes))
+    expect(() => decompressBatch(packed(plain, number, records.subarray(0, records.length / 2)))).toThrow(
+      expect.objectContaining({ name: "BytesError" })
+    )
+  })
+})
+
+describe("a batch that the broker compresses", () => {
+  const stored = (valueBytes: number) => {
+    const builder = new RecordBatchBuilder()
+    builder.append(0, "key", Buffer.alloc(valueBytes))
+    const plain = builder.finish()
+    return { plain, batch: compressBatch(plain, { codec: "lz4", level: undefined }) }
+  }
+
+  it("is read as it was built", () => {
+    const { batch, plain } = stored(1024 * 1024)
+    expect(batch.length).toBeLessThan(plain.length)
+    expect(Buffer.compare(decompressBatch(batch), plain)).toBe(0)
+  })
+
+  it("stays plain if it is too large to be decompressed", () => {
+    const { batch, plain } = stored(unpackedBytesMax + 1)
+    expect(batch.length).toBe(plain.length)
+  })
+})
+
+describe("with little memory", () => {
+  const gzipped = (valueBytes: number): Buffer => {
+    const builder = new RecordBatchBuilder()
+    builder.append(0, "key", Buffer.alloc(valueBytes))
+    const plain = builder.finish()
+    return packed(plain, 1, gzipSync(plain.subarray(batchHeaderSizeBytes)))
+  }
+
+  it("a decompression that gives up at its limit reports its garbage", () => {
+    const allocated = vi.spyOn(processMemory, "allocated")
+    onTestFinished(() => allocated.mockRestore())
+    expect(unpackRecords(gzipped(200_000), 100_000)).toBeUndefined()
+    expect(allocated).toHaveBeenCalledWith(100_000)
+  })
+
+  it("large batches wait for the pace of background work, and a small one passes them", async () => {
+    Object.assign(processMemory, { limitBytes: 2 ** 28, backgroundBytes: 0 })
+    const waits = vi.spyOn(processMemory, "whenBackgroundMayRun")
+    onTestFinished(() => {
+      waits.mockRestore()
+      processMemory.limitBytes = Number.POSITIVE_INFINITY
+      processMemory.refillBackground(Number.POSITIVE_INFINITY)
+    })
+    let doneCount = 0
+    const large = [1, 2].map(() => decompressBatchAsync(gzipped(2 ** 20)).then(() => doneCount++))
+    expect((await decompressBatchAsync(gzipped(100_000))).length).toBeGreaterThan(100_000)
+    for (const [at, batch] of large.entries()) {
+      await vi.waitUntil(() => waits.mock.calls.length > at)
+      expect([doneCount, processMemory.backgroundBytes > 0]).toEqual([at, false])
+      processMemory.refillBackground(100_000)
+      await batch
+    }
+  })
 })

@@ -272,6 +272,33 @@ it.each([
   expect(reads).toBe(expected)
 })
 
+it.each([
+  ["background work", 0],
+  ["clients", 300]
+])("while the collections caused by %s take a third of the time, only background work pauses, but not for good", (_, garbage) => {
+  const { held } = watched({ collectionMs: 200 })
+  held.state = 700
+  const litter = (mebibytes: number): void => {
+    held.garbage += mebibytes
+    processMemory.check()
+  }
+  litter(300)
+  expect(processMemory.backgroundBytes).toBe(Number.POSITIVE_INFINITY)
+  vi.advanceTimersByTime(1)
+  litter(300)
+  const resumed = vi.fn()
+  processMemory.whenBackgroundMayRun(resumed)
+  let pausedTicks = 0
+  for (; resumed.mock.calls.length === 0 && pausedTicks < 20; pausedTicks++) {
+    expect(processMemory.intakeBytes).toBe(Number.POSITIVE_INFINITY)
+    litter(garbage)
+    vi.advanceTimersByTime(100)
+  }
+  expect(pausedTicks).toBeGreaterThan(1)
+  expect(pausedTicks).toBeLessThan(6)
+  expect(Number.isFinite(processMemory.backgroundBytes)).toBe(garbage > 0)
+})
+
 it("shares a node's memory between its processes and their supervisor", () => {
   expect([1, 4].map((count) => budgetBytesOf(2048 * mebibyte, count) / mebibyte)).toEqual([2048, 500])
 })

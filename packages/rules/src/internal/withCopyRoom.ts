@@ -14,26 +14,16 @@ const smallRequestBytes = 16 * 1024
 /** The job of each waiting request, by the function that admits it. */
 const waiting = new Map<() => void, object>()
 const copies = new SpareShare()
-/**
- * While clients are slowed, requests get the same pace and the same pauses, without taking any of the clients' intake. Their copies would
- * otherwise cause so many garbage collections that the node could not answer its peers in time.
- */
-let pacedBytes = 0
 
 const admitWaiting = (): void => {
   for (const [admit, job] of waiting) {
-    if (pacedBytes <= 0 && Number.isFinite(processMemory.intakeBytes)) break
+    if (processMemory.backgroundBytes <= 0) break
     if (!copies.hasRoomFor(job)) continue
     waiting.delete(admit)
     admit()
   }
-  if (waiting.size > 0) processMemory.refillListeners.add(onRefill)
-  else processMemory.refillListeners.delete(onRefill)
-}
-
-const onRefill = (): void => {
-  pacedBytes = Number.isFinite(processMemory.intakeBytes) ? Math.max(1, processMemory.intakeBytes) : 0
-  admitWaiting()
+  if (waiting.size > 0) processMemory.refillListeners.add(admitWaiting)
+  else processMemory.refillListeners.delete(admitWaiting)
 }
 
 export const withCopyRoom = <A, E, R>(
@@ -49,7 +39,7 @@ export const withCopyRoom = <A, E, R>(
         const admit = () => {
           heldBytes = copiesOfRecords * recordBytes
           copies.add(job, heldBytes)
-          pacedBytes -= heldBytes
+          processMemory.backgroundBytes -= heldBytes
           turn.unsafeOpen()
         }
         const enter = Effect.suspend(() => {

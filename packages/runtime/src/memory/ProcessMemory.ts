@@ -62,8 +62,14 @@ class ProcessMemory {
   isHeapFull = false
   /** The bytes that clients may still send until the next refill. */
   intakeBytes = Number.POSITIVE_INFINITY
-  /** Called when `intakeBytes` has been refilled. */
+  /**
+   * The garbage that connectors' requests and the decompression of large batches may still make until the next refill. No client slows
+   * such work down, so it could otherwise cause so many collections that the node would not answer its peers in time.
+   */
+  backgroundBytes = Number.POSITIVE_INFINITY
+  /** Called when `intakeBytes` has been refilled, and `backgroundBytes` may have been. */
   readonly refillListeners = new Set<() => void>()
+  private readonly backgroundWaiters: Array<() => void> = []
   /** The connections of each listener. */
   readonly consumers = new Set<Iterable<MemoryConsumer>>()
   /** Reports a client that a listener has disconnected at once, because it could not wait for the relief. */
@@ -137,6 +143,17 @@ class ProcessMemory {
     }
     if (this.intakeBytes > 0) read()
     else this.refillListeners.add(later)
+  }
+
+  /** Runs `work` now, or after the next refill of `backgroundBytes`, even if other work takes all of that refill. */
+  whenBackgroundMayRun(work: () => void): void {
+    if (this.backgroundBytes > 0) work()
+    else this.backgroundWaiters.push(work)
+  }
+
+  refillBackground(bytes: number): void {
+    this.backgroundBytes = bytes
+    for (const work of this.backgroundWaiters.splice(0)) work()
   }
 
   /** Reports new buffers. This may collect garbage and change the stage, but it calls no part of the broker. */

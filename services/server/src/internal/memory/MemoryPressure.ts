@@ -152,11 +152,11 @@ export class MemoryPressure {
   }
 
   /**
-   * Near the ceiling, a few large requests make enough garbage for a collection. Once collections take a third of the time, clients must
-   * pause after each. Node accepts one connection in each turn of its event loop, so without idle turns a probe would wait behind hundreds.
+   * Near the ceiling, a few large requests make enough garbage for a collection. Once collections take a third of the time, their cause
+   * must pause after each. Node accepts one connection in each turn of its event loop, so without idle turns a probe would wait behind hundreds.
    */
   needsRest(nowMs: number): boolean {
-    return nowMs < this.restUntilMs && this.intakeBytes() !== Number.POSITIVE_INFINITY
+    return nowMs < this.restUntilMs
   }
 
   /** What all clients together may send in the next tenth of a second. */

@@ -34,7 +34,7 @@ const surveyMs = 500
 const estimateMs = 20
 /** A paused sender may wait so long for memory, unless that is exhausted. */
 const pauseMsMax = 10_000
-/** Clients make some progress even if they are not the ones that cause the collections. */
+/** Clients and connectors make some progress even if they are not the ones that cause the collections. */
 const restMsMax = 1000
 
 export class MemoryWatch {
@@ -47,6 +47,7 @@ export class MemoryWatch {
   private surveyedAtMs = Number.NEGATIVE_INFINITY
   private estimatedAtMs = Number.NEGATIVE_INFINITY
   private refilledAtMs = Number.NEGATIVE_INFINITY
+  private backgroundRefilledAtMs = Number.NEGATIVE_INFINITY
   private socketBytes = 0
   private collectedSocketBytes = 0
   private socketsReadAtMs = Number.NEGATIVE_INFINITY
@@ -77,6 +78,7 @@ export class MemoryWatch {
     const none = Number.POSITIVE_INFINITY
     Object.assign(processMemory, { limitBytes: none, workingBytes: none, uncheckedBytesLeft: none, spareBytes: none })
     Object.assign(processMemory, { stage: memoryStage.normal, isExhausted: false, lacksFailoverRoom: false })
+    processMemory.refillBackground(none)
     this.refill(none)
   }
 
@@ -110,6 +112,7 @@ export class MemoryWatch {
       pressure.collected({ liveBytes: after.usedBytes, residentBytes: after.residentBytes, tookMs: nowMs - beganMs }, nowMs)
       this.collectedSocketBytes = this.socketBytes
       this.needsRelief = pressure.excessBytes > 0
+      if (pressure.needsRest(nowMs) && processMemory.isScarce) processMemory.backgroundBytes = 0
     }
     const isLow = usedBytes < pressure.watchedBytes
     this.isQuiet = isLow && pressure.stage === memoryStage.normal && processMemory.spareBytes > pressure.slackBytes
@@ -128,7 +131,9 @@ export class MemoryWatch {
   private readonly check = (): void => {
     const { isQuiet: wasQuiet, needsRelief: neededRelief } = this
     this.measure()
-    processMemory.intakeBytes = Math.min(processMemory.intakeBytes, this.pressure.intakeBytes())
+    const intakeBytes = this.pressure.intakeBytes()
+    processMemory.intakeBytes = Math.min(processMemory.intakeBytes, intakeBytes)
+    processMemory.backgroundBytes = Math.min(processMemory.backgroundBytes, intakeBytes)
     if ((wasQuiet && !this.isQuiet) || (this.needsRelief && !neededRelief && this.toldStage === memoryStage.normal))
       this.schedule(0)
   }
@@ -148,12 +153,27 @@ export class MemoryWatch {
     if (processMemory.lacksFailoverRoom) this.events.failoverRoomUsedUp()
     if (this.turnedAway.length > 0) this.events.shedding(this.turnedAway.splice(0))
     if (this.needsRelief) this.relieve()
+    this.refillUnlessResting()
+    this.schedule(this.isQuiet && !Number.isFinite(processMemory.backgroundBytes) ? quietTickMs : busyTickMs)
+  }
+
+  /** Background work pauses whenever collections take too much time. Clients pause only if they are slowed anyway. */
+  private refillUnlessResting(): void {
+    const { pressure } = this
     const nowMs = this.probe.nowMs()
-    if (!this.pressure.needsRest(nowMs) || nowMs - this.refilledAtMs >= restMsMax) {
-      this.refilledAtMs = nowMs
-      this.refill(this.pressure.intakeBytes())
-    } else processMemory.intakeBytes = 0
-    this.schedule(this.isQuiet ? quietTickMs : busyTickMs)
+    const intakeBytes = pressure.intakeBytes()
+    const needsRest = pressure.needsRest(nowMs)
+    if (needsRest && Number.isFinite(intakeBytes) && nowMs - this.refilledAtMs < restMsMax) {
+      processMemory.intakeBytes = 0
+      return
+    }
+    this.refilledAtMs = nowMs
+    const backgroundRests = needsRest && processMemory.isScarce
+    if (!backgroundRests || nowMs - this.backgroundRefilledAtMs >= restMsMax) {
+      this.backgroundRefilledAtMs = nowMs
+      processMemory.refillBackground(backgroundRests ? Math.min(intakeBytes, pressure.workingBytes / 4) : intakeBytes)
+    }
+    this.refill(intakeBytes)
   }
 
   private refill(bytes: number): void {
