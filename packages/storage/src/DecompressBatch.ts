@@ -93,25 +93,16 @@ export const decompressBatch = (batch: Uint8Array): Uint8Array =>
 /** The size of a batch is not known before it is decompressed, and it then takes twice that size. So scarce memory is given to one at a time. */
 const largeBatches = new FairQueue({ runningMax: 1 })
 
-/** A batch that decompresses to no more than this never waits for memory. */
-const unpacedBytesMax = 512 * 1024
-
-const withPacedRecords = (batch: Uint8Array, records: Buffer | undefined): Buffer => {
-  if (records !== undefined && records.length > unpacedBytesMax) processMemory.backgroundBytes -= 2 * records.length
-  return withRecords(batch, records)
-}
-
-/** Like `decompressBatch`, but a large batch is decompressed on the thread pool, and at the pace of background work. */
+/** Like `decompressBatch`, but a large batch is decompressed on the thread pool. */
 export const decompressBatchAsync = async (batch: Uint8Array): Promise<Uint8Array> => {
   if (batchCompression(batch) === "none") return batch
-  const records = unpackRecords(batch, processMemory.backgroundBytes > 0 ? unpackedInlineBytesMax : unpacedBytesMax)
-  if (records !== undefined) return withPacedRecords(batch, records)
+  const records = unpackRecords(batch, unpackedInlineBytesMax)
+  if (records !== undefined) return withRecords(batch, records)
   if (!processMemory.isScarce) return withRecords(batch, await unpackRecordsAsync(batch))
   let leave = (): void => {}
   await new Promise((begin) => (leave = largeBatches.enter({ tenant: "" }, begin)))
   try {
-    await new Promise<void>((resolve) => processMemory.whenBackgroundMayRun(resolve))
-    return withPacedRecords(batch, await unpackRecordsAsync(batch))
+    return withRecords(batch, await unpackRecordsAsync(batch))
   } finally {
     leave()
   }

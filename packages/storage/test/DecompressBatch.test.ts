@@ -10,7 +10,7 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { decompressBatch, decompressBatchAsync, unpackedBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
+import { decompressBatch, unpackedBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
 import { compressBatch } from "../src/topics/internal/TopicCompression.js"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
 
@@ -90,37 +90,12 @@ describe("a batch that the broker compresses", () => {
   })
 })
 
-describe("with little memory", () => {
-  const gzipped = (valueBytes: number): Buffer => {
-    const builder = new RecordBatchBuilder()
-    builder.append(0, "key", Buffer.alloc(valueBytes))
-    const plain = builder.finish()
-    return packed(plain, 1, gzipSync(plain.subarray(batchHeaderSizeBytes)))
-  }
-
-  it("a decompression that gives up at its limit reports its garbage", () => {
-    const allocated = vi.spyOn(processMemory, "allocated")
-    onTestFinished(() => allocated.mockRestore())
-    expect(unpackRecords(gzipped(200_000), 100_000)).toBeUndefined()
-    expect(allocated).toHaveBeenCalledWith(100_000)
-  })
-
-  it("large batches wait for the pace of background work, and a small one passes them", async () => {
-    Object.assign(processMemory, { limitBytes: 2 ** 28, backgroundBytes: 0 })
-    const waits = vi.spyOn(processMemory, "whenBackgroundMayRun")
-    onTestFinished(() => {
-      waits.mockRestore()
-      processMemory.limitBytes = Number.POSITIVE_INFINITY
-      processMemory.refillBackground(Number.POSITIVE_INFINITY)
-    })
-    let doneCount = 0
-    const large = [1, 2].map(() => decompressBatchAsync(gzipped(2 ** 20)).then(() => doneCount++))
-    expect((await decompressBatchAsync(gzipped(100_000))).length).toBeGreaterThan(100_000)
-    for (const [at, batch] of large.entries()) {
-      await vi.waitUntil(() => waits.mock.calls.length > at)
-      expect([doneCount, processMemory.backgroundBytes > 0]).toEqual([at, false])
-      processMemory.refillBackground(100_000)
-      await batch
-    }
-  })
+it("a decompression that gives up at its limit reports its garbage", () => {
+  const builder = new RecordBatchBuilder()
+  builder.append(0, "key", Buffer.alloc(200_000))
+  const batch = compressBatch(builder.finish(), { codec: "gzip", level: undefined })
+  const allocated = vi.spyOn(processMemory, "allocated")
+  onTestFinished(() => allocated.mockRestore())
+  expect(unpackRecords(Buffer.from(batch), 100_000)).toBeUndefined()
+  expect(allocated).toHaveBeenCalledWith(100_000)
 })

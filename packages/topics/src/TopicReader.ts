@@ -4,7 +4,7 @@
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
+import { batchBaseOffset, batchCompression } from "@effectmq/schemas/record/RecordBatch"
 import { decodeHeaders, type ReadHeader, RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import type { EncodedHeaders, RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
@@ -160,11 +160,12 @@ const sourceOf = (shard: Shard): Source => ({
 export class TopicReader {
   private source: Source | undefined
 
-  /** Without `shard` the partition is looked for, and again after a failure or at its end. */
+  /** Without `shard` the partition is looked for, and again after a failure or at its end. `pace` may delay the decompression of a batch. */
   constructor(
     private readonly topic: Topic,
     private readonly partition: number,
-    private readonly shard?: Shard
+    private readonly shard?: Shard,
+    private readonly pace?: <E>(decompression: Effect.Effect<Uint8Array, E>) => Effect.Effect<Uint8Array, E>
   ) {
     this.source = shard && sourceOf(shard)
   }
@@ -210,7 +211,7 @@ export class TopicReader {
 
   private take(source: Source, from: number, limits: ReadLimits): Effect.Effect<RecordsRead, StorageError | OffsetOutOfRange> {
     const { bytesMax = 1024 * 1024, end, recordsMax = Number.POSITIVE_INFINITY } = limits
-    const { partition } = this
+    const { pace, partition } = this
     const fetchOptions = { bytesMax: Math.min(fetchBytes.most, Math.max(fetchBytes.least, bytesMax)) }
     const records: Array<TopicRecord> = []
     const full = (nextOffset: number): RecordsRead => ({ records, nextOffset, isFull: true })
@@ -241,7 +242,7 @@ export class TopicReader {
         source.cursor = undefined
         const batch = source.batches.shift()
         if (batch !== undefined) {
-          const plain = yield* unpacked(batch)
+          const plain = yield* pace === undefined || batchCompression(batch) === "none" ? unpacked(batch) : pace(unpacked(batch))
           source.cursor = new RecordCursor(plain)
           source.cursorBytes = plain.length
           source.visitedBytes += plain.length

@@ -21,6 +21,7 @@ import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
 import * as Effect from "effect/Effect"
 import { BatchRoom } from "./BatchRoom.js"
 import { type LogRecord, Outage, outageOf, type Sink } from "./Connector.js"
+import { decompressionPace } from "./decompressionPace.js"
 import { deliverBatch } from "./deliverBatch.js"
 import type { Job } from "./Job.js"
 import { LogLife } from "./LogLife.js"
@@ -137,7 +138,7 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       if (settings.isPaused === true) return yield* save.pipe(repeatEvery(saveEveryMs))
       yield* Effect.forkScoped(Effect.zipRight(save, trim).pipe(repeatEvery(saveEveryMs)))
 
-      const reader = new TopicReader(given, partition, shard)
+      const reader = new TopicReader(given, partition, shard, decompressionPace(job))
       const room = new BatchRoom(job, sink)
       // A sink that takes turns bounds the memory of its batches itself.
       const { turns } = sink

@@ -63,7 +63,7 @@ class ProcessMemory {
   /** The bytes that clients may still send until the next refill. */
   intakeBytes = Number.POSITIVE_INFINITY
   /**
-   * The garbage that connectors' requests and the decompression of large batches may still make until the next refill. No client slows
+   * The garbage that the reads and requests of rules and connectors may still make until the next refill. No client slows
    * such work down, so it could otherwise cause so many collections that the node would not answer its peers in time.
    */
   backgroundBytes = Number.POSITIVE_INFINITY
