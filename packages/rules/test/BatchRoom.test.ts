@@ -168,3 +168,11 @@ it("of many jobs whose batches decompress to much, only those that fit keep them
   await Effect.runPromise(Fiber.interruptAll(retries))
   expect(keptCount).toBe(6)
 })
+
+it("the wait for a decompression does not use up a reader's turn", async () => {
+  const [room] = await stall(100)
+  vi.advanceTimersByTime(1500)
+  expect(room.mayStay).toBe(false)
+  room.prolongTurn(1000)
+  expect(room.mayStay).toBe(true)
+})

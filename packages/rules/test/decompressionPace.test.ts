@@ -1,4 +1,5 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, expect, it, vi } from "vitest"
@@ -6,7 +7,8 @@ import { decompressionPace } from "../src/internal/decompressionPace.js"
 
 const mebibyte = 2 ** 20
 
-const decompress = (job: object, bytes: number) => decompressionPace(job)(Effect.sync(() => new Uint8Array(bytes)))
+const newJob = () => ({ tenant: "" })
+const decompress = (job: Requester, bytes: number) => decompressionPace(job, () => {})(Effect.sync(() => new Uint8Array(bytes)))
 const nextTurn = () => new Promise((resolve) => setImmediate(resolve))
 
 afterEach(() => {
@@ -17,7 +19,7 @@ afterEach(() => {
 it("each refill lets one large batch pass, and an interrupted reader gives up its place", async () => {
   Object.assign(processMemory, { limitBytes: 256 * mebibyte, backgroundBytes: 0 })
   const done: Array<number> = []
-  const readers = [0, 1, 2].map((at) => Effect.runFork(Effect.map(decompress({}, mebibyte), () => done.push(at))))
+  const readers = [0, 1, 2].map((at) => Effect.runFork(Effect.map(decompress(newJob(), mebibyte), () => done.push(at))))
   await nextTurn()
   await Effect.runPromise(Fiber.interrupt(readers[0]))
   for (const expected of [[], [1]]) {
@@ -30,7 +32,7 @@ it("each refill lets one large batch pass, and an interrupted reader gives up it
 })
 
 it("a job with small batches does not wait", () => {
-  const job = {}
+  const job = newJob()
   processMemory.limitBytes = 256 * mebibyte
   Effect.runSync(decompress(job, 1000))
   processMemory.backgroundBytes = 0
@@ -39,5 +41,18 @@ it("a job with small batches does not wait", () => {
 
 it("no job waits on a node with ample memory", () => {
   processMemory.backgroundBytes = 0
-  expect(Effect.runSync(decompress({}, mebibyte))).toHaveLength(mebibyte)
+  expect(Effect.runSync(decompress(newJob(), mebibyte))).toHaveLength(mebibyte)
+})
+
+it("a small batch between large ones does not switch the pace off, and the reader learns of its wait", async () => {
+  const [job, noteWait] = [newJob(), vi.fn()]
+  processMemory.limitBytes = 256 * mebibyte
+  for (const bytes of [4 * mebibyte, 1000]) Effect.runSync(decompress(job, bytes))
+  processMemory.backgroundBytes = 0
+  const read = Effect.runPromise(decompressionPace(job, noteWait)(Effect.succeed(new Uint8Array(1))))
+  await nextTurn()
+  expect(noteWait).not.toHaveBeenCalled()
+  processMemory.refillBackground(1)
+  await read
+  expect(noteWait).toHaveBeenCalledOnce()
 })

@@ -174,6 +174,12 @@ export class BatchRoom {
     return true
   }
 
+  /** The wait for a decompression does not use up the turn. The reader would otherwise drop the batch after its first records. */
+  prolongTurn(waitedMs: number): void {
+    this.enteredAtMs += waitedMs
+    if (this.bytes > 0) this.usage.begunAtMsByReader.set(this, performance.now())
+  }
+
   leave(): void {
     this.hold(0, 0)
   }

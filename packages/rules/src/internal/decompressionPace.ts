@@ -4,29 +4,33 @@
  * Such a batch leaves much garbage before any request is made, so the pace of the requests alone does not limit the collections.
  */
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 
 const smallBatchBytes = 512 * 1024
 /** The records are decompressed, and then joined with the header of their batch. */
 const copies = 2
+/** The estimate falls slowly, so that small batches between large ones do not switch the pace off. */
+const decay = 3 / 4
 
-/** The size of a batch is not known before it is decompressed, so the job's latest batch serves as an estimate. */
-const jobsWithSmallBatches = new WeakSet<object>()
-const turns = Effect.unsafeMakeSemaphore(1)
+/** The size of a batch is not known before it is decompressed, so it is estimated from the job's latest batches. */
+const expectedBytesByJob = new WeakMap<Requester, number>()
+const turns = new FairQueue({ runningMax: 1 })
 
 const untilPaceAllows = Effect.async<void>((resume) => processMemory.whenBackgroundMayRun(() => resume(Effect.void)))
 
+/** `noteWait` is told how long a batch has waited for its turn. */
 export const decompressionPace =
-  (job: object) =>
+  (job: Requester, noteWait: (ms: number) => void) =>
   <E>(decompression: Effect.Effect<Uint8Array, E>): Effect.Effect<Uint8Array, E> =>
     Effect.suspend(() => {
       const counted = Effect.tap(decompression, ({ length }) => {
-        if (length <= smallBatchBytes) jobsWithSmallBatches.add(job)
-        else {
-          jobsWithSmallBatches.delete(job)
-          processMemory.backgroundBytes -= copies * length
-        }
+        expectedBytesByJob.set(job, Math.max(length, decay * (expectedBytesByJob.get(job) ?? 0)))
+        if (length > smallBatchBytes) processMemory.backgroundBytes -= copies * length
       })
-      const isPaced = processMemory.isScarce && !jobsWithSmallBatches.has(job)
-      return isPaced ? turns.withPermits(1)(Effect.zipRight(untilPaceAllows, counted)) : counted
+      const isSmall = (expectedBytesByJob.get(job) ?? Number.POSITIVE_INFINITY) <= smallBatchBytes
+      if (isSmall || !processMemory.isScarce) return counted
+      const fromMs = performance.now()
+      const waited = Effect.map(untilPaceAllows, () => noteWait(performance.now() - fromMs))
+      return turns.run(Effect.zipRight(waited, counted), job)
     })

@@ -138,10 +138,11 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
       if (settings.isPaused === true) return yield* save.pipe(repeatEvery(saveEveryMs))
       yield* Effect.forkScoped(Effect.zipRight(save, trim).pipe(repeatEvery(saveEveryMs)))
 
-      const reader = new TopicReader(given, partition, shard, decompressionPace(job))
       const room = new BatchRoom(job, sink)
-      // A sink that takes turns bounds the memory of its batches itself.
+      // A sink that takes turns bounds the memory of its batches itself, and other connectors would wait for its turn during a pause.
       const { turns } = sink
+      const pace = turns === undefined ? decompressionPace(job, (ms) => room.prolongTurn(ms)) : undefined
+      const reader = new TopicReader(given, partition, shard, pace)
       const limitsNow = () => (turns === undefined ? { recordsMax: sink.recordsMax, bytesMax: room.bytesMax } : sink)
       const readBatch = (limits: ReadLimits) => batchOf(reader, topic(), position.offset, limits)
       let ahead: { readonly from: number; readonly read: Effect.Effect.Success<ReturnType<typeof batchOf>> } | undefined
