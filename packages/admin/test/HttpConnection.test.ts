@@ -184,6 +184,18 @@ it("lets a long body wait behind a stalled one, which is closed only then, and l
   expect(String(await once(waiting, "data"))).toContain(String(mebibyte))
 })
 
+it("reads a long body that does not fit beside another only after that one, although the limit is not reached", async () => {
+  const { seen, send } = await serve()
+  const bodyBytes = 0.75 * mebibyte
+  const first = send(`${headOf(bodyBytes)}x`)
+  await vi.waitUntil(() => seen.requests[0]?.readableDidRead)
+  const second = send(headOf(bodyBytes) + "x".repeat(bodyBytes))
+  await vi.waitUntil(() => seen.requests[1]?.isPaused())
+  first.write("x".repeat(bodyBytes - 1))
+  expect(String(await once(second, "data"))).toContain(String(bodyBytes))
+  expect(seen.evictions).toBe(0)
+})
+
 it("reads a long body only as fast as the intake is refilled", async () => {
   const { post, seen } = await serve()
   const refill = (intakeBytes: number) => {

@@ -13,6 +13,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { CurrentSpan } from "@effectmq/metrics/Spans"
 import type { JsonLimits } from "@effectmq/schemas/limits/JsonLimits"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Audit } from "@effectmq/security/Audit"
 import { currentActor } from "@effectmq/security/AuditActor"
 import * as HttpRouter from "@effect/platform/HttpRouter"
@@ -174,6 +175,7 @@ export const body = <A, I>(
         return fittingMax < valuesMax ? new AdminError({ status: 413, error: "BodyTooLarge", message }) : badRequest(message)
       }
     )
+    processMemory.allocated(text.length)
     return yield* decoded(schema, content, ignoresOthers)
   })
 

@@ -10,6 +10,7 @@ import { finished, Readable } from "node:stream"
 import { RequestError } from "@effect/platform/HttpServerError"
 import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import { keepPart } from "@effectmq/runtime/memory/keepPart"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { currentRequester, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -40,13 +41,12 @@ const startReading = (request: HttpServerRequest, source: Readable, bytesMax: nu
   }
   source.on("data", take)
   if (source instanceof IncomingMessage) HttpConnection.of(source.socket)?.paceBody(source, bytesMax, requester)
-  finished(source, (cause) =>
-    end(
-      cause
-        ? Effect.fail(new RequestError({ request, reason: "Transport", cause }))
-        : Effect.succeed(Buffer.concat(chunks).toString())
-    )
-  )
+  finished(source, (cause) => {
+    if (cause) return end(Effect.fail(new RequestError({ request, reason: "Transport", cause })))
+    const whole = Buffer.concat(chunks.splice(0)).toString()
+    processMemory.allocated(2 * whole.length)
+    end(Effect.succeed(whole))
+  })
   return Deferred.await(text)
 }
 

@@ -3,6 +3,7 @@
  */
 import { handle } from "@effectmq/admin/http/handle"
 import type { Delivery, Publisher, Queue } from "@effectmq/queues/Queue"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import * as HttpRouter from "@effect/platform/HttpRouter"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
@@ -23,6 +24,7 @@ import { denialOf, passOwn } from "../publishing/internal/ownPublish.js"
 import { divert, routeTraced } from "../publishing/internal/passMessage.js"
 import { noteUnroutable } from "../publishing/internal/unroutable.js"
 import { nameRights } from "../access/NameRights.js"
+import { isBase64Of } from "./internal/isBase64Of.js"
 import { checkedTable } from "./AmqpDeclarations.js"
 import { asked, attempt, hostOf, isDetached, preconditionFailed } from "./AmqpHost.js"
 
@@ -62,17 +64,12 @@ export const accessTo = (tenantId: string) =>
 /** The same for the tenant of the request. */
 export const access = Effect.flatMap(tenant, accessTo)
 
-/** The usual text has no white space and is padded, so it is compared without further copies of several megabytes. */
-const isBase64Of = (bytes: Buffer, text: string): boolean => {
-  const encoded = bytes.toString("base64")
-  return encoded === text || encoded.replace(/=+$/, "") === text.replace(/\s|=/g, "")
-}
-
 const messageOf = ({ exchange, isText = false, payload, properties, routingKey }: typeof AmqpPublishBody.Type, nowMs: number) =>
   Effect.gen(function* () {
     const headers = yield* checkedTable(properties.headers ?? {}, routingKey)
     const bytes = Buffer.from(payload, isText ? "utf8" : "base64")
     if (!isText && !isBase64Of(bytes, payload)) return yield* badRequest("the payload is not valid base64")
+    processMemory.allocated(bytes.length)
     const written = writeProperties({ ...properties, headers: properties.headers && headers })
     return yield* attempt(() =>
       framedMessage(exchange, routingKey, written, bytes, {
@@ -90,6 +87,7 @@ const publish = handle(amqpRoutes, "POST /amqp/publish", function* (request) {
   const blocked = context.blockedBy()
   if (blocked !== undefined) return yield* unavailable(`publishers are blocked: ${blocked}`)
   const original = yield* messageOf(given, context.nowMs())
+  processMemory.allocated(original.bodySize)
   const exchange = yield* attempt(() => host.exchangeNamed(given.exchange))
   const own = { host, context, rights, exchange, message: original, tenant: tenantId, clientId, user }
   const denial = yield* attempt(() => denialOf(own))

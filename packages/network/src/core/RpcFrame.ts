@@ -6,6 +6,7 @@ import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { readMsgpack, writeMsgpack } from "@effectmq/bytes/Msgpack"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
 const keptBytesMax = 64 * 1024
 const writer = new ByteWriter({ sizeBytes: keptBytesMax })
@@ -14,8 +15,10 @@ const writer = new ByteWriter({ sizeBytes: keptBytesMax })
 export const packFrame = (message: unknown): Uint8Array => {
   writer.reset(keptBytesMax)
   writeMsgpack(writer, message)
-  // A buffer that grew is not kept: it can be given away.
-  return writer.buffer.length > keptBytesMax ? writer.view() : writer.copy()
+  if (writer.buffer.length <= keptBytesMax) return writer.copy()
+  processMemory.allocated(writer.buffer.length)
+  // A buffer that grew is not kept, so it can be given away.
+  return writer.view()
 }
 
 /** Bytes in it are slices of the frame. @throws BytesError where the bytes are not one msgpack value */
@@ -23,5 +26,7 @@ export const unpackFrame = (frame: Uint8Array): unknown => {
   const reader = new ByteReader(frame)
   const message = readMsgpack(reader)
   if (reader.remaining > 0) throw new BytesError(`${reader.remaining} bytes behind a message`)
+  // Texts are copied out of the frame.
+  if (frame.length > keptBytesMax) processMemory.allocated(frame.length)
   return message
 }

@@ -50,8 +50,17 @@ let longBodyBytes = 0
 
 const heldBytesMax = (): number => Math.min(processMemory.capped(unlimited, 1 / 4), processMemory.burstBytesMax)
 
-/** The last body that is admitted may exceed the limit, so a body of any size gets its turn. */
-const longBodies = new FairQueue({ runningMax: () => (longBodyBytes < processMemory.capped(unlimited, 1 / 16) ? unlimited : 0) })
+const longBodyBytesMax = (): number => processMemory.capped(unlimited, 1 / 16)
+const longBodies = new FairQueue({ runningMax: () => (longBodyBytes < longBodyBytesMax() ? unlimited : 0) })
+/** The last body that was admitted, if it exceeds the limit. It is read once it fits or is alone, so a body of any size gets its turn. */
+let nextBody: { readonly bytes: number; readonly begin: () => void } | undefined
+
+const beginNextBody = (): void => {
+  if (nextBody === undefined || longBodyBytes > Math.max(longBodyBytesMax(), nextBody.bytes)) return
+  const { begin } = nextBody
+  nextBody = undefined
+  begin()
+}
 
 /** What can be held without disconnecting a client: for an answer that may be shorter than was asked for. */
 export const freeHttpBytes = (): number => Math.max(0, heldBytesMax() - heldBytes)
@@ -157,19 +166,23 @@ export class HttpConnection {
     }
     // Half of the limit stays available for other requests.
     this.isQueued = longBodies.waitingCount * shortBodyBytesMax < heldBytesMax() / 2
-    const leave = longBodies.enter(requester, () => {
+    const begin = (): void => {
       this.isQueued = false
       // The silence starts anew.
       this.hold(this.bytes)
-      takenBytes = bodyBytes
       slowedUntilMs = performance.now() + slowedMsMax
-      longBodyBytes += bodyBytes
       this.silence = setTimeout(() => {
         if (request.complete) return
-        if (longBodies.waitingCount > 0 && !this.isQueued) this.evict()
+        if ((longBodies.waitingCount > 0 || nextBody !== undefined) && !this.isQueued) this.evict()
         else this.silence?.refresh()
       }, silentTurnMsMax).unref()
       request.on("data", slow).resume()
+    }
+    const leave = longBodies.enter(requester, () => {
+      takenBytes = bodyBytes
+      longBodyBytes += bodyBytes
+      nextBody = { bytes: bodyBytes, begin }
+      beginNextBody()
     })
     this.endTurn = () => {
       this.endTurn = undefined
@@ -179,6 +192,8 @@ export class HttpConnection {
       clearTimeout(this.silence)
       this.silence = undefined
       longBodyBytes -= takenBytes
+      if (nextBody?.begin === begin) nextBody = undefined
+      beginNextBody()
       leave()
     }
   }
