@@ -196,6 +196,13 @@ it("reads a long body that does not fit beside another only after that one, alth
   expect(seen.evictions).toBe(0)
 })
 
+it("reads a body of the largest size beside a slow one that holds little", async () => {
+  const { post, seen, send } = await serve()
+  send(`${headOf(200_000)}x`)
+  await vi.waitUntil(() => seen.requests[0]?.readableDidRead)
+  expect([await post("x".repeat(publishBytesMax)), seen.evictions]).toEqual([publishBytesMax, 0])
+})
+
 it("reads a long body only as fast as the intake is refilled", async () => {
   const { post, seen } = await serve()
   const refill = (intakeBytes: number) => {

@@ -52,11 +52,12 @@ const heldBytesMax = (): number => Math.min(processMemory.capped(unlimited, 1 / 
 
 const longBodyBytesMax = (): number => processMemory.capped(unlimited, 1 / 16)
 const longBodies = new FairQueue({ runningMax: () => (longBodyBytes < longBodyBytesMax() ? unlimited : 0) })
-/** The last body that was admitted, if it exceeds the limit. It is read once it fits or is alone, so a body of any size gets its turn. */
+/** The last body that was admitted, if it exceeds the limit. It is read once it fits or the others hold little, so a body of any size gets its turn. */
 let nextBody: { readonly bytes: number; readonly begin: () => void } | undefined
 
 const beginNextBody = (): void => {
-  if (nextBody === undefined || longBodyBytes > Math.max(longBodyBytesMax(), nextBody.bytes)) return
+  const bytesMax = longBodyBytesMax()
+  if (nextBody === undefined || longBodyBytes > Math.max(bytesMax, nextBody.bytes + bytesMax / 4)) return
   const { begin } = nextBody
   nextBody = undefined
   begin()
