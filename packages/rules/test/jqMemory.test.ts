@@ -1,5 +1,7 @@
+import { Worker } from "node:worker_threads"
+import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { expect, it, onTestFinished } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { runJq } from "../src/internal/jq/runJq.js"
 
 const run = (program: string) => runJq("default", { program, input: "0", timeoutMs: 60_000 })
@@ -13,4 +15,21 @@ it.each([
   onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
   expect(await run(program)).toEqual({ error: expect.stringContaining("too much memory") })
   expect(await run('"x" * 5000000 | length')).toEqual({ lines: "5000000" })
+})
+
+it("memory pressure ends the thread only once it has been idle for a second", async () => {
+  vi.useFakeTimers({ toFake: ["performance"] })
+  const terminate = vi.spyOn(Worker.prototype, "terminate")
+  onTestFinished(() => void vi.useRealTimers().restoreAllMocks())
+  await run("1")
+  emptyCaches()
+  vi.advanceTimersByTime(1000)
+  const running = run("2")
+  await new Promise((resolve) => setImmediate(resolve))
+  emptyCaches()
+  expect([await running, terminate.mock.calls.length]).toEqual([{ lines: "2" }, 0])
+  vi.advanceTimersByTime(1000)
+  emptyCaches()
+  expect(terminate).toHaveBeenCalledOnce()
+  expect(await run("3")).toEqual({ lines: "3" })
 })

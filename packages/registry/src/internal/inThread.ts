@@ -2,9 +2,13 @@
  * Runs an inspection in the process's one thread for them: the libraries take up to a second for a schema within the limits, and cannot
  * yield. The thread starts with the first call and ends a while after the last. If it dies, its call fails and the next gets a new one.
  *
+ * On a small node, the thread also ends once its heap has grown, because only that returns all of its memory.
+ *
  * Tenants take turns. A call that is interrupted while it waits costs nothing.
  */
 import { Worker } from "node:worker_threads"
+import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -14,6 +18,8 @@ import { decided } from "./decided.js"
 import type { InspectionAnswer, Inspections } from "./inspect.js"
 
 const idleMs = 30_000
+const mebibyte = 1024 * 1024
+const heapBytesMax = 1024 * mebibyte
 
 /** Node cannot run the sources, so from there it takes the built file. */
 const script = new URL(
@@ -24,18 +30,37 @@ const script = new URL(
 const turns = new FairQueue({ runningMax: 1 })
 let current: Worker | undefined
 let idle: NodeJS.Timeout | undefined
-let answered: ((answer: InspectionAnswer) => void) | undefined
+let answered: ((answer: InspectionAnswer, heapBytes: number) => void) | undefined
+
+const stop = async (): Promise<void> => {
+  const worker = current
+  clearTimeout(idle)
+  current = undefined
+  idleThread.bytes = 0
+  await worker?.terminate()
+}
+
+/** The heap of the thread while it has no call. */
+const idleThread = { bytes: 0, clear: () => void (idleThread.bytes > 0 && stop()) }
+registerCache(idleThread)
 
 const start = (): Worker => {
+  const { isAmple, limitBytes, workingBytes } = processMemory
+  const heapLimits = isAmple
+    ? { maxOldGenerationSizeMb: heapBytesMax / mebibyte }
+    : { maxOldGenerationSizeMb: processMemory.capped(heapBytesMax, 1 / 2) / mebibyte, maxYoungGenerationSizeMb: 3 }
   // The stack is that of the main thread, which compiles what passes here.
-  const worker = new Worker(script, { execArgv: [], resourceLimits: { maxOldGenerationSizeMb: 1024, stackSizeMb: 1 } })
+  const resourceLimits = { ...heapLimits, stackSizeMb: 1 }
+  const worker = new Worker(script, { execArgv: [], resourceLimits, workerData: { limitBytes, workingBytes } })
   const ended = (why: unknown) => {
     if (current !== worker) return
     current = undefined
-    answered?.({ defect: `the thread that inspects schemas has ended: ${why}` })
+    const isOutOfMemory = (why as NodeJS.ErrnoException).code === "ERR_WORKER_OUT_OF_MEMORY"
+    const advice = isOutOfMemory && !isAmple ? " (see node.memoryBytes)" : ""
+    answered?.({ defect: `the thread that inspects schemas has ended: ${why}${advice}` }, 0)
   }
   return worker
-    .on("message", (answer: InspectionAnswer) => answered?.(answer))
+    .on("message", ([answer, heapBytes]: [InspectionAnswer, number]) => answered?.(answer, heapBytes))
     .on("error", ended)
     .on("exit", ended)
 }
@@ -43,16 +68,16 @@ const start = (): Worker => {
 const ask = (call: unknown) =>
   new Promise<InspectionAnswer>((resolve) => {
     clearTimeout(idle)
+    idleThread.bytes = 0
     current ??= start()
     const worker = current
     worker.ref()
-    answered = (answer) => {
+    answered = (answer, heapBytes) => {
       answered = undefined
+      if (heapBytes > processMemory.cappedIfScarce(Number.POSITIVE_INFINITY, 1 / 4)) return resolve(stop().then(() => answer))
       worker.unref()
-      idle = setTimeout(() => {
-        current = undefined
-        void worker.terminate()
-      }, idleMs).unref()
+      idleThread.bytes = heapBytes
+      idle = setTimeout(stop, idleMs).unref()
       resolve(answer)
     }
     worker.postMessage(call)

@@ -1,7 +1,14 @@
 /**
  * The worker thread that parses, compiles and compares new schemas.
  */
-import { parentPort } from "node:worker_threads"
+import { getHeapStatistics } from "node:v8"
+import { parentPort, workerData } from "node:worker_threads"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { answerTo } from "./inspect.js"
 
-parentPort?.on("message", ([name, given]: Parameters<typeof answerTo>) => parentPort?.postMessage(answerTo(name, given)))
+// The cache of parsed schemas takes its size from the budget of the process.
+Object.assign(processMemory, workerData)
+
+parentPort?.on("message", ([name, given]: Parameters<typeof answerTo>) =>
+  parentPort?.postMessage([answerTo(name, given), getHeapStatistics().total_physical_size])
+)

@@ -6,6 +6,7 @@
  */
 import { once } from "node:events"
 import { Worker } from "node:worker_threads"
+import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
@@ -27,6 +28,14 @@ const turns = new FairQueue({ runningMax: 1 })
 let current: Worker | undefined
 let idle: NodeJS.Timeout | undefined
 
+/** Memory pressure ends a thread that has had no call for a second. A busy thread stays, because it takes long to start. */
+const idleThread = {
+  bytes: 0,
+  sinceMs: Number.POSITIVE_INFINITY,
+  clear: () => void (performance.now() - idleThread.sinceMs >= 1000 && stop())
+}
+registerCache(idleThread)
+
 const stop = async (): Promise<void> => {
   const worker = current
   current = undefined
@@ -46,6 +55,7 @@ const start = async (): Promise<Worker> => {
 
 const ask = async (call: JqCall): Promise<JqResult> => {
   clearTimeout(idle)
+  idleThread.sinceMs = Number.POSITIVE_INFINITY
   const worker = (current ??= await start())
   const late = new AbortController()
   // Ticks are counted, so that a pause of the whole process does not fail a message.
@@ -57,6 +67,7 @@ const ask = async (call: JqCall): Promise<JqResult> => {
   try {
     const [result] = await once(worker, "message", { signal: late.signal })
     worker.unref()
+    idleThread.sinceMs = performance.now()
     idle = setTimeout(stop, idleMs).unref()
     return result as JqResult
   } catch {
