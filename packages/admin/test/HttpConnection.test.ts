@@ -203,6 +203,18 @@ it("reads a body of the largest size beside a slow one that holds little", async
   expect([await post("x".repeat(publishBytesMax)), seen.evictions]).toEqual([publishBytesMax, 0])
 })
 
+it("offers a connection with an unread response to the relief of memory, but not one that waits for its answer", async () => {
+  const { seen, send } = await serve()
+  send(get("/never", "x".repeat(100_000)))
+  await vi.waitUntil(() => seen.requests.length === 1)
+  send(get("/long"))
+  const stalled = () => [...processMemory.consumers].flatMap((all) => [...all]).filter((one) => one.heldBytes() > 0)
+  await vi.waitUntil(() => stalled().length > 0)
+  expect(stalled().map((one) => one.describe())).toEqual([`HTTP client at 127.0.0.1:${seen.sockets[1].remotePort}`])
+  stalled()[0].shed()
+  expect(seen.sockets.map(({ destroyed }) => destroyed)).toEqual([false, true])
+})
+
 it("reads a long body only as fast as the intake is refilled", async () => {
   const { post, seen } = await serve()
   const refill = (intakeBytes: number) => {

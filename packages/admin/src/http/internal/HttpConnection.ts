@@ -6,13 +6,14 @@
  *   While memory is short, they are slowed like the input of the other protocols.
  * - Headers, short bodies and unsent responses share one limit. Above it, the connections that have been silent for longest are closed.
  *   A `MemoryBudget` would close the largest ones, so that many small stalled clients could lock out a larger request.
+ * - Memory pressure sheds stalled connections like the clients of other protocols, also below that limit.
  */
 import http, { type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http"
 import type { Socket } from "node:net"
 import { Server as TlsServer } from "node:tls"
 import { intakeLine } from "@effectmq/network/internal/IntakeLine"
 import { guaranteedBytes } from "@effectmq/network/MemoryBudget"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { type MemoryConsumer, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import { settleOnClose } from "./settleOnClose.js"
 
@@ -74,7 +75,7 @@ const bodyLengthOf = ({ headers }: IncomingMessage): number =>
 const headBytesOf = ({ rawHeaders, url = "" }: IncomingMessage): number =>
   rawHeaders.reduce((sum, text) => sum + text.length + 4, url.length + 32)
 
-export class HttpConnection {
+export class HttpConnection implements MemoryConsumer {
   /** This connection's part of `heldBytes`. */
   private bytes = 0
   /** The received bytes of a request whose headers Node has not finished parsing. */
@@ -115,6 +116,7 @@ export class HttpConnection {
   static serve(server: Server, handler: RequestListener, onEvicted: () => void): void {
     server.on(server instanceof TlsServer ? "secureConnection" : "connection", (socket: Socket) => {
       if (processMemory.isAmple) return
+      processMemory.consumers.add(holders)
       // Other runtimes may lack this function.
       http.setMaxIdleHTTPParsers?.(idleParsersMax)
       connectionsBySocket.set(socket, new HttpConnection(socket, onEvicted))
@@ -197,6 +199,19 @@ export class HttpConnection {
       beginNextBody()
       leave()
     }
+  }
+
+  /** A long body in its turn does not count, because its silence has a limit of its own. */
+  heldBytes(): number {
+    return this.waitsForClient && this.silence === undefined ? this.bytes : 0
+  }
+
+  describe(): string {
+    return `HTTP client at ${this.socket.remoteAddress}:${this.socket.remotePort}`
+  }
+
+  shed(): void {
+    this.evict()
   }
 
   /** Counts the output that the socket has not sent yet. */
