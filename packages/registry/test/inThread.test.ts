@@ -1,10 +1,13 @@
-import { cachedBytes, emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
+import { Worker } from "node:worker_threads"
+import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
-import { afterEach, expect, it } from "vitest"
+import { afterEach, expect, it, vi } from "vitest"
 import { inThread } from "../src/internal/inThread.js"
 
 const mebibyte = 2 ** 20
+
+const terminate = vi.spyOn(Worker.prototype, "terminate")
 
 const avro = (count: number) => {
   const fields = Array.from({ length: count }, (_, at) => ({ name: `f${at}`, type: "int", default: 0 }))
@@ -18,17 +21,22 @@ const avro = (count: number) => {
 
 afterEach(() => {
   emptyCaches()
+  terminate.mockClear()
   processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY
 })
 
-it("an idle thread counts as a cache, and emptying the caches does not disturb a call", async () => {
+it("emptying the caches ends an idle thread, and does not disturb a call", async () => {
   await Effect.runPromise(inThread("verify", avro(1)))
-  expect(cachedBytes()).toBeGreaterThan(mebibyte)
+  const { postMessage } = Worker.prototype
+  vi.spyOn(Worker.prototype, "postMessage").mockImplementationOnce(function (this: Worker, message) {
+    postMessage.call(this, message)
+    emptyCaches()
+  })
   const call = Effect.runPromise(inThread("describe", avro(2), false))
-  emptyCaches()
   expect((await call).text.schema).toContain("f1")
+  expect(terminate).not.toHaveBeenCalled()
   emptyCaches()
-  expect(cachedBytes()).toBe(0)
+  expect(terminate).toHaveBeenCalledOnce()
 })
 
 it("a small node compares many schemas of the largest size, and keeps no thread that has grown", async () => {
@@ -37,6 +45,24 @@ it("a small node compares many schemas of the largest size, and keeps no thread 
     const earlier = [{ version: 1, source: avro(count) }]
     const comparing = { earlier, compatibility: "BACKWARD" as const, isStrict: true, stepsBefore: 0 }
     expect((await Effect.runPromise(inThread("compare", avro(count + 1), comparing))).problems).toEqual([])
-    expect(cachedBytes()).toBeLessThanOrEqual(20 * mebibyte)
   }
+  expect(terminate).toHaveBeenCalled()
+})
+
+it.each([
+  ["many values", { type: "JSON" as const, schema: "{}" }, Buffer.from(`[${"{},".repeat(1_300_000)}{}]`)],
+  [
+    "a long text",
+    {
+      type: "AVRO" as const,
+      schema: JSON.stringify({ type: "array", items: { type: "enum", name: "E", symbols: ["s".repeat(400)] } })
+    },
+    // A block of 130,000 items, each the first symbol, and the end of the array.
+    Buffer.concat([Buffer.from([0xa0, 0xef, 0x0f]), Buffer.alloc(130_001)])
+  ]
+])("a small node refuses to show a record that becomes %s, and takes the next call", async (_, schema, payload) => {
+  Object.assign(processMemory, { limitBytes: 256 * mebibyte, workingBytes: 80 * mebibyte })
+  const shown = inThread("show", { ...schema, references: [], dependencies: [] }, payload, 0, false, undefined)
+  expect(JSON.stringify(await Effect.runPromise(Effect.merge(shown))).slice(0, 500)).toContain("node.memoryBytes")
+  await Effect.runPromise(inThread("verify", avro(1)))
 })

@@ -18,7 +18,7 @@ it.each([
 })
 
 it("memory pressure ends the thread only once it has been idle for a second", async () => {
-  vi.useFakeTimers({ toFake: ["performance"] })
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
   const terminate = vi.spyOn(Worker.prototype, "terminate")
   onTestFinished(() => void vi.useRealTimers().restoreAllMocks())
   await run("1")

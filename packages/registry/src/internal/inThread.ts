@@ -18,8 +18,6 @@ import { decided } from "./decided.js"
 import type { InspectionAnswer, Inspections } from "./inspect.js"
 
 const idleMs = 30_000
-const mebibyte = 1024 * 1024
-const heapBytesMax = 1024 * mebibyte
 
 /** Node cannot run the sources, so from there it takes the built file. */
 const script = new URL(
@@ -36,28 +34,23 @@ const stop = async (): Promise<void> => {
   const worker = current
   clearTimeout(idle)
   current = undefined
-  idleThread.bytes = 0
   await worker?.terminate()
 }
 
-/** The heap of the thread while it has no call. */
-const idleThread = { bytes: 0, clear: () => void (idleThread.bytes > 0 && stop()) }
+/** It reports no bytes, because those of caches count as a part of the main heap. */
+const idleThread = { bytes: 0, isIdle: false, clear: () => void (idleThread.isIdle && stop()) }
 registerCache(idleThread)
 
 const start = (): Worker => {
   const { isAmple, limitBytes, workingBytes } = processMemory
-  const heapLimits = isAmple
-    ? { maxOldGenerationSizeMb: heapBytesMax / mebibyte }
-    : { maxOldGenerationSizeMb: processMemory.capped(heapBytesMax, 1 / 2) / mebibyte, maxYoungGenerationSizeMb: 3 }
-  // The stack is that of the main thread, which compiles what passes here.
-  const resourceLimits = { ...heapLimits, stackSizeMb: 1 }
+  // The stack is that of the main thread, which compiles what passes here. A lower limit of the heap could end the whole process, because
+  // V8 cannot stop a thread inside `JSON.parse`.
+  const resourceLimits = { maxOldGenerationSizeMb: 1024, stackSizeMb: 1, ...(!isAmple && { maxYoungGenerationSizeMb: 3 }) }
   const worker = new Worker(script, { execArgv: [], resourceLimits, workerData: { limitBytes, workingBytes } })
   const ended = (why: unknown) => {
     if (current !== worker) return
     current = undefined
-    const isOutOfMemory = (why as NodeJS.ErrnoException).code === "ERR_WORKER_OUT_OF_MEMORY"
-    const advice = isOutOfMemory && !isAmple ? " (see node.memoryBytes)" : ""
-    answered?.({ defect: `the thread that inspects schemas has ended: ${why}${advice}` }, 0)
+    answered?.({ defect: `the thread that inspects schemas has ended: ${why}` }, 0)
   }
   return worker
     .on("message", ([answer, heapBytes]: [InspectionAnswer, number]) => answered?.(answer, heapBytes))
@@ -68,7 +61,7 @@ const start = (): Worker => {
 const ask = (call: unknown) =>
   new Promise<InspectionAnswer>((resolve) => {
     clearTimeout(idle)
-    idleThread.bytes = 0
+    idleThread.isIdle = false
     current ??= start()
     const worker = current
     worker.ref()
@@ -76,7 +69,7 @@ const ask = (call: unknown) =>
       answered = undefined
       if (heapBytes > processMemory.cappedIfScarce(Number.POSITIVE_INFINITY, 1 / 4)) return resolve(stop().then(() => answer))
       worker.unref()
-      idleThread.bytes = heapBytes
+      idleThread.isIdle = true
       idle = setTimeout(stop, idleMs).unref()
       resolve(answer)
     }

@@ -14,6 +14,7 @@ import type { JqResult } from "../../core/Frame.js"
 import type { JqCall } from "../../core/functions/jq.js"
 import { Outage } from "../Connector.js"
 
+const busyMs = 1000
 const idleMs = 30_000
 const tickMsMax = 100
 const memoryBytesMax = 256 * 1024 * 1024
@@ -28,18 +29,19 @@ const turns = new FairQueue({ runningMax: 1 })
 let current: Worker | undefined
 let idle: NodeJS.Timeout | undefined
 
-/** Memory pressure ends a thread that has had no call for a second. A busy thread stays, because it takes long to start. */
-const idleThread = {
-  bytes: 0,
-  sinceMs: Number.POSITIVE_INFINITY,
-  clear: () => void (performance.now() - idleThread.sinceMs >= 1000 && stop())
-}
+/** Memory pressure ends the thread only if it has had no call for `busyMs`, because it takes long to start. */
+const idleThread = { bytes: 0, isIdle: false, clear: () => void (idleThread.isIdle && stop()) }
 registerCache(idleThread)
 
 const stop = async (): Promise<void> => {
   const worker = current
   current = undefined
   await worker?.terminate()
+}
+
+const becomeIdle = (): void => {
+  idleThread.isIdle = true
+  idle = setTimeout(stop, idleMs - busyMs).unref()
 }
 
 const start = async (): Promise<Worker> => {
@@ -55,7 +57,7 @@ const start = async (): Promise<Worker> => {
 
 const ask = async (call: JqCall): Promise<JqResult> => {
   clearTimeout(idle)
-  idleThread.sinceMs = Number.POSITIVE_INFINITY
+  idleThread.isIdle = false
   const worker = (current ??= await start())
   const late = new AbortController()
   // Ticks are counted, so that a pause of the whole process does not fail a message.
@@ -67,8 +69,7 @@ const ask = async (call: JqCall): Promise<JqResult> => {
   try {
     const [result] = await once(worker, "message", { signal: late.signal })
     worker.unref()
-    idleThread.sinceMs = performance.now()
-    idle = setTimeout(stop, idleMs).unref()
+    idle = setTimeout(becomeIdle, busyMs).unref()
     return result as JqResult
   } catch {
     const error = late.signal.aborted ? `the program takes more than ${call.timeoutMs} ms` : "the program needs too much memory"
