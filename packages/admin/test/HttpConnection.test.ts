@@ -203,16 +203,20 @@ it("reads a body of the largest size beside a slow one that holds little", async
   expect([await post("x".repeat(publishBytesMax)), seen.evictions]).toEqual([publishBytesMax, 0])
 })
 
-it("offers a connection with an unread response to the relief of memory, but not one that waits for its answer", async () => {
+it("offers a connection with an unread response to the relief of memory, but none that waits for its answer or has only announced a body", async () => {
   const { seen, send } = await serve()
   send(get("/never", "x".repeat(100_000)))
   await vi.waitUntil(() => seen.requests.length === 1)
   send(get("/long"))
-  const stalled = () => [...processMemory.consumers].flatMap((all) => [...all]).filter((one) => one.heldBytes() > 0)
-  await vi.waitUntil(() => stalled().length > 0)
+  await vi.waitUntil(() => seen.sockets[1]?.writableLength > 0)
+  send(headOf(100_000))
+  await vi.waitUntil(() => seen.requests.length === 3)
+  const stalled = () => [...processMemory.consumers].flatMap((all) => [...all]).filter((one) => one.heldBytes() > 1000)
+  // The first survey sees that bytes have moved.
+  expect(stalled()).toEqual([])
   expect(stalled().map((one) => one.describe())).toEqual([`HTTP client at 127.0.0.1:${seen.sockets[1].remotePort}`])
   stalled()[0].shed()
-  expect(seen.sockets.map(({ destroyed }) => destroyed)).toEqual([false, true])
+  expect(seen.sockets.map(({ destroyed }) => destroyed)).toEqual([false, true, false])
 })
 
 it("reads a long body only as fast as the intake is refilled", async () => {

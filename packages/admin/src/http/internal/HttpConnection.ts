@@ -86,6 +86,8 @@ export class HttpConnection implements MemoryConsumer {
   private trailerBytes = 0
   /** The body waits for its turn or for the intake, so the silence is not the client's. */
   private isQueued = false
+  /** What the socket had read and written when `heldBytes` was last called. */
+  private surveyedBytes = 0
   private latest: IncomingMessage | undefined
   private endTurn: (() => void) | undefined
   private silence: ReturnType<typeof setTimeout> | undefined
@@ -201,9 +203,17 @@ export class HttpConnection implements MemoryConsumer {
     }
   }
 
-  /** A long body in its turn does not count, because its silence has a limit of its own. */
+  /**
+   * Nothing counts if bytes have moved since the previous call, or if the broker holds the body back. Neither does a long body in its turn,
+   * because its silence has a limit of its own. A body that was only announced takes no memory.
+   */
   heldBytes(): number {
-    return this.waitsForClient && this.silence === undefined ? this.bytes : 0
+    const { bytesRead, bytesWritten, writableLength } = this.socket
+    const hasMoved = this.surveyedBytes !== bytesRead + bytesWritten
+    this.surveyedBytes = bytesRead + bytesWritten
+    const isHeldBack = writableLength === 0 && this.latest?.complete === false && this.latest.readableFlowing !== true
+    const isStalled = this.waitsForClient && !hasMoved && !isHeldBack && this.silence === undefined
+    return isStalled ? Math.min(this.bytes, bytesRead + writableLength) : 0
   }
 
   describe(): string {
@@ -211,6 +221,7 @@ export class HttpConnection implements MemoryConsumer {
   }
 
   shed(): void {
+    if (this.socket.writableLength > 0) processMemory.sockets?.discardOutput(this.socket)
     this.evict()
   }
 
