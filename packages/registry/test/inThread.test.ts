@@ -14,7 +14,6 @@ const avro = (count: number) => {
   return {
     type: "AVRO" as const,
     schema: JSON.stringify({ type: "record", name: "Wide", fields }),
-    references: [],
     dependencies: []
   }
 }
@@ -62,7 +61,21 @@ it.each([
   ]
 ])("a small node refuses to show a record that becomes %s, and takes the next call", async (_, schema, payload) => {
   Object.assign(processMemory, { limitBytes: 256 * mebibyte, workingBytes: 80 * mebibyte })
-  const shown = inThread("show", { ...schema, references: [], dependencies: [] }, payload, 0, false, undefined)
+  const shown = inThread("show", { ...schema, dependencies: [] }, payload, 0, false, undefined)
   expect(JSON.stringify(await Effect.runPromise(Effect.merge(shown))).slice(0, 500)).toContain("node.memoryBytes")
   await Effect.runPromise(inThread("verify", avro(1)))
+})
+
+it("a small node refuses a short record that stands for millions of objects", async () => {
+  Object.assign(processMemory, { limitBytes: 256 * mebibyte, workingBytes: 80 * mebibyte })
+  const empty = { type: "record", name: "Empty", fields: [] }
+  const fields = [
+    { name: "padding", type: { type: "fixed", name: "Padding", size: 200_000 } },
+    { name: "items", type: { type: "array", items: empty } }
+  ]
+  const source = { type: "AVRO" as const, schema: JSON.stringify({ type: "record", name: "Many", fields }), dependencies: [] }
+  // A block of 2^20 items, and the end of the array.
+  const payload = Buffer.concat([Buffer.alloc(200_000), Buffer.from([0x80, 0x80, 0x80, 0x01, 0])])
+  const shown = await Effect.runPromise(inThread("show", source, payload, 0, false, undefined))
+  expect(JSON.stringify(shown).slice(0, 500)).toContain("too many values")
 })

@@ -186,7 +186,10 @@ export const decodeMessage = (
     if (type === undefined || count < 0) throw new PayloadError("the payload names no message of its schema")
     if (wanted !== undefined && type !== wanted)
       throw new PayloadError(`the payload is a ${type.typeName}, not a ${wanted.typeName}`)
-    const steps = new Steps(payloadStepsMax(1500 + 4 * bytes.length), "the payload holds too many values for its size")
+    const steps = new Steps(
+      payloadStepsMax(1500 + 4 * bytes.length, bytes.length),
+      "the payload holds too many values for its size"
+    )
     const message = new Decoder(steps, onSkipped).message(type, bytes.subarray(reader.pos), 0)
     if (hasLogicalValues === true) readWellKnown(type, message, new LogicalReader(bytes.length, forms))
     return message
