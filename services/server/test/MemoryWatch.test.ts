@@ -299,6 +299,20 @@ it.each([
   expect(Number.isFinite(processMemory.backgroundBytes)).toBe(garbage > 0)
 })
 
+it.each([
+  ["native memory holds it slightly above the mark", { state: 700, native: 155 }, false],
+  ["native memory holds it far above the mark", { state: 700, native: 190 }, true],
+  ["its state holds it slightly above the mark", { state: 805 }, true]
+])("a node that has refused for a while stops only if it cannot help it: %s", (_, memory, keepsRefusing) => {
+  const { held, told } = watched({ canTrim: true })
+  Object.assign(held, memory)
+  vi.advanceTimersByTime(60_000)
+  expect(told).toEqual(keepsRefusing ? [1, 2, 3, 4] : [1, 2, 3, 4, memoryStage.normal])
+  held.state += 30
+  vi.advanceTimersByTime(10_000)
+  expect(processMemory.refusesState).toBe(true)
+})
+
 it("shares a node's memory between its processes and their supervisor", () => {
   expect([1, 4].map((count) => budgetBytesOf(2048 * mebibyte, count) / mebibyte)).toEqual([2048, 500])
 })

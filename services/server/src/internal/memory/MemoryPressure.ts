@@ -30,6 +30,8 @@ const intakeBytesMin = 64 * 1024
 export interface Collection {
   /** The heap and the buffers that the collection has left. */
   readonly liveBytes: number
+  /** The part of `liveBytes` that is neither heap nor buffers, but was counted because it is resident. */
+  readonly nativeBytes?: number
   /** The memory that the system counts. It includes memory that the allocator has not given back, and that of native libraries. */
   readonly residentBytes: number
   readonly tookMs: number
@@ -46,6 +48,8 @@ export class MemoryPressure {
   private lostBytes = 0
   /** Resident memory up to this figure does not lower the mark. */
   private acceptedResidentBytes = 0
+  /** By how much the relief starts above the mark, because memory that it cannot free holds the node there. The ceiling stays. */
+  private toleratedBytes = 0
   /** So little is left that there is no time to try the stages one by one. */
   private isResidentNearLimit = false
   private stageSinceMs = 0
@@ -68,6 +72,10 @@ export class MemoryPressure {
     return this.fullMarkBytes - this.lostBytes
   }
 
+  private get reliefFromBytes(): number {
+    return this.markBytes + (this.lostBytes > 0 ? 0 : this.toleratedBytes)
+  }
+
   private get ceilingBytes(): number {
     return this.markBytes + this.gapBytes
   }
@@ -82,14 +90,14 @@ export class MemoryPressure {
     return Math.max((7 / 8) * this.limitBytes, this.fullMarkBytes + this.gapBytes, this.acceptedResidentBytes + this.gapBytes / 8)
   }
 
-  /** The live bytes above the mark. */
+  /** The live bytes that the relief should free. */
   get excessBytes(): number {
-    return Math.max(0, this.liveBytes - this.markBytes)
+    return Math.max(0, this.liveBytes - this.reliefFromBytes)
   }
 
   /** Consumers must be able to connect to a full node, so they are refused only well above the mark. */
   get isExhausted(): boolean {
-    return this.excessBytes >= (this.stage === memoryStage.refusing ? 0.75 : 1) * this.gapBytes
+    return this.liveBytes - this.markBytes >= (this.stage === memoryStage.refusing ? 0.75 : 1) * this.gapBytes
   }
 
   /** Below this figure, V8 alone decides when to collect. */
@@ -107,7 +115,7 @@ export class MemoryPressure {
     const hasJustCollected = nowMs - this.collectedAtMs < 4 * this.collectionMs
     const newBytes = usedBytes - this.liveBytes - (hasJustCollected ? newSocketBytes : 0)
     if (usedBytes >= this.watchedBytes && newBytes >= garbageBytesMax) return true
-    if (this.stage === memoryStage.normal && usedBytes < this.markBytes) return false
+    if (this.stage === memoryStage.normal && usedBytes < this.reliefFromBytes) return false
     // A node that has slowed its clients allocates little, so only a timed collection notices that memory has been freed.
     const pauseMs = this.stage === memoryStage.refusing ? 2000 : 250
     return nowMs - this.collectedAtMs >= Math.max(pauseMs, 10 * this.collectionMs)
@@ -124,7 +132,18 @@ export class MemoryPressure {
     this.lostBytes = Math.min(Math.max(share, 0), 1) * (this.fullMarkBytes - floorBytes)
   }
 
-  collected({ liveBytes, residentBytes, tookMs }: Collection, nowMs: number): void {
+  /** Compiled code, native libraries and the allocator's waste grow as features are used, and can hold an idle node just above the mark. */
+  private tolerateNative(liveBytes: number, nativeBytes: number, nowMs: number): void {
+    const marginBytes = this.gapBytes / 4
+    const neededBytes = Math.max(0, liveBytes - this.fullMarkBytes + marginBytes / 4)
+    const isStuck = this.stage === memoryStage.refusing && nowMs - this.stageSinceMs >= unreturnedMs
+    const isNative = liveBytes - nativeBytes < this.fullMarkBytes - marginBytes
+    if (isStuck && isNative && neededBytes <= marginBytes) this.toleratedBytes = Math.max(this.toleratedBytes, neededBytes)
+    else if (liveBytes < this.fullMarkBytes - marginBytes) this.toleratedBytes = 0
+  }
+
+  collected({ liveBytes, nativeBytes = 0, residentBytes, tookMs }: Collection, nowMs: number): void {
+    this.tolerateNative(liveBytes, nativeBytes, nowMs)
     if (this.stage === memoryStage.refusing && liveBytes < this.fullMarkBytes && nowMs - this.stageSinceMs >= unreturnedMs)
       this.acceptedResidentBytes = Math.min(residentBytes, this.limitBytes - this.gapBytes / 2)
     this.noteResident(residentBytes)
@@ -133,7 +152,7 @@ export class MemoryPressure {
     if (pauseMs < 2 * tookMs) this.restUntilMs = nowMs + 2 * tookMs
     this.collectedAtMs = nowMs
     this.collectionMs = tookMs
-    if (liveBytes < this.markBytes) {
+    if (liveBytes < this.reliefFromBytes) {
       if (liveBytes < this.markBytes - this.gapBytes / 4 || nowMs - this.overAtMs >= settleMs) this.stage = memoryStage.normal
       return
     }

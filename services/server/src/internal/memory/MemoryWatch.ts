@@ -86,7 +86,7 @@ export class MemoryWatch {
    * Where the allocator can be trimmed, all resident memory counts near the mark. The allocator's free memory then starts a collection as
    * garbage does, and what a collection leaves includes the memory of native libraries such as OpenSSL.
    */
-  private sample(): ReturnType<MemoryProbe["measure"]> {
+  private sample(): ReturnType<MemoryProbe["measure"]> & { readonly nativeBytes: number } {
     const { pressure, probe } = this
     if (probe.socketBytes !== undefined && probe.nowMs() - this.socketsReadAtMs >= estimateMs) {
       this.socketsReadAtMs = probe.nowMs()
@@ -97,7 +97,8 @@ export class MemoryWatch {
     const [residentBytes, usedBytes] = [own.residentBytes + this.socketBytes, own.usedBytes + this.socketBytes]
     processMemory.spareBytes = pressure.burstTopBytes - residentBytes
     const countsResident = this.canTrim && residentBytes - slackBytes >= watchedBytes
-    return { residentBytes, usedBytes: countsResident ? Math.max(usedBytes, residentBytes - slackBytes) : usedBytes }
+    const nativeBytes = countsResident ? Math.max(0, residentBytes - slackBytes - usedBytes) : 0
+    return { nativeBytes, residentBytes, usedBytes: usedBytes + nativeBytes }
   }
 
   private measure(): void {
@@ -109,7 +110,7 @@ export class MemoryWatch {
       probe.collect()
       this.canTrim = probe.trim?.() === true
       const [after, nowMs] = [this.sample(), probe.nowMs()]
-      pressure.collected({ liveBytes: after.usedBytes, residentBytes: after.residentBytes, tookMs: nowMs - beganMs }, nowMs)
+      pressure.collected({ ...after, liveBytes: after.usedBytes, tookMs: nowMs - beganMs }, nowMs)
       this.collectedSocketBytes = this.socketBytes
       this.needsRelief = pressure.excessBytes > 0
       if (pressure.needsRest(nowMs) && processMemory.isScarce) processMemory.backgroundBytes = 0
