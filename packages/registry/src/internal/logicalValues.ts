@@ -19,7 +19,9 @@ export class LogicalReader {
     payloadBytes: number,
     private readonly forms: Pick<DecodeOptions, "hasTextTimestamps" | "keepsBaseForms"> = {}
   ) {
-    this.steps = new Steps(payloadStepsMax(payloadBytes), "the payload holds too many values for its size")
+    // The decoder has already limited the values by the memory budget, and a logical value takes several steps.
+    const stepsMax = payloadStepsMax(payloadBytes, Number.POSITIVE_INFINITY)
+    this.steps = new Steps(stepsMax, "the payload holds too many values for its size")
   }
 
   /** An integer or a message without a meaning stays as it is. Bytes do not, because they could pass for text or for another number. */

@@ -86,7 +86,7 @@ export class HttpConnection implements MemoryConsumer {
   private trailerBytes = 0
   /** The body waits for its turn or for the intake, so the silence is not the client's. */
   private isQueued = false
-  /** What the socket had read and written when `heldBytes` was last called. */
+  /** What the socket had written when `heldBytes` was last called. */
   private surveyedBytes = 0
   private latest: IncomingMessage | undefined
   private endTurn: (() => void) | undefined
@@ -204,13 +204,13 @@ export class HttpConnection implements MemoryConsumer {
   }
 
   /**
-   * Nothing counts if bytes have moved since the previous call, or if the broker holds the body back. Neither does a long body in its turn,
+   * Nothing counts if a response has advanced since the previous call, or if the broker holds the body back. Neither does a long body in its turn,
    * because its silence has a limit of its own. A body that was only announced takes no memory.
    */
   heldBytes(): number {
     const { bytesRead, bytesWritten, writableLength } = this.socket
-    const hasMoved = this.surveyedBytes !== bytesRead + bytesWritten
-    this.surveyedBytes = bytesRead + bytesWritten
+    const hasMoved = this.surveyedBytes !== bytesWritten
+    this.surveyedBytes = bytesWritten
     const isHeldBack = writableLength === 0 && this.latest?.complete === false && this.latest.readableFlowing !== true
     const isStalled = this.waitsForClient && !hasMoved && !isHeldBack && this.silence === undefined
     return isStalled ? Math.min(this.bytes, bytesRead + writableLength) : 0
