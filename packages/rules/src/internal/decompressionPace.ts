@@ -19,7 +19,7 @@ const turns = new FairQueue({ runningMax: 1 })
 
 const untilPaceAllows = Effect.async<void>((resume) => processMemory.whenBackgroundMayRun(() => resume(Effect.void)))
 
-/** `noteWait` is told how long a batch has waited for its turn. */
+/** Returns a wrapper for the decompressions of one reader. After a wait, it calls `noteWait` with the duration in milliseconds. */
 export const decompressionPace =
   (job: Requester, noteWait: (ms: number) => void) =>
   <E>(decompression: Effect.Effect<Uint8Array, E>): Effect.Effect<Uint8Array, E> =>
