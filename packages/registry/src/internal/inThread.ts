@@ -7,7 +7,7 @@
  * Tenants take turns. A call that is interrupted while it waits costs nothing.
  */
 import { Worker } from "node:worker_threads"
-import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
+import { IdleThread } from "@effectmq/runtime/caches/IdleThread"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Context from "effect/Context"
@@ -17,8 +17,6 @@ import type { RegistryError } from "../RegistryError.js"
 import { decided } from "./decided.js"
 import type { InspectionAnswer, Inspections } from "./inspect.js"
 
-const idleMs = 30_000
-
 /** Node cannot run the sources, so from there it takes the built file. */
 const script = new URL(
   import.meta.url.endsWith(".ts") ? "../../dist/internal/inspectorThread.js" : "./inspectorThread.js",
@@ -27,19 +25,15 @@ const script = new URL(
 
 const turns = new FairQueue({ runningMax: 1 })
 let current: Worker | undefined
-let idle: NodeJS.Timeout | undefined
 let answered: ((answer: InspectionAnswer, heapBytes: number) => void) | undefined
 
 const stop = async (): Promise<void> => {
   const worker = current
-  clearTimeout(idle)
   current = undefined
   await worker?.terminate()
 }
 
-/** It reports no bytes, because those of caches count as a part of the main heap. */
-const idleThread = { bytes: 0, isIdle: false, clear: () => void (idleThread.isIdle && stop()) }
-registerCache(idleThread)
+const idleThread = new IdleThread(stop)
 
 const start = (): Worker => {
   const { isAmple, limitBytes, workingBytes } = processMemory
@@ -60,8 +54,7 @@ const start = (): Worker => {
 
 const ask = (call: unknown) =>
   new Promise<InspectionAnswer>((resolve) => {
-    clearTimeout(idle)
-    idleThread.isIdle = false
+    idleThread.keep()
     current ??= start()
     const worker = current
     worker.ref()
@@ -69,8 +62,7 @@ const ask = (call: unknown) =>
       answered = undefined
       if (heapBytes > processMemory.cappedIfScarce(Number.POSITIVE_INFINITY, 1 / 4)) return resolve(stop().then(() => answer))
       worker.unref()
-      idleThread.isIdle = true
-      idle = setTimeout(stop, idleMs).unref()
+      idleThread.release()
       resolve(answer)
     }
     worker.postMessage(call)

@@ -6,7 +6,7 @@
  */
 import { once } from "node:events"
 import { Worker } from "node:worker_threads"
-import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
+import { IdleThread } from "@effectmq/runtime/caches/IdleThread"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
@@ -14,8 +14,7 @@ import type { JqResult } from "../../core/Frame.js"
 import type { JqCall } from "../../core/functions/jq.js"
 import { Outage } from "../Connector.js"
 
-const busyMs = 1000
-const idleMs = 30_000
+const graceMs = 1000
 const tickMsMax = 100
 const memoryBytesMax = 256 * 1024 * 1024
 
@@ -27,11 +26,6 @@ const script = new URL(
 
 const turns = new FairQueue({ runningMax: 1 })
 let current: Worker | undefined
-let idle: NodeJS.Timeout | undefined
-
-/** Memory pressure ends the thread only if it has had no call for `busyMs`, because it takes long to start. */
-const idleThread = { bytes: 0, isIdle: false, clear: () => void (idleThread.isIdle && stop()) }
-registerCache(idleThread)
 
 const stop = async (): Promise<void> => {
   const worker = current
@@ -39,10 +33,7 @@ const stop = async (): Promise<void> => {
   await worker?.terminate()
 }
 
-const becomeIdle = (): void => {
-  idleThread.isIdle = true
-  idle = setTimeout(stop, idleMs - busyMs).unref()
-}
+const idleThread = new IdleThread(stop, graceMs)
 
 const start = async (): Promise<Worker> => {
   const workerData = { memoryBytesMax: processMemory.isAmple ? memoryBytesMax : processMemory.capped(memoryBytesMax, 1 / 3) }
@@ -56,8 +47,7 @@ const start = async (): Promise<Worker> => {
 }
 
 const ask = async (call: JqCall): Promise<JqResult> => {
-  clearTimeout(idle)
-  idleThread.isIdle = false
+  idleThread.keep()
   const worker = (current ??= await start())
   const late = new AbortController()
   // Ticks are counted, so that a pause of the whole process does not fail a message.
@@ -69,7 +59,7 @@ const ask = async (call: JqCall): Promise<JqResult> => {
   try {
     const [result] = await once(worker, "message", { signal: late.signal })
     worker.unref()
-    idle = setTimeout(becomeIdle, busyMs).unref()
+    idleThread.release()
     return result as JqResult
   } catch {
     const error = late.signal.aborted ? `the program takes more than ${call.timeoutMs} ms` : "the program needs too much memory"
