@@ -219,6 +219,17 @@ it("offers a connection with an unread response to the relief of memory, but non
   expect(seen.sockets.map(({ destroyed }) => destroyed)).toEqual([false, true, false])
 })
 
+it("offers a connection to the relief of memory although its headers still trickle in", async () => {
+  const { seen, send } = await serve()
+  const client = send(`GET /${"x".repeat(100_000)}`)
+  for (const bytes of [100_005, 100_006]) {
+    await vi.waitUntil(() => seen.sockets[0]?.bytesRead === bytes)
+    const held = [...processMemory.consumers].flatMap((all) => [...all]).map((one) => one.heldBytes())
+    expect(Math.max(...held)).toBeGreaterThan(100_000)
+    client.write("x")
+  }
+})
+
 it("reads a long body only as fast as the intake is refilled", async () => {
   const { post, seen } = await serve()
   const refill = (intakeBytes: number) => {

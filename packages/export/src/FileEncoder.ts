@@ -7,6 +7,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { frameOf, schemaIdHeader, withHeaderFrame } from "@effectmq/registry/Frame"
 import type { SchemaSource } from "@effectmq/registry/ParsedSchema"
 import { SchemaCodecs } from "@effectmq/registry/SchemaCodecs"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ExportFormat } from "@effectmq/schemas/admin/Export"
 import {
   bindingName,
@@ -46,6 +47,8 @@ export interface FileOptions extends ColumnOptions {
   readonly keepsBaseTypes?: boolean | undefined
   /** JSON columns show times and Protobuf's well-known messages as release 0.7.0 did. */
   readonly keepsBaseForms?: boolean | undefined
+  /** A write fails once the footer of a Parquet file, which stays in memory until the end, exceeds this size. */
+  readonly footerBytesMax?: number | undefined
 }
 
 export interface FileEncoder {
@@ -122,13 +125,13 @@ const threadCalls = Effect.gen(function* () {
 
 const open = (options: Omit<FileOptions, "format"> & Pick<OpenCall, "format">) =>
   Effect.gen(function* () {
-    const { format, keepsBaseForms, keepsBaseTypes = false, reservedNames = [], tenant } = options
+    const { footerBytesMax, format, keepsBaseForms, keepsBaseTypes = false, reservedNames = [], tenant } = options
     const metadata = yield* Metadata
     const codecs = SchemaCodecs.of(metadata)
     const columns = yield* columnSchema(metadata.image(), options)
     const schema = columns && fileSchemaOf(metadata.image(), codecs, tenant, columns)
     const call = yield* threadCalls
-    yield* call(() => ({ call: "open", format, schema, reservedNames, keepsBaseTypes, keepsBaseForms }))
+    yield* call(() => ({ call: "open", format, schema, reservedNames, keepsBaseTypes, keepsBaseForms, footerBytesMax }))
 
     /** The subject's versions by id and by guid, less those that the thread has. */
     const unsent = new Set<number | string>()
@@ -151,10 +154,13 @@ const open = (options: Omit<FileOptions, "format"> & Pick<OpenCall, "format">) =
         const source = named !== undefined && unsent.delete(named) ? codecs.source(tenant, named) : undefined
         if (named !== undefined && source !== undefined) schemas.push([named, source])
       }
+      const batch = builder.finish()
+      // The thread gets a copy, and answers with about as many bytes.
+      processMemory.allocated(3 * batch.length)
       const partitions = Int32Array.from(records, ({ partition }) => partition)
       return {
         call: "write",
-        batch: builder.finish(),
+        batch,
         partitions,
         offsets: Float64Array.from(records, ({ offset }) => offset),
         timestampsMs: Float64Array.from(records, ({ timestampMs }) => timestampMs),

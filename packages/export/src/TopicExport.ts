@@ -3,7 +3,7 @@
  *
  * Invariants
  * - Memory does not grow with the range, but for Parquet's footer: a few groups of records are in memory at a time.
- * - Groups are cut by the records alone, so the same range gives the same bytes.
+ * - Groups are cut by the records and the memory budget alone, so the same range gives the same bytes.
  * - A range that cannot be given whole fails: no file ends early and looks complete.
  */
 import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
@@ -19,6 +19,7 @@ import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import * as FileEncoder from "./FileEncoder.js"
+import { footerBytesMax, groupBytes } from "./internal/exportMemory.js"
 
 const { ExportError } = FileEncoder
 
@@ -38,7 +39,6 @@ export interface Bounds {
   readonly untilMs?: number | undefined
 }
 
-const groupBytes = 4 * 1024 * 1024
 const partitionsAtOnceMax = 16
 
 /** For a failover, and for a transaction that is open in the range. */
@@ -99,7 +99,11 @@ const recordsOf = (topic: Topic, { from, partition, to }: PartitionRange) => {
 
 const encoderOf = (options: FileEncoder.FileOptions) =>
   Effect.flatMap(Metadata, (metadata) =>
-    FileEncoder.make({ ...options, keepsBaseForms: !hasChange(metadata.image(), "logical-types") })
+    FileEncoder.make({
+      ...options,
+      footerBytesMax: footerBytesMax(),
+      keepsBaseForms: !hasChange(metadata.image(), "logical-types")
+    })
   )
 
 export const stream = (
@@ -115,7 +119,7 @@ export const stream = (
         records.flatMap((record) => {
           group.push(record)
           bytes += decodedSizeOf(record)
-          if (bytes < groupBytes) return []
+          if (bytes < groupBytes()) return []
           bytes = 0
           return [group.splice(0)]
         })

@@ -1,5 +1,6 @@
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import { expect, it } from "@effect/vitest"
+import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
@@ -72,5 +73,28 @@ it.effect("an export beyond the configured number is refused with the name of th
     const { fiber } = yield* start(downloads, "b", "reads")
     yield* TestClock.adjust("20 seconds")
     expect((yield* Effect.flip(Fiber.join(fiber))).message).toMatch(/runs 1 exports .* admin\.exportsMax/)
+  })
+)
+
+it.effect("a small node runs fewer exports, and names its budget when it refuses one", ({ onTestFinished }) =>
+  Effect.gen(function* () {
+    Object.assign(processMemory, { limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
+    onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
+    const downloads = new Downloads()
+    yield* Effect.replicateEffect(start(downloads, "a", "reads"), 2)
+    const { fiber } = yield* start(downloads, "a", "reads")
+    yield* TestClock.adjust("20 seconds")
+    expect((yield* Effect.flip(Fiber.join(fiber))).message).toMatch(/runs 4 exports .* node\.memoryBytes/)
+  })
+)
+
+it.effect("a paused download ends while the node sheds stalled clients", ({ onTestFinished }) =>
+  Effect.gen(function* () {
+    const downloads = new Downloads()
+    const [paused, reading] = [yield* start(downloads, "a", "pauses"), yield* start(downloads, "a", "reads")]
+    processMemory.stage = memoryStage.shedding
+    onTestFinished(() => void (processMemory.stage = memoryStage.normal))
+    yield* TestClock.adjust("3 seconds")
+    expect([paused.state.isDisconnected, reading.state.isDisconnected]).toEqual([true, false])
   })
 )

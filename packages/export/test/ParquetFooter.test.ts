@@ -1,6 +1,7 @@
 import { ByteWriter, ParquetWriter } from "hyparquet-writer"
 import { expect, it } from "vitest"
 import { createdBy, ParquetFooter } from "../src/internal/ParquetFooter.js"
+import { parquetSink } from "../src/internal/parquetSink.js"
 
 it.each([0, 1, 14, 15, 300])("a footer of %i row groups has the bytes that the library writes", (groups) => {
   const schema: ParquetWriter["schema"] = [
@@ -19,4 +20,10 @@ it.each([0, 1, 14, 15, 300])("a footer of %i row groups has the bytes that the l
   const start = writer.index
   void file.finish()
   expect(footer.bytes()).toEqual(new Uint8Array(writer.getBuffer(), start))
+})
+
+it("a Parquet file fails once its footer exceeds the limit", () => {
+  const sink = parquetSink([{ name: "x", type: { type: "int32" } }], 1000)
+  sink.write([[1]])
+  expect(() => Array.from({ length: 100 }, () => sink.write([[1]]))).toThrow("node.memoryBytes")
 })

@@ -2,7 +2,8 @@
 import { framed } from "@effectmq/registry/Frame"
 import type { SchemaSource } from "@effectmq/registry/ParsedSchema"
 import { parseSchema } from "@effectmq/registry/parseSchema"
-import { describe, expect, it } from "vitest"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { describe, expect, it, onTestFinished } from "vitest"
 import { Columns } from "../src/internal/Columns.js"
 import { columnTypeOf } from "../src/internal/ColumnType.js"
 import type { FileSchema } from "../src/internal/EncoderCalls.js"
@@ -110,4 +111,15 @@ it("renames only the fields whose names are reserved", () => {
     "date_",
     "_offset_"
   ])
+})
+
+it("a small node keeps the raw value of a payload with too many cells, and does not take the reading of another version", () => {
+  const list = x({ type: "array", items: "int" })
+  const payload = parseSchema(list).encode({ x: Array(100_000).fill(0) }, false)
+  const readBare = (others: ReadonlyArray<SchemaSource>) => readerOf(list, { framing: "bare", others }).read(payload, [])
+  expect(readBare([])).toMatchObject({ hasLoss: false })
+  Object.assign(processMemory, { limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
+  onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  expect(readBare([])).toBeUndefined()
+  expect(readBare([x({ type: "fixed", name: "F", size: payload.length })])).toBeUndefined()
 })

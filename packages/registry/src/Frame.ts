@@ -2,7 +2,7 @@
  * How a payload names its schema, in Confluent's wire format: the byte 0 and the id as a 32-bit integer, or the byte 1 and a guid of 16 bytes.
  * Either comes first in the payload, or in a header of the record. Protobuf's message indexes follow it.
  */
-import { guidOfHex } from "./internal/storedSchemas.js"
+import { guidOfHex } from "./internal/guidOfHex.js"
 
 export const schemaIdHeader = "__value_schema_id"
 

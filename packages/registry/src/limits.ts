@@ -1,8 +1,6 @@
 /**
  * What the registry takes. docs/reference/schemas.md lists them.
  */
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-
 export const limits = {
   /** Characters of one schema. */
   schemaLengthMax: 256 * 1024,
@@ -34,14 +32,8 @@ export const limits = {
 /** Characters of a schema with its references. A larger one can take tens of milliseconds to compile. */
 export const quickSchemaLengthMax = 8 * 1024
 
-/**
- * Values that a payload may stand for: a few bytes must not stand for millions, nor any payload for gigabytes of memory. A small node
- * allows only as many as fit its budget, but always `stepsMin`, which is one for each byte.
- */
-export const payloadStepsMax = (sizeBytes: number, stepsMin = sizeBytes): number => {
-  const stepsMax = Math.min(2000 + 16 * sizeBytes, limits.payloadBytesMax)
-  return processMemory.isAmple ? stepsMax : Math.min(stepsMax, Math.max(stepsMin, processMemory.capped(stepsMax, 1 / 128)))
-}
+/** Values that a payload may stand for: a few bytes must not stand for millions, nor any payload for gigabytes of memory. */
+export const payloadStepsMax = (sizeBytes: number): number => Math.min(2000 + 16 * sizeBytes, limits.payloadBytesMax)
 
 /** Keywords of a JSON Schema, and their entries, that are applied to a payload. */
 export const keywordStepsMax = (sizeBytes: number): number => Math.min(200_000 + 16 * sizeBytes, 2 ** 24)

@@ -1,6 +1,7 @@
 /** A rule either keeps a value or fails. */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
-import { expect, it } from "vitest"
+import { expect, it, onTestFinished } from "vitest"
 import { CompiledRule } from "../src/core/CompiledRule.js"
 import type { Environment } from "../src/core/Frame.js"
 import { tryRule } from "../src/core/tryRule.js"
@@ -60,4 +61,14 @@ it("keeps bytes in a template, and refuses half of a surrogate pair", () => {
   expect(sent("<${payload}>", latin1)).toBe(`<${latin1.toString("latin1")}>`)
   expect(sent('{"a":"${payload}"}', latin1)).toBe(`{"a":"${latin1.toString("base64")}"}`)
   expect(sent("<${payload.a}>", '{"a":"\\ud83d"}')).toContain("half of a surrogate pair")
+})
+
+it("a small node fails on JSON with too many values, and does not take it for other text", () => {
+  const dense = `{"a":1,"b":[${Array(200_000).fill("{}")}]}`
+  const quoting: ReadonlyArray<RuleAction> = [{ to: "mqtt", topic: "out", payload: '{"all": ${payload}}' }]
+  expect([resultOf("payload.a", dense), tried("payload", dense, quoting).reason]).toEqual(["1", undefined])
+  Object.assign(processMemory, { limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
+  onTestFinished(() => void (processMemory.limitBytes = processMemory.workingBytes = Number.POSITIVE_INFINITY))
+  expect(resultOf("payload.a", dense)).toContain("node.memoryBytes")
+  expect(tried("payload", dense, quoting).reason).toContain("node.memoryBytes")
 })

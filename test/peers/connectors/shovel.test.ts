@@ -1,7 +1,7 @@
 /**
  * Shovels to and from RabbitMQ.
  */
-import { afterAll, beforeAll, expect, it } from "vitest"
+import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
 import { adminOf, amqpAt, mqttAt, producerAt, reaches } from "../../support/Pipelines.js"
 import { until } from "../../support/Until.js"
@@ -126,4 +126,25 @@ it("a wrong password is reported without being shown", async () => {
   })
   const status = await admin.status("connectors/wrong", ({ problem }) => /ACCESS.REFUSED/.test(problem ?? ""))
   expect(JSON.stringify(status) + broker.output).not.toContain("SECRET")
+})
+
+it("a small node leaves the backlog of a full destination in RabbitMQ, and moves all of it later", async () => {
+  const small = await BrokerProcess.start({ hasAllProtocols: true, settings: { "node.memoryBytes": 256 * 2 ** 20 } })
+  onTestFinished(() => small.remove())
+  const [remote, local, count] = [await amqpAt(rabbit.port), await amqpAt(small.amqpPort), 60]
+  await remote.channel.assertQueue("large")
+  for (let at = 0; at < count; at++) remote.channel.sendToQueue("large", Buffer.alloc(500_000, at), { persistent: true })
+  await remote.channel.waitForConfirms()
+  const bounded = { maxLength: 5, arguments: { "x-overflow": "reject-publish" } }
+  await local.channel.assertQueue("full", bounded)
+  await adminOf(small).put("connectors/large", { type: "shovel", from: { url, queue: "large" }, to: { queue: "full" } })
+  await until(() => small.output.includes("takes fewer messages"), "the shovel has given up its first connection", 60_000)
+  const holdsFew = async () => {
+    const { consumerCount, messageCount } = await remote.channel.checkQueue("large")
+    return consumerCount === 1 && messageCount >= 40 && messageCount < count - 5
+  }
+  await until(holdsFew, "the shovel has only the messages for which it has room", 60_000)
+  const got = new Set<number>()
+  await local.channel.consume("full", (message) => got.add(message?.content[0] as number), { noAck: true })
+  await until(() => got.size === count, "all messages have arrived", 60_000)
 })

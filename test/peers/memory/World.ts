@@ -176,6 +176,14 @@ export class World {
     return JSON.parse(text || "{}")
   }
 
+  /** Gets a file from the admin API of the first node. */
+  async download(path: string): Promise<Uint8Array> {
+    const [{ adminHeaders: headers, adminUrl }] = this.nodes
+    const answer = await fetchAnew(`${adminUrl}/api/v1/${path}`, { headers })
+    if (!answer.ok) throw new Error(`GET ${path}: ${answer.status} ${await answer.text()}`)
+    return new Uint8Array(await answer.arrayBuffer())
+  }
+
   async amqp() {
     const connection = (await connectAmqp(`amqp://${host}:${this.nodes[0].amqpPort}`, { noDelay: true })).on("error", ignore)
     this.onStop(() => connection.close())
@@ -296,7 +304,11 @@ export class World {
     let problem: unknown
     const attempt = async () => {
       const name = `probe-${randomBytes(4).toString("hex")}`
-      await (await this.mqtt()).publishAsync(name, "x", { qos: 1, retain: true })
+      const client = await this.mqtt()
+      await client.subscribeAsync(name, { qos: 1 })
+      const delivered = new Promise((resolve) => client.once("message", resolve))
+      await client.publishAsync(name, "x", { qos: 1, retain: true })
+      await delivered
       const channel = await this.amqp()
       channel.sendToQueue((await channel.assertQueue("probe")).queue, Buffer.from("x"), { persistent: true })
       await channel.waitForConfirms()

@@ -20,12 +20,12 @@ import type { World } from "./World.js"
 
 const socketOf = (channel: Channel): Socket => (channel.connection as unknown as { stream: Socket }).stream
 
-const confirmed = (channel: ConfirmChannel, queue: string, body: Buffer, persistent: boolean) =>
+export const confirmed = (channel: ConfirmChannel, queue: string, body: Buffer, persistent: boolean) =>
   new Promise((resolve, reject) =>
     channel.sendToQueue(queue, body, { persistent }, (error) => (error ? reject(error) : resolve(0)))
   )
 
-const drain = async (world: World, queues: ReadonlyArray<string>, acknowledged: ReadonlyArray<number>) => {
+export const drain = async (world: World, queues: ReadonlyArray<string>, acknowledged: ReadonlyArray<number>) => {
   const [channel, received] = [await world.amqp(), receipts(world, acknowledged)]
   await channel.prefetch(100)
   for (const queue of queues) {

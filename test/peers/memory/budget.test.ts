@@ -9,6 +9,9 @@ import * as amqp from "./amqpCauses.js"
 import { type Cause, together } from "./Cause.js"
 import * as compute from "./computeCauses.js"
 import * as connectors from "./connectorCauses.js"
+import * as copying from "./copyCauses.js"
+import * as decoding from "./decodingCauses.js"
+import * as exporting from "./exportCauses.js"
 import * as idle from "./idleCauses.js"
 import * as kafka from "./kafkaCauses.js"
 import * as mqtt from "./mqttCauses.js"
@@ -61,6 +64,11 @@ const singleCauses: Readonly<Record<string, Cause>> = {
   "wrong passwords arrive beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.costlyPasswords),
   "jq gets large inputs beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.largeJqInputs),
   "large schemas arrive beside stalled subscribers": together(mqtt.stalledCleanSessions, compute.largeSchemas),
+  "payloads decode to many times their size": decoding.densePayloadsOfEveryFormat,
+  "exports run together, and some are not read": exporting.simultaneousExports,
+  "Parquet connectors begin on a backlog": exporting.parquetBacklog,
+  "a mirror and a Kafka connector copy a backlog": copying.copiedTopics,
+  "shovels copy a backlog": copying.shovelledQueues,
   "admin headers stay unfinished": mqtt.besideBacklog(admin.unfinishedHeaders),
   "admin requests stay unfinished": admin.unfinishedBodies,
   "admin requests of the largest size arrive together": admin.largestPublishes,

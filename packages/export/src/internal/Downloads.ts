@@ -7,24 +7,21 @@ import { addressOf, disconnect } from "@effectmq/admin/callers/AdminGuard"
 import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { currentRequester, FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
+import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as FiberRef from "effect/FiberRef"
 import * as Stream from "effect/Stream"
+import { affordableExports } from "./exportMemory.js"
 
 /** A client may pause for `idleMsMax`, but only for `contendedIdleMsMax` while another export waits for its turn. */
 const idleMsMax = 10 * 60_000
 const contendedIdleMsMax = 10_000
+/** A paused export also keeps the encoder's thread, so it ends this soon while the node sheds its stalled clients. */
+const sheddingIdleMsMax = 2000
 const waitMsMax = 2 * contendedIdleMsMax
 const checkEveryMs = 500
 /** A client is idle while it does not accept this much. */
 const pieceBytes = 256 * 1024
-
-const busy = (runningMax: number, runningPerTenantMax: number) =>
-  new AdminError({
-    status: 503,
-    error: "Busy",
-    message: `a node runs ${runningMax} exports at a time, and ${runningPerTenantMax} for one tenant: try again later, or raise admin.exportsMax`
-  })
 
 const piecesOf = (bytes: Uint8Array): ReadonlyArray<Uint8Array> =>
   Array.from({ length: Math.ceil(bytes.length / pieceBytes) }, (_, at) => bytes.subarray(at * pieceBytes, (at + 1) * pieceBytes))
@@ -37,14 +34,22 @@ const add = (counts: Map<string, number>, tenant: string, change: 1 | -1) =>
   })
 
 export class Downloads {
+  private readonly runningMax: number
   private readonly runningPerTenantMax: number
   private readonly queue: FairQueue
   private readonly waitingByTenant = new Map<string, number>()
   private readonly runningByTenant = new Map<string, number>()
 
-  constructor(private readonly runningMax = 8) {
-    this.runningPerTenantMax = Math.ceil(runningMax / 2)
-    this.queue = new FairQueue({ runningMax, runningPerTenantMax: this.runningPerTenantMax })
+  constructor(private readonly wishedMax = 8) {
+    this.runningMax = Math.min(wishedMax, affordableExports())
+    this.runningPerTenantMax = Math.ceil(this.runningMax / 2)
+    this.queue = new FairQueue({ runningMax: this.runningMax, runningPerTenantMax: this.runningPerTenantMax })
+  }
+
+  private busy(): AdminError {
+    const limit = `a node runs ${this.runningMax} exports at a time, and ${this.runningPerTenantMax} for one tenant`
+    const setting = this.runningMax < this.wishedMax ? "node.memoryBytes" : "admin.exportsMax"
+    return new AdminError({ status: 503, error: "Busy", message: `${limit}: try again later, or raise ${setting}` })
   }
 
   /** Whether a waiting export could start if one of this tenant ended. A tenant that is at its own limit gains nothing from other tenants. */
@@ -55,6 +60,11 @@ export class Downloads {
     return false
   }
 
+  private idleMsMaxOf(tenant: string): number {
+    if (processMemory.stage >= memoryStage.shedding) return sheddingIdleMsMax
+    return this.isContended(tenant) ? contendedIdleMsMax : idleMsMax
+  }
+
   /** Waits for a turn, which lasts until the request's scope closes. The response's content must pass through the returned function. */
   begin(tenant: string) {
     return Effect.gen(this, function* () {
@@ -63,15 +73,14 @@ export class Downloads {
       const turn = Effect.interruptible(this.queue.hold({ ...(yield* FiberRef.get(currentRequester)), tenant }))
       yield* Effect.acquireUseRelease(
         add(this.waitingByTenant, tenant, 1),
-        () =>
-          Timeouts.timeoutFail(turn, { duration: waitMsMax, onTimeout: () => busy(this.runningMax, this.runningPerTenantMax) }),
+        () => Timeouts.timeoutFail(turn, { duration: waitMsMax, onTimeout: () => this.busy() }),
         () => add(this.waitingByTenant, tenant, -1)
       )
       yield* Effect.acquireRelease(add(this.runningByTenant, tenant, 1), () => add(this.runningByTenant, tenant, -1))
       /** Undefined while the export waits for records, which is not the client's fault. */
       let idleMs: number | undefined
       const watch = Effect.gen(this, function* () {
-        while ((idleMs ?? 0) < (this.isContended(tenant) ? contendedIdleMsMax : idleMsMax)) {
+        while ((idleMs ?? 0) < this.idleMsMaxOf(tenant)) {
           yield* Effect.sleep(checkEveryMs)
           if (idleMs !== undefined) idleMs += checkEveryMs
         }

@@ -26,6 +26,7 @@ export interface OpenCall {
   readonly reservedNames: ReadonlyArray<string>
   readonly keepsBaseTypes: boolean
   readonly keepsBaseForms?: boolean | undefined
+  readonly footerBytesMax?: number | undefined
 }
 
 export interface WriteCall {

@@ -3,9 +3,11 @@
  * next file gets a new one.
  */
 import { Worker } from "node:worker_threads"
+import { IdleThread } from "@effectmq/runtime/caches/IdleThread"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Answer, Called, EncoderCall } from "./EncoderCalls.js"
 
-const idleMs = 30_000
+const graceMs = 1000
 
 /** Node cannot run the sources, so from there it takes the built file. */
 const script = new URL(
@@ -13,13 +15,20 @@ const script = new URL(
   import.meta.url
 )
 
+const startThread = (): Worker => {
+  const { isAmple, limitBytes, workingBytes } = processMemory
+  const resourceLimits = { maxOldGenerationSizeMb: 1024, ...(!isAmple && { maxYoungGenerationSizeMb: 3 }) }
+  // The thread works while the main thread does, so it gets only a part of the budget.
+  return new Worker(script, { execArgv: [], resourceLimits, workerData: { limitBytes, workingBytes: workingBytes / 2 } })
+}
+
 export class EncoderWorker {
   private static current: EncoderWorker | undefined
-  private readonly worker = new Worker(script, { execArgv: [], resourceLimits: { maxOldGenerationSizeMb: 1024 } })
+  private readonly worker = startThread()
   private readonly waiting: Array<(answer: Answer) => void> = []
   private readonly open = new Set<number>()
+  private readonly idle = new IdleThread(() => this.stop(), graceMs)
   private lastFile = 0
-  private idle: NodeJS.Timeout | undefined
   private failure: string | undefined
 
   private constructor() {
@@ -32,7 +41,7 @@ export class EncoderWorker {
     EncoderWorker.current ??= new EncoderWorker()
     const thread = EncoderWorker.current
     const file = ++thread.lastFile
-    clearTimeout(thread.idle)
+    thread.idle.keep()
     thread.worker.ref()
     thread.open.add(file)
     return { call: (call) => thread.call({ file, call }), close: () => thread.close(file) }
@@ -51,10 +60,12 @@ export class EncoderWorker {
     this.open.delete(file)
     if (this.open.size > 0) return
     this.worker.unref()
-    this.idle = setTimeout(() => {
-      this.ended("the encoder thread was idle")
-      void this.worker.terminate()
-    }, idleMs).unref()
+    this.idle.release()
+  }
+
+  private stop(): void {
+    this.ended("the encoder thread was idle")
+    void this.worker.terminate()
   }
 
   private ended(failure: string): void {

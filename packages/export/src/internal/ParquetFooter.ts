@@ -32,6 +32,10 @@ export class ParquetFooter {
     this.restBytes = none.length - this.listAt - 1
   }
 
+  get sizeBytes(): number {
+    return this.groups.index
+  }
+
   add(group: RowGroup): void {
     this.groups.appendBytes(this.encode(0n, [group]).subarray(this.listAt + 1, -this.restBytes))
     this.groupCount++

@@ -5,6 +5,8 @@
  * Invariant: a cell holds the written value, or the conversion reports a loss, and the row then keeps the raw value.
  */
 import { isUtf8 } from "node:buffer"
+import { openDecodingRoom } from "@effectmq/registry/internal/values"
+import type { DecodingRoom } from "@effectmq/runtime/memory/DecodingRoom"
 import { Decimal, type Scaled } from "@effectmq/registry/logical/Decimal"
 import { jsonValueOf, LogicalValue } from "@effectmq/registry/logical/LogicalValue"
 import type { TimeValue } from "@effectmq/registry/logical/TimeValue"
@@ -54,18 +56,28 @@ const boundOf = (column: ScaledType): bigint => {
   return column.scale === 3 ? 9n * 10n ** 15n : column.scale === 6 ? 9n * 10n ** 18n : 2n ** 63n - 1n
 }
 
+/** About what a cell takes until its row group has been encoded. */
+const cellBytes = 128
+
 export class Resolution {
-  /** Converts a whole value. A struct becomes an object with a cell for each field. */
-  readonly convert: Convert
-  /** The caller clears it before each value. */
+  /** Whether the cells of the latest value do not show all that it holds. */
   hasLoss = false
+  private readonly convertWhole: Convert
+  private room: DecodingRoom | undefined
 
   constructor(
     reader: Shape,
     writer: Shape,
     private readonly keepsBaseTypes: boolean
   ) {
-    this.convert = this.of(reader, writer)
+    this.convertWhole = this.of(reader, writer)
+  }
+
+  /** Converts a whole value. A struct becomes an object with a cell for each field. Throws `PayloadError` if a small node has no room. */
+  convert(value: unknown): unknown {
+    this.hasLoss = false
+    this.room = openDecodingRoom()
+    return this.convertWhole(value)
   }
 
   /** Reports a loss. The cell gets the nearest value, if there is one. */
@@ -86,7 +98,11 @@ export class Resolution {
     if (reader.type === "list") {
       const item = this.of(reader.item, writer.type === "list" ? writer.item : writer)
       // Protobuf reads a single value as a repeated field.
-      return (value) => (Array.isArray(value) ? value.map(item) : writer.type === "json" ? this.lose() : [item(value)])
+      return (value) => {
+        if (!Array.isArray(value)) return writer.type === "json" ? this.lose() : [item(value)]
+        this.room?.take(cellBytes * value.length)
+        return value.map(item)
+      }
     }
     const logical = logicalOf(reader, this.keepsBaseTypes)
     if (logical !== undefined) return this.ofLogical(logical, writer)
@@ -116,6 +132,7 @@ export class Resolution {
     return (value) => {
       if (!isFields(value)) return this.lose()
       for (const name in value) if (!used.has(name)) this.hasLoss = true
+      this.room?.take(cellBytes * (1 + members.length))
       const cells: Record<string, unknown> = Object.create(null)
       for (const { convert, default: usual, name, sourceName } of members) {
         cells[name] = convert(sourceName !== undefined && Object.hasOwn(value, sourceName) ? value[sourceName] : usual)

@@ -6,6 +6,7 @@
  */
 import { isDeepStrictEqual } from "node:util"
 import { frameOf, withHeaderFrame } from "@effectmq/registry/Frame"
+import { NoRoomToDecode } from "@effectmq/registry/internal/values"
 import { limits } from "@effectmq/registry/limits"
 import { InvalidSchema, type ParsedSchema, type SchemaSource, type Shape } from "@effectmq/registry/ParsedSchema"
 import { PayloadError } from "@effectmq/registry/PayloadError"
@@ -19,6 +20,8 @@ export interface Resolved {
   /** The cells do not show all that the payload holds. */
   readonly hasLoss: boolean
 }
+
+type Headers = Parameters<typeof withHeaderFrame>[1]
 
 const hasOtherLayout = (assumed: ParsedSchema, other: ParsedSchema, message: string | undefined): boolean => {
   try {
@@ -56,8 +59,17 @@ export class ValueReader {
     this.named.set(name, parseSchema(source))
   }
 
-  /** Returns undefined if the payload is not of this subject. */
-  read(value: Buffer, headers: Parameters<typeof withHeaderFrame>[1]): Resolved | undefined {
+  /** Returns undefined if the payload is not of this subject, or if a small node has no room for its values. */
+  read(value: Buffer, headers: Headers): Resolved | undefined {
+    try {
+      return this.readByAnyVersion(value, headers)
+    } catch (error) {
+      if (error instanceof NoRoomToDecode) return undefined
+      throw error
+    }
+  }
+
+  private readByAnyVersion(value: Buffer, headers: Headers): Resolved | undefined {
     const { framing, isPinned, others } = this.schema
     if (value.length > limits.payloadBytesMax) return undefined
     const payload = framing === "bare" ? value : withHeaderFrame(value, headers)
@@ -95,11 +107,12 @@ export class ValueReader {
       })
       const resolution = this.resolutions.get(writer) ?? new Resolution(this.shape, writer.shape(message), this.keepsBaseTypes)
       this.resolutions.set(writer, resolution)
-      resolution.hasLoss = false
       const cells = resolution.convert(value)
       // Without the raw value, a null could not be told from a tombstone.
       return { cells, hasLoss: resolution.hasLoss || hasSkipped || cells === null }
     } catch (error) {
+      // A lack of room does not rule this version out, so the reading of another version must not be taken instead.
+      if (error instanceof NoRoomToDecode) throw error
       if (error instanceof PayloadError || error instanceof InvalidSchema) return undefined
       throw error
     }

@@ -1,7 +1,12 @@
 /**
  * The worker thread that decodes records and encodes files. Only it loads the libraries for Parquet and Arrow.
  */
-import { parentPort } from "node:worker_threads"
+import { getHeapStatistics } from "node:v8"
+import { parentPort, workerData } from "node:worker_threads"
+import { DecodingRoom } from "@effectmq/runtime/memory/DecodingRoom"
+import { type Collector, exposeCollector } from "@effectmq/runtime/memory/exposeCollector"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import type { ExportFormat } from "@effectmq/schemas/admin/Export"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { arrowSink } from "./arrowSink.js"
 import { Columns, type Row, type Sink } from "./Columns.js"
@@ -13,22 +18,39 @@ import { jsonLinesSink } from "./jsonLinesSink.js"
 import { parquetSink } from "./parquetSink.js"
 import { ValueReader } from "./ValueReader.js"
 
-const sinkByFormat = { parquet: parquetSink, arrow: arrowSink, jsonl: jsonLinesSink }
+Object.assign(processMemory, workerData)
+
+const sinkByFormat: Record<ExportFormat, typeof parquetSink> = { parquet: parquetSink, arrow: arrowSink, jsonl: jsonLinesSink }
 const nothing = new Uint8Array(0)
 
 /** Cells of one row group: a wide schema of small records gets more groups, not more memory. */
-const cellsMax = 1_000_000
+const cellsMax = processMemory.capped(1_000_000, 1 / 512)
+
+let collect: Collector | undefined
+let collectedBytes = 0
+
+/** The main thread cannot collect this thread's garbage, and V8 would let it grow to several times the live data. */
+const collectIfGrown = (): void => {
+  if (processMemory.isAmple) return
+  const heldBytes = ({ external_memory, used_heap_size } = getHeapStatistics()) => used_heap_size + external_memory
+  if (heldBytes() - collectedBytes < processMemory.workingBytes / 8) return
+  collect ??= exposeCollector()
+  collect?.()
+  // V8 counts dead buffers until the next collection begins.
+  collect?.({ type: "minor" })
+  collectedBytes = heldBytes()
+}
 
 class File {
   readonly sink: Sink
   private readonly columns: Columns
   private readonly values: ValueReader | undefined
 
-  constructor({ format, keepsBaseForms, keepsBaseTypes, reservedNames, schema }: OpenCall) {
+  constructor({ footerBytesMax, format, keepsBaseForms, keepsBaseTypes, reservedNames, schema }: OpenCall) {
     this.values = schema && new ValueReader(schema, keepsBaseTypes, keepsBaseForms)
     const reserved = format === "iceberg" ? icebergReservedNames : reservedNames
     this.columns = new Columns(this.values && columnTypeOf(this.values.shape, keepsBaseTypes), reserved)
-    this.sink = format === "iceberg" ? new IcebergSink(this.columns.all) : sinkByFormat[format](this.columns.all)
+    this.sink = format === "iceberg" ? new IcebergSink(this.columns.all) : sinkByFormat[format](this.columns.all, footerBytesMax)
   }
 
   write({ batch, offsets, partitions, schemas, timestampsMs }: WriteCall): Uint8Array {
@@ -36,13 +58,17 @@ class File {
     const cursor = new RecordCursor(batch)
     const parts: Array<Uint8Array> = []
     const rows: Array<Row> = []
+    let decodedBeforeBytes = DecodingRoom.totalBytes
     for (let at = 0; cursor.next(); at++) {
       const { key, value } = cursor
       const headers = cursor.headers()
       const record = { partition: partitions[at], offset: offsets[at], timestampMs: timestampsMs[at], key, value, headers }
       rows.push(this.columns.rowOf(record, value && this.values?.read(value, headers), this.sink))
-      if (rows.length * this.columns.cellCount >= cellsMax || at === offsets.length - 1)
-        parts.push(this.sink.write(rows.splice(0)))
+      const hasManyValues = DecodingRoom.totalBytes - decodedBeforeBytes >= DecodingRoom.bytesMax
+      if (!hasManyValues && rows.length * this.columns.cellCount < cellsMax && at < offsets.length - 1) continue
+      parts.push(this.sink.write(rows.splice(0)))
+      decodedBeforeBytes = DecodingRoom.totalBytes
+      collectIfGrown()
     }
     return parts.length === 1 ? parts[0] : Buffer.concat(parts)
   }

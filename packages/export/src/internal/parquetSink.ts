@@ -73,7 +73,7 @@ const hasNegativeZero = (column: ColumnType, cell: unknown): boolean => {
   return column.fields.some(({ name, type }) => hasNegativeZero(type, (cell as Record<string, unknown>)[name]))
 }
 
-export const parquetSink = (columns: ReadonlyArray<Column>): Sink => {
+export const parquetSink = (columns: ReadonlyArray<Column>, footerBytesMax = Number.POSITIVE_INFINITY): Sink => {
   const writer = new ByteWriter()
   const schema = [{ name: "root", num_children: columns.length }, ...columns.flatMap(elementsOf)]
   const file = new ParquetWriter({ writer, schema })
@@ -96,6 +96,10 @@ export const parquetSink = (columns: ReadonlyArray<Column>): Sink => {
       }))
       void file.write({ columnData, rowGroupSize: rows.length })
       for (const group of file.row_groups.splice(0)) footer.add(group)
+      if (footer.sizeBytes > footerBytesMax)
+        throw new Error(
+          "the footer is too large for this node: export fewer records, use another format, or raise node.memoryBytes"
+        )
       file.pendingIndexes.length = 0
       return written()
     },

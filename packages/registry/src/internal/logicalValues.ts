@@ -1,6 +1,7 @@
 /**
  * What Avro and Protobuf share in decoding and encoding logical values.
  */
+import { type DecodingRoom, valueBytes } from "@effectmq/runtime/memory/DecodingRoom"
 import { DecimalText, integerOf, narrowed, VerbatimNumber } from "@effectmq/schemas/ExactJson"
 import { payloadStepsMax } from "../limits.js"
 import type { Conversion } from "../logical/Conversion.js"
@@ -17,11 +18,10 @@ export class LogicalReader {
 
   constructor(
     payloadBytes: number,
+    private readonly room: DecodingRoom | undefined,
     private readonly forms: Pick<DecodeOptions, "hasTextTimestamps" | "keepsBaseForms"> = {}
   ) {
-    // The decoder has already limited the values by the memory budget, and a logical value takes several steps.
-    const stepsMax = payloadStepsMax(payloadBytes, Number.POSITIVE_INFINITY)
-    this.steps = new Steps(stepsMax, "the payload holds too many values for its size")
+    this.steps = new Steps(payloadStepsMax(payloadBytes), "the payload holds too many values for its size")
   }
 
   /** An integer or a message without a meaning stays as it is. Bytes do not, because they could pass for text or for another number. */
@@ -29,7 +29,9 @@ export class LogicalReader {
     const read = conversion.read(base)
     if (this.forms.keepsBaseForms === true && name.startsWith("google.") && !(read instanceof TimeValue)) return base
     const value = read instanceof TimeValue ? this.inItsForm(read, base) : read
-    this.steps.take(4 + (value instanceof Decimal ? value.text.length >> 3 : 0))
+    const digits = value instanceof Decimal ? value.text.length : 0
+    this.steps.take(4 + (digits >> 3))
+    this.room?.take(valueBytes.logical + digits)
     return value === undefined && !(base instanceof Uint8Array) ? base : new LogicalValue(name, value, base)
   }
 

@@ -25,7 +25,8 @@ import { withRefusals } from "./decided.js"
 import { type EarlierVersion, inspections, lengthOf, tooManyVersions } from "./inspect.js"
 import { inThread } from "./inThread.js"
 import type { SubjectCatalog, Registered } from "./SubjectCatalog.js"
-import { guidOfHex, idOfGuid, isLive, schemaOf, sourceOf } from "./storedSchemas.js"
+import { guidOfHex } from "./guidOfHex.js"
+import { idOfGuid, isLive, schemaOf, sourceOf } from "./storedSchemas.js"
 
 export interface SchemaInput {
   readonly type: SchemaType

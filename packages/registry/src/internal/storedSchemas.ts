@@ -19,8 +19,6 @@ export const schemaOf = (image: Image, tenant: string, id: number): StoredSchema
 export const idOfGuid = (image: Image, tenant: string, guid: string): number | undefined =>
   Definitions.get(image, schemaIds, tenant, guid)?.value
 
-export const guidOfHex = (hex: string): string => hex.replace(/^(.{8})(.{4})(.{4})(.{4})/, "$1-$2-$3-$4-")
-
 /** Throws `InvalidSchema`. */
 export const sourceOf = (image: Image, tenant: string, root: Omit<StoredSchema, "guid">): SchemaSource => {
   const dependencies: Array<SchemaSource["dependencies"][number]> = []

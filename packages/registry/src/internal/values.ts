@@ -1,6 +1,7 @@
 /**
  * What the three formats share in handling JSON text and decoded values.
  */
+import { DecodingRoom } from "@effectmq/runtime/memory/DecodingRoom"
 import { isFields } from "@effectmq/schemas/ExactJson"
 import { limits } from "../limits.js"
 import { InvalidSchema, type Shape, type ShapeField } from "../ParsedSchema.js"
@@ -53,6 +54,15 @@ export const schemaTooDeep = (): InvalidSchema => new InvalidSchema(`a schema ha
 export const checkNameLength = (name: string): void => {
   if (name.length > limits.nameLengthMax) throw new InvalidSchema(`a full name has at most ${limits.nameLengthMax} characters`)
 }
+
+/** The payload may well fit its schema, but this node cannot decode it. */
+export class NoRoomToDecode extends PayloadError {}
+
+const refusePayload = (message: string): never => {
+  throw new NoRoomToDecode(message)
+}
+
+export const openDecodingRoom = (): DecodingRoom | undefined => DecodingRoom.open(refusePayload)
 
 /** What is left of the work that one payload may cause. */
 export class Steps {

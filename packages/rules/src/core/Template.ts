@@ -4,6 +4,7 @@
  * Invariant: a value stays a value. It cannot add a field to JSON, and the caller says how it is encoded in a URL.
  */
 import { TimeCount } from "@effectmq/registry/logical/TimeCount"
+import { DecodingRoom } from "@effectmq/runtime/memory/DecodingRoom"
 import { compileExpression, type Names } from "./compileExpression.js"
 import type { Evaluate, Frame } from "./Frame.js"
 import { parseExpression } from "./parse.js"
@@ -43,7 +44,9 @@ const compile = (text: string): Pick<Placeholder, "typed" | "payloadUse"> => {
 /** In valid JSON, a line break can only be white space. */
 export const onOneLine = (json: string): string => json.replace(/[\r\n]/g, " ")
 
+/** @throws RuleError if a small node has no room for the values. */
 export const isJson = (text: string): boolean => {
+  DecodingRoom.open(fail)?.takeJson(text)
   try {
     JSON.parse(text)
     return true

@@ -7,6 +7,7 @@
  * `schema_decode` also gives `LogicalValue`s. They pass through paths, arrays and maps whole, so that a sink or `schema_encode` still knows
  * their type. The functions of this file look at their meaning.
  */
+import { DecodingRoom } from "@effectmq/runtime/memory/DecodingRoom"
 import { Decimal } from "@effectmq/registry/logical/Decimal"
 import { LogicalValue } from "@effectmq/registry/logical/LogicalValue"
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
@@ -118,6 +119,7 @@ export const shown = (value: unknown): string => {
 }
 
 export const parseJson = (text: string, what = "the text"): unknown => {
+  DecodingRoom.open(fail)?.takeJson(text, true)
   try {
     return parseVerbatim(text)
   } catch {

@@ -15,6 +15,7 @@ import {
   writeFailed
 } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { Delivery } from "@effectmq/queues/Queue"
+import { PrefetchRoom } from "@effectmq/runtime/memory/PrefetchRoom"
 import { binderOf } from "../../access/internal/Binders.js"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -90,6 +91,7 @@ const consume = (host: VirtualHost, name: string, consumer: QueueConsumer): (() 
   const { queue } = host.queueNamed(name, nobody)
   if (queue.kind === "stream") throw new Error(`queue '${name}' is a stream: read its topic`)
   const held = new Set<Delivery>()
+  const room = new PrefetchRoom(() => subscription?.resume())
   const deliver = (queued: AmqpMessage, _: boolean, given: Delivery | undefined) => {
     const message = as091(queued)
     const delivery = given as Delivery
@@ -98,10 +100,21 @@ const consume = (host: VirtualHost, name: string, consumer: QueueConsumer): (() 
     const payload = bytes.subarray(bodyStart, bodyEnd)
     const content = { payload, headers: toHeaders(properties), isDurable: persistent, amqp: toPlain(properties) }
     held.add(delivery)
-    consumer.deliver({ exchange, routingKey, content, acknowledge: () => void (held.delete(delivery) && queue.ack(delivery)) })
+    const sizeBytes = payload.length + message.properties.length
+    room.take(sizeBytes)
+    const acknowledge = () => {
+      if (!held.delete(delivery)) return
+      queue.ack(delivery)
+      room.settle(sizeBytes)
+    }
+    consumer.deliver({ exchange, routingKey, content, acknowledge })
   }
   const subscription = queue.consume(
-    { hasRoom: () => true, deliver, cancelled: (reason) => consumer.ended(`queue '${name}' ended the consumer: ${reason}`) },
+    {
+      hasRoom: () => room.hasRoom(),
+      deliver,
+      cancelled: (reason) => consumer.ended(`queue '${name}' ended the consumer: ${reason}`)
+    },
     { noAck: false, exclusive: false, prefetch: consumer.prefetch, priority: 0 }
   )
   if (subscription === undefined) throw new Error(`queue '${name}' is in exclusive use`)

@@ -6,6 +6,7 @@
  */
 import { mayWriteTopic } from "@effectmq/messaging/publisher/TopicRights"
 import { servingGroupOf, sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
@@ -273,7 +274,8 @@ export class Fetchers {
     }
     if (wanted.length === 0) return 0
     await this.readHistories(connection, wanted)
-    const share = Math.min(budgetBytes, options.bytesPerSecondMax ?? budgetBytes) / Math.max(this.fetchingBrokers.size, 1)
+    const allBytesMax = processMemory.capped(budgetBytes, 1 / 32)
+    const share = Math.min(allBytesMax, options.bytesPerSecondMax ?? allBytesMax) / Math.max(this.fetchingBrokers.size, 1)
     const answers = await request(connection, wanted, {
       maxBytes: Math.ceil(Math.min(responseBytesMax, share)),
       maxWaitMs: this.verifyingOn === connection ? waitMsWhileVerifying : waitMs

@@ -2,6 +2,7 @@
  * Decodes Avro's binary encoding in bounded steps and depth. Every byte must be used.
  */
 import { isUtf8 } from "node:buffer"
+import { type DecodingRoom, valueBytes } from "@effectmq/runtime/memory/DecodingRoom"
 import { narrowed } from "@effectmq/schemas/ExactJson"
 import { limits, payloadStepsMax } from "../../limits.js"
 import { LogicalValue } from "../../logical/LogicalValue.js"
@@ -24,6 +25,7 @@ export class AvroReader {
   constructor(
     private readonly bytes: Buffer,
     private at: number,
+    private readonly room: DecodingRoom | undefined,
     private readonly logical?: LogicalReader
   ) {
     this.steps = payloadStepsMax(bytes.length)
@@ -51,7 +53,9 @@ export class AvroReader {
     const value = this.value(branch, depth)
     if (this.logical === undefined || value === null || !hasLogicalBranch(branches)) return value
     const isAmbiguous = typeof value === "number" || typeof value === "bigint" || value instanceof Uint8Array
-    return isAmbiguous ? new LogicalValue(branch.kind, value, value) : value
+    if (!isAmbiguous) return value
+    this.room?.take(valueBytes.object)
+    return new LogicalValue(branch.kind, value, value)
   }
 
   /** Answers where they begin. */
@@ -81,10 +85,12 @@ export class AvroReader {
   }
 
   private slice(size: number | bigint): Buffer {
+    this.room?.take(valueBytes.buffer)
     return this.bytes.subarray(this.take(size), this.at)
   }
 
   private string(): string {
+    this.room?.take(valueBytes.string)
     const start = this.take(this.long())
     const text = this.bytes.toString("utf8", start, this.at)
     if (text.includes("\ufffd") && !isUtf8(this.bytes.subarray(start, this.at))) throw expected("UTF-8")
@@ -106,6 +112,7 @@ export class AvroReader {
 
   private member(key: string | number, type: AvroType, depth: number): unknown {
     if (depth >= limits.payloadDepthMax) throw tooDeep()
+    this.room?.take(valueBytes.slot)
     try {
       return this.value(type, depth + 1)
     } catch (error) {
@@ -145,11 +152,13 @@ export class AvroReader {
       case "union":
         return this.branch(type.branches, depth)
       case "record": {
+        this.room?.take(valueBytes.object)
         const record: Fields = {}
         for (const field of type.fields) setOwn(record, field.name, this.member(field.name, field.type, depth))
         return record
       }
       case "array": {
+        this.room?.take(valueBytes.list)
         const items: Array<unknown> = []
         for (let left = this.blockCount(); left > 0; left = left > 1 ? left - 1 : this.blockCount()) {
           items.push(this.member(items.length, type.of, depth))
@@ -157,6 +166,7 @@ export class AvroReader {
         return items
       }
       case "map": {
+        this.room?.take(valueBytes.list)
         const map: Fields = {}
         for (let left = this.blockCount(); left > 0; left = left > 1 ? left - 1 : this.blockCount()) {
           const key = this.string()

@@ -5,7 +5,7 @@ import { mayHaveLongNumbers, parseExact } from "@effectmq/schemas/ExactJson"
 import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
 import type { DecodeOptions, ParsedSchema, SchemaSource, SchemaText, Shape } from "../../ParsedSchema.js"
 import { LogicalReader } from "../logicalValues.js"
-import { compactJson, fromRoot, largeIntegersOf, parseSchemaJson } from "../values.js"
+import { compactJson, fromRoot, largeIntegersOf, openDecodingRoom, parseSchemaJson } from "../values.js"
 import { AvroReader } from "./AvroReader.js"
 import { AvroParser, type AvroType } from "./AvroType.js"
 import { AvroWriter } from "./AvroWriter.js"
@@ -41,11 +41,9 @@ export class AvroSchema implements ParsedSchema {
   }
 
   decode(payload: Buffer, start: number, isFramed: boolean, options?: DecodeOptions): unknown {
-    const reader = new AvroReader(
-      payload,
-      start,
-      options?.hasLogicalValues === true ? new LogicalReader(payload.length, options) : undefined
-    )
+    const room = openDecodingRoom()
+    const logical = options?.hasLogicalValues === true ? new LogicalReader(payload.length, room, options) : undefined
+    const reader = new AvroReader(payload, start, room, logical)
     return isFramed && this.root.kind === "bytes" ? reader.rest(this.root) : reader.whole(this.root)
   }
 

@@ -14,6 +14,7 @@ import {
   fromRoot,
   isDeeper,
   isFields,
+  openDecodingRoom,
   largeIntegersOf,
   parseSchemaJson,
   ShapeBuilder,
@@ -105,6 +106,7 @@ export class JsonSchema implements ParsedSchema {
     const text = payload.toString(undefined, start)
     if (mayBeTooDeep(text) && isDeeper(payload, start, limits.payloadDepthMax)) throw tooDeep()
     if (text.includes("\ufffd") && !isUtf8(payload.subarray(start))) throw new PayloadError("the payload is not UTF-8")
+    openDecodingRoom()?.takeJson(text, options?.hasLogicalValues === true || options?.isExact === true)
     let value: unknown
     try {
       value = JSON.parse(text)

@@ -4,6 +4,7 @@
  * Stricter than Protobuf's own parsers, for which nearly any bytes are a message: a field that is neither declared, reserved nor in an
  * extension range is refused, and so is a wrong wire type.
  */
+import { type DecodingRoom, valueBytes } from "@effectmq/runtime/memory/DecodingRoom"
 import { isUtf8 } from "node:buffer"
 import type { DescField, DescMessage } from "@bufbuild/protobuf"
 import type { BinaryReader, BinaryWriter } from "@bufbuild/protobuf/wire"
@@ -13,7 +14,7 @@ import type { DecodeOptions } from "../../ParsedSchema.js"
 import { PayloadError, within } from "../../PayloadError.js"
 import { LogicalReader, type PlainKind, plainValueFor } from "../logicalValues.js"
 import { wire } from "../schemaLibraries.js"
-import { bytesOf, expected, type Fields, isFields, isInteger, own, Steps, setOwn, tooDeep } from "../values.js"
+import { bytesOf, expected, type Fields, isFields, isInteger, openDecodingRoom, own, Steps, setOwn, tooDeep } from "../values.js"
 import { isRequired, scalarName } from "./printProto.js"
 import { messageFieldsOf, readWellKnown } from "./wellKnownMessages.js"
 
@@ -79,6 +80,13 @@ const absent = (member: Member): unknown => {
 /** The value that a decoded message has for a field that is not in the payload. */
 export const absentValueOf = (field: DescField): unknown => absent(membersOf(field.parent).get(field.number) as Member)
 
+/** The memory of a message whose fields are all absent. */
+const emptyBytesOf = (members: ReadonlyMap<number, Member>): number => {
+  let bytes = valueBytes.object + members.size * valueBytes.slot
+  for (const { field, key } of members.values()) if (key !== undefined || field.fieldKind === "list") bytes += valueBytes.object
+  return bytes
+}
+
 const checkWireType = (found: number, wanted: number): void => {
   if (found !== wanted) throw new PayloadError(`has wire type ${found}, not ${wanted}`)
 }
@@ -86,6 +94,7 @@ const checkWireType = (found: number, wanted: number): void => {
 class Decoder {
   constructor(
     private readonly steps: Steps,
+    private readonly room: DecodingRoom | undefined,
     private readonly onSkipped: DecodeOptions["onSkipped"]
   ) {}
 
@@ -94,6 +103,7 @@ class Decoder {
     if (depth >= limits.payloadDepthMax) throw tooDeep()
     const members = membersOf(type)
     this.steps.take(members.size)
+    if (earlier === undefined) this.room?.take(emptyBytesOf(members))
     const value: Fields = earlier ?? {}
     if (earlier === undefined) for (const member of members.values()) setOwn(value, member.field.name, absent(member))
     const reader = new (wire().BinaryReader)(bytes)
@@ -136,6 +146,7 @@ class Decoder {
       setOwn(into[field.name] as Fields, String(pair[0]), pair[1])
     } else if (field.fieldKind === "list") {
       const items = into[field.name] as Array<unknown>
+      if (items.length === 0) this.room?.take(valueBytes.list)
       if (wireType !== delimited || member.wireType === delimited) items.push(this.item(member, reader, wireType, depth))
       else {
         const packed = new (wire().BinaryReader)(reader.bytes())
@@ -151,9 +162,11 @@ class Decoder {
 
   private item(item: Item, reader: BinaryReader, wireType: number, depth: number, earlier?: Fields): unknown {
     checkWireType(wireType, item.wireType)
+    this.room?.take(valueBytes.slot)
     if (item.wireType === delimited) {
       const bytes = reader.bytes()
       if (item.message !== undefined) return this.message(item.message, bytes, depth + 1, earlier)
+      this.room?.take(item.scalar === "string" ? valueBytes.string : valueBytes.buffer)
       const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length)
       if (item.scalar === "string" && !isUtf8(buffer)) throw expected("UTF-8")
       return item.scalar === "string" ? buffer.toString() : buffer
@@ -186,12 +199,10 @@ export const decodeMessage = (
     if (type === undefined || count < 0) throw new PayloadError("the payload names no message of its schema")
     if (wanted !== undefined && type !== wanted)
       throw new PayloadError(`the payload is a ${type.typeName}, not a ${wanted.typeName}`)
-    const steps = new Steps(
-      payloadStepsMax(1500 + 4 * bytes.length, bytes.length),
-      "the payload holds too many values for its size"
-    )
-    const message = new Decoder(steps, onSkipped).message(type, bytes.subarray(reader.pos), 0)
-    if (hasLogicalValues === true) readWellKnown(type, message, new LogicalReader(bytes.length, forms))
+    const steps = new Steps(payloadStepsMax(1500 + 4 * bytes.length), "the payload holds too many values for its size")
+    const room = openDecodingRoom()
+    const message = new Decoder(steps, room, onSkipped).message(type, bytes.subarray(reader.pos), 0)
+    if (hasLogicalValues === true) readWellKnown(type, message, new LogicalReader(bytes.length, room, forms))
     return message
   } catch (error) {
     throw asPayloadError(error)

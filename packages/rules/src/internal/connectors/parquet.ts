@@ -10,10 +10,8 @@
  * the same records under the same names, and passes over the files that exist.
  */
 import * as FileEncoder from "@effectmq/export/FileEncoder"
-import { decodedSizeOf } from "@effectmq/topics/TopicReader"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { FolderFiles } from "@effectmq/storage/disk/FolderFiles"
@@ -29,6 +27,7 @@ import {
   type Partition
 } from "../Connector.js"
 import type { Job } from "../Job.js"
+import { batchBytesMax, encodeRowGroups } from "./encodeRowGroups.js"
 import { asOutage, type Bucket, credentialsFor, openBucket, openContainer } from "./openBucket.js"
 
 interface Target {
@@ -41,8 +40,6 @@ interface Target {
   last(directory: string, after: string): Effect.Effect<string, Outage>
 }
 
-const batchBytesMax = (): number => processMemory.capped(32 * 1024 * 1024, 1 / 16)
-const rowGroupBytes = 8 * 1024 * 1024
 const hourMs = 3_600_000
 const yearTenThousandMs = Date.UTC(10_000, 0)
 /** More than the hours of a year. */
@@ -166,16 +163,7 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
           reservedNames: partitionBy === "hour" ? ["date", "hour"] : ["date"],
           ...(schema !== undefined && { subject: schema })
         })
-        const parts: Array<Uint8Array> = []
-        let [start, bytes] = [0, 0]
-        for (const [at, record] of records.entries()) {
-          bytes += decodedSizeOf(record)
-          if (bytes < rowGroupBytes && at < records.length - 1) continue
-          parts.push(yield* encoder.write(records.slice(start, at + 1)))
-          start = at + 1
-          bytes = 0
-        }
-        return Buffer.concat([...parts, yield* encoder.end])
+        return yield* encodeRowGroups(encoder, records)
       }).pipe(Effect.scoped, Effect.provideService(Metadata, metadata), Effect.mapError(notEncoded))
 
     const send = (batch: Batch, outcomes: Outcomes) =>

@@ -16,6 +16,7 @@ import { type AmqpConnection, dialAmqp } from "./dialAmqp.js"
 import { inTurnsAfter } from "./inTurnsAfter.js"
 import { Link } from "./Link.js"
 import { type Parcel, parcelOfRecord, propertyByHeader } from "./parcelOfRecord.js"
+import { RemoteIntake } from "./RemoteIntake.js"
 import { type Send, toLocal, toRemote } from "./shovelTargets.js"
 
 /** A message of a queue that waits for its outcome. */
@@ -66,16 +67,17 @@ const fromRemote = (
   job: Job,
   from: ShovelEnd,
   url: string,
-  prefetch: number,
+  intake: RemoteIntake,
   take: (parcel: Parcel) => Promise<void>,
   connected: () => void
 ) =>
   Effect.gen(function* () {
     const { exchange: bound, queue = `effectmq.shovel.${job.name}`, routingKey: key = "" } = from
     const link = yield* Link.make(dialAmqp(url, queue))
-    const consume = async ({ broken, model }: AmqpConnection): Promise<never> => {
-      const channel = (await model.createChannel()).on("error", broken)
+    const consume = async (connection: AmqpConnection): Promise<never> => {
+      const channel = (await connection.model.createChannel()).on("error", connection.broken)
       if (bound !== undefined) await channel.bindQueue(queue, bound, key)
+      const { prefetch, room } = intake.open(connection)
       await channel.prefetch(prefetch)
       return new Promise((_, reject) => {
         const consuming = channel.consume(queue, (message) => {
@@ -83,8 +85,16 @@ const fromRemote = (
           const { exchange, routingKey } = message.fields
           const amqp = { ...message.properties }
           const content = { payload: message.content, headers: headersOf(amqp), isDurable: amqp.deliveryMode === 2, amqp }
+          const sizeBytes = content.headers.reduce(
+            (sum, { name, value }) => sum + name.length + value.length,
+            content.payload.length
+          )
+          room.take(sizeBytes)
           take({ exchange, routingKey, content })
-            .then(() => channel.ack(message))
+            .then(() => {
+              channel.ack(message)
+              room.settle(sizeBytes)
+            })
             .catch(reject)
         })
         consuming.then(connected, reject)
@@ -127,7 +137,7 @@ const deliverTaken = (job: Job, from: ShovelEnd, send: Send, arrived: Queue.Dequ
   }).pipe(Effect.forever)
 
 /** When it fails, the messages that are not settled return to their queue. */
-const moveQueue = (job: Job, from: ShovelEnd, prefetch: number, send: Send, working: () => void) =>
+const moveQueue = (job: Job, from: ShovelEnd, intake: RemoteIntake, send: Send, working: () => void) =>
   Effect.gen(function* () {
     // The prefetch limits this queue.
     const arrived = yield* Queue.unbounded<Taken>()
@@ -142,8 +152,8 @@ const moveQueue = (job: Job, from: ShovelEnd, prefetch: number, send: Send, work
     yield* Effect.forkScoped(connected.whenOpen(workingIfIdle))
     const consume =
       from.url === undefined
-        ? consumeQueue(job, from.queue as string, prefetch, take)
-        : fromRemote(job, from, from.url, prefetch, take, () => connected.unsafeOpen())
+        ? consumeQueue(job, from.queue as string, intake.wishedPrefetch, take)
+        : fromRemote(job, from, from.url, intake, take, () => connected.unsafeOpen())
     return yield* Effect.raceFirst(consume, deliverTaken(job, from, send, arrived, progress))
   }).pipe(Effect.scoped)
 
@@ -151,6 +161,7 @@ export const shovel = (job: Job, options: OptionsOf<"shovel">) =>
   Effect.gen(function* () {
     const { attemptsMax, filter, from, prefetch = 200, to, topic } = options
     const send = to.url === undefined ? toLocal(job, to) : yield* toRemote(to.url, to, attemptsMax !== undefined)
+    const intake = new RemoteIntake(prefetch)
     const isKeyed = (filter ?? topic) === undefined
     const connector: Connector = {
       sink: {
@@ -167,7 +178,7 @@ export const shovel = (job: Job, options: OptionsOf<"shovel">) =>
         ((working) =>
           Effect.zipRight(
             Effect.all([declareLocal(job, from), declareLocal(job, to)]),
-            moveQueue(job, from, prefetch, send, working)
+            moveQueue(job, from, intake, send, working)
           ))
     }
     return connector

@@ -3,23 +3,13 @@
  */
 import process from "node:process"
 import { getHeapStatistics, setFlagsFromString } from "node:v8"
-import { runInNewContext } from "node:vm"
-
-type Collector = (options?: { readonly type: "minor" | "major"; readonly flavor?: "last-resort" }) => void
+import { type Collector, exposeCollector } from "@effectmq/runtime/memory/exposeCollector"
 
 const pooledBytesMin = 8 * 1024 * 1024
 
 let collector: Collector | undefined
 /** The largest size of the heap at a collection, since V8 last gave its free pages back. */
 let largestHeapBytes = 0
-
-/** undefined if another thread has changed the flag at the same moment. */
-const exposeCollector = (): Collector | undefined => {
-  setFlagsFromString("--expose-gc")
-  const exposed = runInNewContext("globalThis.gc") as Collector | undefined
-  setFlagsFromString("--no-expose-gc")
-  return exposed
-}
 
 /**
  * V8 usually moves objects only out of pages that are more than half empty, so a third of a small heap stays unused after a burst. With this

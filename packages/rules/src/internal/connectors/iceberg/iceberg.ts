@@ -12,13 +12,11 @@ import * as FileEncoder from "@effectmq/export/FileEncoder"
 import { fitsTimestamp, type IcebergField } from "@effectmq/export/IcebergField"
 import { levelOf } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { IcebergOptions, OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import type { DataPart, PartsProposal } from "@effectmq/schemas/rpc/IcebergRpcs"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
-import { decodedSizeOf } from "@effectmq/topics/TopicReader"
 import * as Effect from "effect/Effect"
 import type * as Either from "effect/Either"
 import { evolveSchema, firstFieldsOf } from "../../../core/iceberg/evolveSchema.js"
@@ -37,14 +35,13 @@ import {
 } from "../../Connector.js"
 import type { Job } from "../../Job.js"
 import { busyTable, conflictsMax } from "./commitProposals.js"
+import { batchBytesMax, encodeRowGroups } from "../encodeRowGroups.js"
 import { joinCommitter } from "./committer.js"
 import { hasRoomFor, PendingProposals } from "./PendingProposals.js"
 import { type Catalog, openCatalog } from "./RestCatalog.js"
 import { addMixedSpec, storeParts } from "./storeParts.js"
 import { openWarehouse } from "./Warehouse.js"
 
-const batchBytesMax = (): number => processMemory.capped(32 * 1024 * 1024, 1 / 16)
-const rowGroupBytes = 8 * 1024 * 1024
 /** Applies while periods cannot be mixed, so that each hour or day of a batch needs a file. */
 const filesPerBatchMax = 256
 /** The time after which a catalog that did not add the spec for mixed files is asked again. */
@@ -165,16 +162,7 @@ export const iceberg = (
         const encoder = yield* openEncoder(batch.name)
         const { ids } = JSON.stringify(encoder.fields) === layout.fields ? layout : yield* tableFor(encoder.fields)
         yield* encoding(encoder.identify(ids))
-        const parts: Array<Uint8Array> = []
-        let [start, groupBytes] = [0, 0]
-        for (const [at, record] of records.entries()) {
-          groupBytes += decodedSizeOf(record)
-          if (groupBytes < rowGroupBytes && at < records.length - 1) continue
-          parts.push(yield* encoding(encoder.write(records.slice(start, at + 1))))
-          start = at + 1
-          groupBytes = 0
-        }
-        const bytes = Buffer.concat([...parts, yield* encoding(encoder.end)])
+        const bytes = yield* encoding(encodeRowGroups(encoder, records))
         const day = period === null ? "other" : new Date(records[0].timestampMs).toISOString().slice(0, 10)
         const hash = createHash("sha256").update(JSON.stringify([encoder.fields, ids]))
         const file: DataPart = {

@@ -14,7 +14,7 @@ import type { Warehouse } from "./Warehouse.js"
 
 type Unstored = DataPart & { readonly unstored: NonNullable<DataPart["unstored"]> }
 
-const joinedBytesMax = (): number => processMemory.capped(64 * 1024 * 1024, 1 / 8)
+const joinedBytesMax = (): number => processMemory.capped(64 * 1024 * 1024, 1 / 16)
 const joinedPartsMax = 1024
 
 const isUnstored = (part: DataPart): part is Unstored => part.unstored !== undefined

@@ -1,0 +1,47 @@
+/**
+ * Limits in bytes what a shovel takes from another AMQP broker, which knows only a prefetch in messages.
+ *
+ * The shovel stops reading while it holds enough. RabbitMQ closes a connection that is not read for long, and each return of a message
+ * counts against its delivery limit. After a long pause, the shovel therefore connects again, with the prefetch for which it had room.
+ */
+import type { Duplex } from "node:stream"
+import { PrefetchRoom } from "@effectmq/runtime/memory/PrefetchRoom"
+import { Outage } from "../Connector.js"
+import type { AmqpConnection } from "./dialAmqp.js"
+
+/** amqplib cannot be paused, so its method that reads a frame is wrapped. A test fails if a new version changes that method. */
+interface FrameReader {
+  readonly stream: Duplex
+  recvFrame(): unknown
+}
+
+const pauseMsMax = 10_000
+
+export class RemoteIntake {
+  /** The messages that the latest connection holds, while it is not read. */
+  private pausedAt: number | undefined
+
+  constructor(readonly wishedPrefetch: number) {}
+
+  /** Returns the prefetch for a new connection, and the room in which its messages must be counted. */
+  open({ broken, model }: AmqpConnection): { readonly prefetch: number; readonly room: PrefetchRoom } {
+    const prefetch = this.pausedAt ?? this.wishedPrefetch
+    const reader = model.connection as unknown as FrameReader
+    const room = new PrefetchRoom(() => reader.stream.emit("readable"))
+    const receive = reader.recvFrame.bind(reader)
+    let timer: NodeJS.Timeout | undefined
+    const giveUp = () => broken(new Outage("the destination is slow, so this node takes fewer messages: see node.memoryBytes"))
+    reader.recvFrame = () => {
+      // Once the prefetch is used up, only heartbeats can follow.
+      if (room.messages < prefetch && !room.hasRoom()) {
+        this.pausedAt = room.messages
+        timer ??= setTimeout(giveUp, pauseMsMax).unref()
+        return false
+      }
+      clearTimeout(timer)
+      timer = this.pausedAt = undefined
+      return receive()
+    }
+    return { prefetch, room }
+  }
+}

@@ -1,0 +1,31 @@
+/**
+ * How Parquet and Iceberg connectors cut their records into files and row groups.
+ */
+import type { ExportError, FileEncoder } from "@effectmq/export/FileEncoder"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { decodedSizeOf } from "@effectmq/topics/TopicReader"
+import * as Effect from "effect/Effect"
+import type { LogRecord } from "../Connector.js"
+
+/** A batch is in memory three times: as records, as row groups and as a file. */
+export const batchBytesMax = (): number => processMemory.capped(32 * 1024 * 1024, 1 / 32)
+
+/** A row group is copied about eight times on its way through the encoder's thread. */
+const rowGroupBytes = (): number => processMemory.capped(8 * 1024 * 1024, 1 / 128)
+
+/** Returns the whole file. */
+export const encodeRowGroups = (encoder: FileEncoder, records: ReadonlyArray<LogRecord>): Effect.Effect<Buffer, ExportError> =>
+  Effect.gen(function* () {
+    const parts: Array<Uint8Array> = []
+    let [start, bytes] = [0, 0]
+    for (const [at, record] of records.entries()) {
+      bytes += decodedSizeOf(record)
+      if (bytes < rowGroupBytes() && at < records.length - 1) continue
+      parts.push(yield* encoder.write(records.slice(start, at + 1)))
+      start = at + 1
+      bytes = 0
+    }
+    const file = Buffer.concat([...parts, yield* encoder.end])
+    processMemory.allocated(file.length)
+    return file
+  })
