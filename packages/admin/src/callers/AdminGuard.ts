@@ -72,7 +72,16 @@ type Request = HttpServerRequest.HttpServerRequest
 export const addressOf = (request: Request): string => Option.getOrElse(request.remoteAddress, () => "")
 
 /** Closes the request's connection, even if the client does not read. */
-export const disconnect = (request: Request): void => void NodeHttpServerRequest.toIncomingMessage(request).socket.destroy()
+export const disconnect = (request: Request): void => {
+  const { httpVersion, socket } = NodeHttpServerRequest.toIncomingMessage(request)
+  try {
+    // HTTP/1.0 has no chunks, so its client, often a proxy, would take an ordinary close for the end of the response.
+    if (httpVersion === "1.0") socket.resetAndDestroy()
+  } catch {
+    // Only a plain TCP socket can be reset. Over TLS, the client misses the closing alert instead.
+  }
+  socket.destroy()
+}
 
 const isOverTls = (request: Request): boolean => NodeHttpServerRequest.toIncomingMessage(request).socket instanceof TLSSocket
 
