@@ -145,6 +145,14 @@ it("a small node leaves the backlog of a full destination in RabbitMQ, and moves
   }
   await until(holdsFew, "the shovel has only the messages for which it has room", 60_000)
   const got = new Set<number>()
-  await local.channel.consume("full", (message) => got.add(message?.content[0] as number), { noAck: true })
+  const { consumerTag } = await local.channel.consume("full", (message) => got.add(message?.content[0] as number), {
+    noAck: true
+  })
   await until(() => got.size === count, "all messages have arrived", 60_000)
+
+  await local.channel.cancel(consumerTag)
+  for (let at = 0; at < 300; at++) remote.channel.sendToQueue("large", Buffer.of(at))
+  await remote.channel.waitForConfirms()
+  const hasWholePrefetch = async () => (await remote.channel.checkQueue("large")).messageCount <= 300 - 200
+  await until(hasWholePrefetch, "the shovel takes 200 small messages at once again", 60_000)
 })

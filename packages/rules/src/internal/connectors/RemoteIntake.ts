@@ -3,6 +3,7 @@
  *
  * The shovel stops reading while it holds enough. RabbitMQ closes a connection that is not read for long, and each return of a message
  * counts against its delivery limit. After a long pause, the shovel therefore connects again, with the prefetch for which it had room.
+ * When smaller messages use up that prefetch, further consumers restore it, because the prefetch of a consumer cannot be changed.
  */
 import type { Duplex } from "node:stream"
 import { PrefetchRoom } from "@effectmq/runtime/memory/PrefetchRoom"
@@ -18,14 +19,19 @@ interface FrameReader {
 const pauseMsMax = 10_000
 
 export class RemoteIntake {
-  /** The messages that the latest connection holds, while it is not read. */
-  private pausedAt: number | undefined
+  /** The prefetch with which the next connection begins. */
+  private fittingPrefetch: number
 
-  constructor(readonly wishedPrefetch: number) {}
+  constructor(readonly wishedPrefetch: number) {
+    this.fittingPrefetch = wishedPrefetch
+  }
 
-  /** Returns the prefetch for a new connection, and the room in which its messages must be counted. */
-  open({ broken, model }: AmqpConnection): { readonly prefetch: number; readonly room: PrefetchRoom } {
-    const prefetch = this.pausedAt ?? this.wishedPrefetch
+  /** Consumes on a new connection. `addConsumer` must count its messages in the room. */
+  consume(
+    { broken, model }: AmqpConnection,
+    addConsumer: (prefetch: number, room: PrefetchRoom) => Promise<unknown>
+  ): Promise<unknown> {
+    let prefetch = this.fittingPrefetch
     const reader = model.connection as unknown as FrameReader
     const room = new PrefetchRoom(() => reader.stream.emit("readable"))
     const receive = reader.recvFrame.bind(reader)
@@ -34,14 +40,20 @@ export class RemoteIntake {
     reader.recvFrame = () => {
       // Once the prefetch is used up, only heartbeats can follow.
       if (room.messages < prefetch && !room.hasRoom()) {
-        this.pausedAt = room.messages
+        this.fittingPrefetch = room.messages
         timer ??= setTimeout(giveUp, pauseMsMax).unref()
         return false
       }
       clearTimeout(timer)
-      timer = this.pausedAt = undefined
+      timer = undefined
+      if (room.messages >= prefetch && prefetch < this.wishedPrefetch && room.isMostlyFree) {
+        const added = Math.min(prefetch, this.wishedPrefetch - prefetch)
+        prefetch += added
+        addConsumer(added, room).catch(broken)
+      }
+      this.fittingPrefetch = prefetch
       return receive()
     }
-    return { prefetch, room }
+    return addConsumer(prefetch, room)
   }
 }

@@ -4,8 +4,10 @@
  * Invariant: a message is acknowledged at its source only when the destination has confirmed it, or its dead letter is stored.
  */
 import type { AmqpProperties, PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
+import type { PrefetchRoom } from "@effectmq/runtime/memory/PrefetchRoom"
 import type { OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { userHeaderToStored } from "@effectmq/schemas/record/Headers"
+import type { ConsumeMessage } from "amqplib"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
 import { attempt, Backpressure, type Connector, Outage } from "../Connector.js"
@@ -77,10 +79,8 @@ const fromRemote = (
     const consume = async (connection: AmqpConnection): Promise<never> => {
       const channel = (await connection.model.createChannel()).on("error", connection.broken)
       if (bound !== undefined) await channel.bindQueue(queue, bound, key)
-      const { prefetch, room } = intake.open(connection)
-      await channel.prefetch(prefetch)
       return new Promise((_, reject) => {
-        const consuming = channel.consume(queue, (message) => {
+        const receive = (message: ConsumeMessage | null, room: PrefetchRoom) => {
           if (message === null) return reject(new Outage(`the other broker ended the consumer of ${queue}`))
           const { exchange, routingKey } = message.fields
           const amqp = { ...message.properties }
@@ -96,8 +96,12 @@ const fromRemote = (
               room.settle(sizeBytes)
             })
             .catch(reject)
-        })
-        consuming.then(connected, reject)
+        }
+        const addConsumer = async (prefetch: number, room: PrefetchRoom) => {
+          await channel.prefetch(prefetch)
+          await channel.consume(queue, (message) => receive(message, room))
+        }
+        intake.consume(connection, addConsumer).then(connected, reject)
       })
     }
     return yield* attempt(() => link.use(consume, 0))
