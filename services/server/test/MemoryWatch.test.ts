@@ -301,7 +301,8 @@ it.each([
 
 it.each([
   ["native memory holds it slightly above the mark", { state: 700, native: 155 }, false],
-  ["native memory holds it far above the mark", { state: 700, native: 190 }, true],
+  ["native memory holds it nearly halfway to the ceiling", { state: 700, native: 190 }, false],
+  ["native memory holds it far above the mark", { state: 700, native: 200 }, true],
   ["its state holds it slightly above the mark", { state: 805 }, true]
 ])("a node that has refused for a while stops only if it cannot help it: %s", (_, memory, keepsRefusing) => {
   const { held, told } = watched({ canTrim: true })

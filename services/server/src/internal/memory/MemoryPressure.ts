@@ -132,13 +132,16 @@ export class MemoryPressure {
     this.lostBytes = Math.min(Math.max(share, 0), 1) * (this.fullMarkBytes - floorBytes)
   }
 
-  /** Compiled code, native libraries and the allocator's waste grow as features are used, and can hold an idle node just above the mark. */
+  /** Compiled code, native libraries and the allocator's waste grow as features are used, and can hold an idle node above the mark. */
   private tolerateNative(liveBytes: number, nativeBytes: number, nowMs: number): void {
     const marginBytes = this.gapBytes / 4
-    const neededBytes = Math.max(0, liveBytes - this.fullMarkBytes + marginBytes / 4)
+    const excessBytes = liveBytes - this.fullMarkBytes
+    // Ordinary load needs the margin. Beyond the slack, resident memory would pass the ceiling.
+    const wantedBytes = Math.min(excessBytes + marginBytes, this.slackBytes)
     const isStuck = this.stage === memoryStage.refusing && nowMs - this.stageSinceMs >= unreturnedMs
     const isNative = liveBytes - nativeBytes < this.fullMarkBytes - marginBytes
-    if (isStuck && isNative && neededBytes <= marginBytes) this.toleratedBytes = Math.max(this.toleratedBytes, neededBytes)
+    const fits = excessBytes <= this.slackBytes - marginBytes / 4
+    if (isStuck && isNative && fits) this.toleratedBytes = Math.max(this.toleratedBytes, wantedBytes)
     else if (liveBytes < this.fullMarkBytes - marginBytes) this.toleratedBytes = 0
   }
 
