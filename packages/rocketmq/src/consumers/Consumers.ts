@@ -13,6 +13,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { makeTenantRetirement } from "@effectmq/metadata/TenantRetirement"
 import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { cursorsTopic, heldTopic } from "@effectmq/schemas/ReservedTopics"
@@ -231,7 +232,8 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
         const shardGroupId = byPartition(call)
         const turns = sharedTurnsByShardGroup.get(shardGroupId) ?? inTurns(sharedReadsMax())
         sharedTurnsByShardGroup.set(shardGroupId, turns)
-        return turns(pacedRead(0, Read(call)))
+        // Reads from memory finish at once, so hundreds of them and their collections would otherwise share one turn of the event loop.
+        return turns(Effect.zipRight(nextTurnOf("rocketmq.shared-read"), pacedRead(0, Read(call))))
       })
     const { calls, homes } = yield* serve({ rules, metadata, writers, Read: sharedRead })
     callsAt = yield* shardGroupCalls({
