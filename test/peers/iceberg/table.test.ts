@@ -337,22 +337,27 @@ it.each([
   ["AVRO", "int", "double"],
   ["AVRO", "long", "float"],
   ["JSON", "integer", "number"]
-] as const)(
-  "a change in %s from %s to %s stops the connector, and all engines still read the table",
-  async (format, from, to) => {
-    const topic = `${from}_${to}`
-    const schemaOf = (type: string) =>
-      format === "AVRO" ? avro([{ name: "n", type }]) : JSON.stringify({ type: "object", properties: { n: { type } } })
-    await connect(topic, inFolder())
-    await produce(topic, format, schemaOf(from), [{ n: 0 }])
-    await sent(topic, 1)
-    await produce(topic, format, schemaOf(to), [{ n: 0.5 }])
-    const { problem } = await admin.status(`connectors/${topic}`, (status) => status.problem !== undefined)
-    expect(problem).toMatch(/double|float/)
-    const read = await peers.engines(topic, ["n"], startMs)
-    for (const name of engines) expect.soft(read[name], name).toEqual({ rows: [{ n: 0 }], later: [0] })
-  }
-)
+] as const)("a change in %s from %s to %s makes a new column, and all engines still read the table", async (format, from, to) => {
+  const topic = `${from}_${to}`
+  const schemaOf = (type: string) =>
+    format === "AVRO"
+      ? avro([
+          { name: "n", type: "int" },
+          { name: "x", type }
+        ])
+      : JSON.stringify({ type: "object", properties: { n: { type: "integer" }, x: { type } } })
+  await connect(topic, inFolder())
+  await produce(topic, format, schemaOf(from), [{ n: 0, x: 7 }])
+  await sent(topic, 1)
+  await produce(topic, format, schemaOf(to), [{ n: 1, x: 0.5 }])
+  await sent(topic, 2)
+  const read = await peers.engines(topic, ["n", "x"], startMs)
+  const rows = [
+    { n: 0, x: null },
+    { n: 1, x: 0.5 }
+  ]
+  for (const name of engines) expect.soft(read[name], name).toEqual({ rows, later: [0, 1] })
+})
 
 it("iceberg-rust cannot read a changed struct that pyiceberg has written either", async () => {
   await icebergPython(`import datetime, pyarrow
