@@ -65,7 +65,12 @@ export const layer: Layer.Layer<Sasl, never, Login> = Layer.effect(
         const mechanism = session.sasl?.mechanism ?? ""
         const answer: ReturnType<SaslService["step"]> =
           mechanism === "PLAIN" ? plain(session, token) : exchange(session, mechanism, token)
-        return Effect.tapError(answer, (why) => login.refused(session, why))
+        return Effect.tapError(answer, (why) =>
+          Effect.map(login.refused(session, why), () => {
+            // Clients take every error of SASL as final, but they connect again after a closed connection.
+            if (why.isOverloaded === true) session.connection.close("closed-by-broker")
+          })
+        )
       }
     }
   })

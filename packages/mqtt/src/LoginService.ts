@@ -43,14 +43,17 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>): L
   const runFork = Runtime.runFork(runtime)
   const login = new SharedLogin(parts)
 
-  const answer = (effect: Answering, done: (answer: LoginAnswer) => void) =>
-    runFork(
+  /** Returns a function that withdraws the login. */
+  const answer = (effect: Answering, done: (answer: LoginAnswer) => void): (() => void) => {
+    const fiber = runFork(
       effect.pipe(
         Effect.catchTag("LoginRefused", (error) => Effect.succeed(refused(error))),
         Effect.catchAllCause((cause) => Effect.as(Effect.logError("a login failed", cause), unavailable)),
         Effect.map(done)
       )
     )
+    return () => fiber.unsafeInterruptAsFork(FiberId.none)
+  }
 
   const admitTo = (
     tenant: TenantSessions | undefined,
@@ -113,8 +116,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>): L
     login: (credentials, done) => {
       const begun = begin(credentials)
       if (!Effect.isEffect(begun)) return void done(begun)
-      const fiber = answer(begun, done)
-      return () => fiber.unsafeInterruptAsFork(FiberId.none)
+      return answer(begun, done)
     },
     exchange: exchange(connected),
     reauthenticate: exchange(admitted),

@@ -91,3 +91,69 @@ it.effect("a turn that is held ends with its scope, and a refused effect fails",
     expect([yield* Effect.scoped(whileHeld), queue.runningCount]).toEqual(["full", 0])
   })
 )
+
+/** In each step, one request is finished and three clients arrive. A client gives up after `patience` steps. */
+const overload = (followsPatience: boolean, patience: number) => {
+  const queue = new FairQueue({ runningMax: 1, waiting: { max: 5000, refusal: () => "full", followsPatience } })
+  const counts = { inTime: 0, tooLate: 0, refused: 0 }
+  const waiting = new Map<() => void, number>()
+  let running: { sinceStep: number; leave: () => void } | undefined
+  for (let step = 0; step < 300; step++) {
+    if (running !== undefined) counts[step - running.sinceStep < patience ? "inTime" : "tooLate"]++
+    running?.leave()
+    for (const [leave, sinceStep] of waiting) if (step - sinceStep >= patience - 1 && waiting.delete(leave)) leave()
+    for (let client = 0; client < 3; client++) {
+      const leave = () => end()
+      waiting.set(leave, step)
+      const end = queue.enter({ tenant: "a", address: `${step}.${client}` }, (isAdmitted) => {
+        waiting.delete(leave)
+        if (isAdmitted) running = { sinceStep: step, leave }
+        else counts.refused++
+      })
+    }
+  }
+  return counts
+}
+
+it("admits only as many requests as can finish before their clients give up", () => {
+  expect(overload(false, 20).inTime).toBeLessThan(30)
+  expect(overload(true, 20).inTime).toBeGreaterThan(270)
+})
+
+it("refuses nothing early while clients wait patiently", () => {
+  expect(overload(true, 1000)).toEqual({ inTime: 299, tooLate: 0, refused: 0 })
+})
+
+it("applies the patience of a tenant's clients only to that tenant, and only until none of them waits", () => {
+  const { enter, finishAll, leaves, refused } = queueOf({
+    runningMax: 1,
+    waiting: { max: 100, refusal: () => "full", followsPatience: true }
+  })
+  const ten = (prefix: string) => Array.from({ length: 10 }, (_, number) => `${prefix}/${number}`)
+  enter(...ten("a/gone"))
+  for (const name of ten("a/gone").slice(2)) leaves.get(name)?.()
+  enter(...ten("b/x"), ...ten("a/flood").slice(0, 5), "a/other/0")
+  expect(refused).toEqual(["a/flood/3", "a/flood/4", "a/flood/2"])
+  finishAll()
+  enter(...ten("a/later"))
+  expect(refused).toHaveLength(3)
+})
+
+it.effect("skips the uninterruptible request of a client that has left while it waited, but runs one that did not wait", () =>
+  Effect.gen(function* () {
+    const queue = new FairQueue({ runningMax: 1 })
+    const [release, begun] = [yield* Deferred.make<void>(), [] as Array<string>]
+    const request = (name: string, hasLeft: boolean) => {
+      const work = Effect.zipRight(
+        Effect.sync(() => begun.push(name)),
+        release
+      )
+      return Effect.fork(Effect.uninterruptible(queue.run(work, { tenant: "", hasLeft: () => hasLeft })))
+    }
+    const fibers = [yield* request("first", true), yield* request("gone", true), yield* request("patient", false)]
+    yield* Effect.yieldNow()
+    yield* Deferred.succeed(release, undefined)
+    yield* Fiber.awaitAll(fibers)
+    expect([begun, queue.runningCount]).toEqual([["first", "patient"], 0])
+  })
+)

@@ -68,6 +68,8 @@ export class AuthenticationFailed extends Data.TaggedError("AuthenticationFailed
   readonly message: string
   /** Details for operators. They are not sent to the client. */
   readonly detail?: string | undefined
+  /** Too many logins are waiting, so the credentials were not checked. The client must be told to try again. */
+  readonly isOverloaded?: boolean | undefined
 }> {}
 
 export const badCredentials = (detail?: string) =>

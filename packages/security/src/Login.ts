@@ -28,6 +28,8 @@ export class LoginRefused extends Data.TaggedError("LoginRefused")<{
   readonly message: string
   /** The client's tenant if that is known, else the listener's. */
   readonly tenant: string
+  /** Too many logins are waiting, so the credentials were not checked. The client must be told to try again. */
+  readonly isOverloaded?: boolean | undefined
 }> {}
 
 /**
@@ -99,8 +101,8 @@ export const isSameUser = (left: Principal, right: Principal): boolean => left.t
 
 const refusedIn =
   ({ tenant }: Credentials) =>
-  ({ message, reason }: AuthenticationFailed) =>
-    new LoginRefused({ reason, message, tenant })
+  ({ isOverloaded, message, reason }: AuthenticationFailed) =>
+    new LoginRefused({ reason, message, tenant, ...(isOverloaded && { isOverloaded }) })
 
 const banned = (tenant: string) => new LoginRefused({ reason: "banned", message: "banned", tenant })
 

@@ -31,7 +31,7 @@ import { keysOf } from "./core/Scram.js"
 /** Too many passwords wait to be hashed. */
 export class PasswordHashBusy extends Data.TaggedError("PasswordHashBusy")<{ readonly waitingMax: number }> {
   override get message() {
-    return `${this.waitingMax} passwords wait to be checked: see auth.waitingLoginsMax`
+    return `too many passwords wait to be checked: see auth.waitingLoginsMax, which is ${this.waitingMax}`
   }
 }
 
@@ -200,7 +200,7 @@ export const make = (given: Options<PasswordHashOptions> = {}): PasswordHashServ
   const refusal = () => new PasswordHashBusy({ waitingMax })
   // No relief can free the memory of a running hash, so a process that has little to spare computes one at a time.
   const runningMax = () => (processMemory.spareBytes < concurrencyMax * largestScryptBytes ? 1 : concurrencyMax)
-  const line = new FairQueue({ runningMax, waiting: { max: waitingMax, refusal } })
+  const line = new FairQueue({ runningMax, waiting: { max: waitingMax, refusal, followsPatience: true } })
 
   const bounded = <A>(work: Effect.Effect<A>): Effect.Effect<A, PasswordHashBusy> =>
     line.runForCurrent(Effect.uninterruptible(work))

@@ -75,7 +75,11 @@ export interface UsersAuthenticatorOptions {
 const anonymous = (tenant: string): Principal => ({ tenant, user: undefined, superuser: false })
 
 const busy = () =>
-  new AuthenticationFailed({ reason: "unavailable", message: "too many clients are logging in: see auth.waitingLoginsMax" })
+  new AuthenticationFailed({
+    reason: "unavailable",
+    message: "too many clients are logging in: see auth.waitingLoginsMax",
+    isOverloaded: true
+  })
 
 const keysOfUser = (user: User | undefined, hash: Hash): ScramKeys | undefined => {
   const scram = hash === "sha512" ? user?.scram512 : user?.scram

@@ -83,6 +83,9 @@ export const disconnect = (request: Request): void => {
   socket.destroy()
 }
 
+/** A request that was not read from a socket, as in a simulation, never counts as abandoned. */
+export const hasLeft = (request: Request): boolean => NodeHttpServerRequest.toIncomingMessage(request).socket?.destroyed === true
+
 const isOverTls = (request: Request): boolean => NodeHttpServerRequest.toIncomingMessage(request).socket instanceof TLSSocket
 
 export const bearerOf = (request: Request): string | undefined =>
@@ -114,8 +117,9 @@ const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<Adm
   const address = addressOf(request)
   // A signature cannot be guessed, and expired tokens must not shut out others behind the same address.
   if (tokens !== undefined && isJwt(given) && !isJwt(token ?? "")) return tokens.callerOf(given, address)
+  const isAdminToken = token !== undefined && sameText(given, token)
   const check = Effect.suspend(() => {
-    if (token !== undefined && sameText(given, token)) return Effect.succeed(administrator)
+    if (isAdminToken) return Effect.succeed(administrator)
     if (tokens !== undefined) return tokens.callerOf(given, address)
     gate.onWrongToken?.(address)
     return Effect.fail(
@@ -125,7 +129,14 @@ const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<Adm
     )
   })
   // While the provider is down the guess counts too: it was compared with the admin token.
-  return guesses.attempt(check, { address, guess: given, isWrong: (error) => error !== noRole, refusal: tooManyGuesses })
+  const isWrong = (error: AdminError) => error !== noRole
+  return guesses.attempt(check, {
+    address,
+    guess: given,
+    isWrong,
+    refusal: tooManyGuesses,
+    hasLeft: () => !isAdminToken && hasLeft(request)
+  })
 }
 
 /** Nobody has said who they are: only where there is no token, and only programs and our own page on this machine. */

@@ -10,7 +10,7 @@ import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
 import { handle } from "../http/handle.js"
 import { AdminCaller, administrator } from "./AdminCaller.js"
-import { addressOf, banned, bearerOf, noRole, sameText, tooManyGuesses, unauthorized } from "./AdminGuard.js"
+import { addressOf, banned, bearerOf, noRole, sameText, hasLeft, tooManyGuesses, unauthorized } from "./AdminGuard.js"
 import { audited, badRequest, done, notFound, ok } from "../http/AdminRequest.js"
 import { AdminServer } from "../AdminServer.js"
 import { adminCredentials, principalCallers, refusalOf, tenantAndUser } from "./internal/principalCallers.js"
@@ -83,7 +83,9 @@ const signIn = handle(coreRoutes, "POST /sign-in", function* (request) {
     onWrongToken?.(address)
     return yield* Effect.fail(unauthorized("that is not the admin token"))
   })
+  const client = yield* HttpServerRequest.HttpServerRequest
   const login = yield* guesses.attempt(check, {
+    hasLeft: () => hasLeft(client),
     address,
     guess,
     isWrong: ({ status }) => status !== 503,

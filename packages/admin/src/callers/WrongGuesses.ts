@@ -36,6 +36,8 @@ export interface Attempt<E, Refusal> {
   readonly isWrong: (error: E) => boolean
   /** For an address that has to wait. */
   readonly refusal: (waitMs: number) => Refusal
+  /** The guess of a client that has left while it waited is not checked. */
+  readonly hasLeft?: () => boolean
 }
 
 export class WrongGuesses {
@@ -50,7 +52,7 @@ export class WrongGuesses {
    * and its other checks wait. So guessing in parallel gains nothing, and right passwords are never refused for arriving together.
    */
   attempt<A, E, R, Refusal>(check: Effect.Effect<A, E, R>, attempt: Attempt<E, Refusal>): Effect.Effect<A, E | Refusal, R> {
-    const { address, guess, isWrong, refusal } = attempt
+    const { address, guess, hasLeft, isWrong, refusal } = attempt
     const counted = Effect.onError(check, (cause) =>
       Effect.sync(() => {
         if (Option.match(Cause.failureOption(cause), { onNone: () => true, onSome: isWrong }))
@@ -71,7 +73,7 @@ export class WrongGuesses {
       const forget = Effect.sync(() => {
         if (queue.runningCount === 0 && this.queuesByNetwork.get(network) === queue) this.queuesByNetwork.delete(network)
       })
-      return Effect.ensuring(queue.run(unlessWaiting), forget)
+      return Effect.ensuring(queue.run(unlessWaiting, { tenant: "", hasLeft }), forget)
     })
   }
 

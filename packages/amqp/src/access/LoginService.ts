@@ -8,6 +8,7 @@ import { whenKnown } from "@effectmq/security/Authorizer"
 import { type ClientLogin, Login, type LoginPorts, LoginRefused } from "@effectmq/security/Login"
 import type { RecentErrorsService } from "@effectmq/security/RecentErrors"
 import * as Effect from "effect/Effect"
+import * as FiberId from "effect/FiberId"
 import * as Option from "effect/Option"
 import * as Runtime from "effect/Runtime"
 import type {
@@ -18,6 +19,7 @@ import type {
   OpenRefusal,
   RelayedClient
 } from "../server/ConnectionContext.js"
+import { tooManyLogins } from "../server/ConnectionContext.js"
 import { countOf, type DefinitionsService } from "../Definitions.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import { binderOf } from "./internal/Binders.js"
@@ -54,12 +56,29 @@ const refusalOf = ({ username = "" }: LoginRequest, host: string) => `access to 
 
 const listenerOf = ({ transport }: LoginRequest): string => (transport === undefined ? "amqp" : `amqp.${transport}`)
 
+/** A client that disconnects during the check gives up its place in the queue. Nothing has been taken for it yet, so its whole fiber ends. */
+const whileConnected = <A, E>({ waiter }: LoginRequest, check: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  waiter === undefined
+    ? check
+    : Effect.withFiberRuntime((fiber) => {
+        waiter.cancelLogin = () => fiber.unsafeInterruptAsFork(FiberId.none)
+        return Effect.ensuring(
+          check,
+          Effect.sync(() => (waiter.cancelLogin = undefined))
+        )
+      })
+
+/** It fails only if too many logins are waiting, so that the password could not be checked. */
+type Checked = Effect.Effect<Option.Option<Principal>, LoginRefused>
+
+const overloaded: OpenRefusal = { refused: tooManyLogins, isPassing: true }
+
 export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) => {
   const run = Runtime.runFork(runtime)
   const login = new Login(parts)
   const users = new UserUsage((name) => parts.definitions.userLimits?.(name))
 
-  const authenticate = (tenant: string, request: LoginRequest): Effect.Effect<Option.Option<Principal>> => {
+  const authenticate = (tenant: string, request: LoginRequest): Checked => {
     const { address, certificateCommonName, clientId, password, username } = request
     const hasUser = certificateCommonName !== undefined && parts.definitions.tenantsOfUser(certificateCommonName).includes(tenant)
     const credentials = {
@@ -71,11 +90,14 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       address,
       listener: listenerOf(request)
     }
-    return Effect.option(login.authenticate(credentials, { tenant, hasUser }))
+    return Effect.matchEffect(whileConnected(request, login.authenticate(credentials, { tenant, hasUser })), {
+      onSuccess: Effect.succeedSome,
+      onFailure: (refusal) => (refusal.isOverloaded === true ? Effect.fail(refusal) : Effect.succeedNone)
+    })
   }
 
   const updateSecret = (client: ClientLogin, request: LoginRequest, password: Buffer): Effect.Effect<boolean> =>
-    Effect.match(login.renewWith(client, password, listenerOf(request)), {
+    Effect.match(whileConnected(request, login.renewWith(client, password, listenerOf(request))), {
       onSuccess: () => true,
       onFailure: ({ message }) => {
         noteRefused(client.subject.principal.tenant, request, `the new secret was refused: ${message}`)
@@ -84,13 +106,20 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
     })
 
   /** Who the client is in the first tenant that knows it. */
-  const find = (request: LoginRequest, known: ReadonlyArray<string>): Effect.Effect<Option.Option<Principal>> => {
+  const find = (request: LoginRequest, known: ReadonlyArray<string>): Checked => {
     // A user of some tenant must not hide the one of that name whom an identity provider knows.
     const hasProviders = (parts.authenticator.providersOf?.(listenerOf(request)).length ?? 0) > 0
     const tenants = known.length === 0 || hasProviders ? new Set([...known, parts.defaultTenant()]) : known
-    return Effect.reduce(tenants, Option.none<Principal>(), (found, tenant) =>
-      Option.isSome(found) ? Effect.succeed(found) : authenticate(tenant, request)
-    )
+    return Effect.gen(function* () {
+      let unchecked: LoginRefused | undefined
+      for (const tenant of tenants) {
+        const found = yield* Effect.either(authenticate(tenant, request))
+        // The overload of one tenant must not keep out the users of another.
+        if (found._tag === "Left") unchecked = found.left
+        else if (Option.isSome(found.right)) return found.right
+      }
+      return unchecked === undefined ? Option.none() : yield* unchecked
+    })
   }
 
   const noteRefused = (tenant: string, { address, clientId }: LoginRequest, why: string): void =>
@@ -195,7 +224,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
         },
         holds: () => login.lossOf(client.subject) === undefined
       }
-    })
+    }).pipe(Effect.orElseSucceed(() => overloaded))
 
   /** Of a client whose password is not checked yet. A refusal does not tell whether there is such a virtual host. */
   const checkedAtOpen = (request: LoginRequest): LoggedIn => ({
@@ -205,12 +234,13 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
       const answer = Effect.gen(function* () {
         const found = yield* authenticate(tenant, request)
         const refusal = { refused: refusalOf(request, name) }
-        const answer = Option.isSome(found)
+        return Option.isSome(found)
           ? yield* open(request, found.value, name, onExpired)
           : yield* Effect.delay(Effect.succeed(refusal), refusedDelayMs)
-        if ("refused" in answer) noteRefused(tenant, request, answer.refused)
-        return answer
-      })
+      }).pipe(
+        Effect.orElseSucceed(() => overloaded),
+        Effect.tap((answer) => "refused" in answer && noteRefused(tenant, request, answer.refused))
+      )
       run(Effect.map(answer, opened))
     }
   })
@@ -235,7 +265,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
         run(Effect.map(open(request, login.adopt(principal), name, onExpired), opened))
       }
     }),
-    login: (request: LoginRequest, done: (loggedIn: LoggedIn | undefined) => void): void => {
+    login: (request: LoginRequest, done: (loggedIn: LoggedIn | undefined, isOverloaded?: boolean) => void): void => {
       const known = request.username === undefined ? [] : parts.definitions.tenantsOfUser(request.username)
       if (known.length > triedTenantsMax) return done(checkedAtOpen(request))
       const answer = Effect.flatMap(find(request, known), (found) => {
@@ -262,7 +292,12 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
         }
         return Effect.sync(() => done(loggedIn))
       })
-      run(Effect.tapErrorCause(answer, (cause) => Effect.logError("an AMQP login failed", cause)))
+      const turnAway = ({ message, tenant }: LoginRefused) =>
+        Effect.sync(() => {
+          noteRefused(tenant, request, message)
+          done(undefined, true)
+        })
+      run(Effect.tapErrorCause(Effect.catchAll(answer, turnAway), (cause) => Effect.logError("an AMQP login failed", cause)))
     }
   }
 }

@@ -187,6 +187,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
 
   onClose(reason: CloseReason): void {
     if (this.isClosed) return
+    this.handshake.cancelLogin?.()
     this.end(!this.isClosing)
     this.isClosed = true
     this.all.delete(this)

@@ -12,8 +12,9 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { ConnectionHandler } from "@effectmq/network/Connection"
 import type { PacketTap } from "@effectmq/network/PacketTap"
 import type { ChannelConnection } from "./internal/ChannelConnection.js"
+import { tooManyLogins } from "../server/ConnectionContext.js"
 import { frameMin } from "../server/AmqpOptions.js"
-import type { HostElsewhere, LoggedIn, OpenedHost, RelayedClient } from "../server/ConnectionContext.js"
+import type { HostElsewhere, LoggedIn, LoginWaiter, OpenedHost, RelayedClient } from "../server/ConnectionContext.js"
 import { connectionOpened, loginRefused } from "../hosts/internal/events/clientLifecycle.js"
 import { followPacketTrace } from "./internal/packetTrace.js"
 
@@ -67,7 +68,8 @@ interface OpeningConnection
   closeOnRequest(): void
 }
 
-export class Handshake {
+export class Handshake implements LoginWaiter {
+  cancelLogin: LoginWaiter["cancelLogin"] = undefined
   private stage: Stage = "start"
   private loggedIn: LoggedIn | undefined = undefined
   private mechanism = ""
@@ -180,10 +182,11 @@ export class Handshake {
         certificateCommonName: mechanism === "EXTERNAL" ? output.peerCertificate?.commonName : undefined,
         address: output.remoteAddress,
         transport: output.transport,
-        clientId: connection.clientId
+        clientId: connection.clientId,
+        waiter: this
       },
-      (loggedIn) => {
-        if (!connection.isClosed) this.answerLogin(loggedIn)
+      (loggedIn, isOverloaded = false) => {
+        if (!connection.isClosed) this.answerLogin(loggedIn, isOverloaded)
         connection.release()
       }
     )
@@ -196,7 +199,7 @@ export class Handshake {
     if (given?.type === "F") connection.clientCapabilities = given.value
   }
 
-  private answerLogin(loggedIn: LoggedIn | undefined): void {
+  private answerLogin(loggedIn: LoggedIn | undefined, isOverloaded: boolean): void {
     const { connection } = this
     const { channelMax, frameMax, heartbeatSeconds } = connection.context.options
     if (loggedIn !== undefined) {
@@ -205,6 +208,7 @@ export class Handshake {
       connection.send(0, "connection.tune", { channelMax, frameMax, heartbeat: heartbeatSeconds })
       return
     }
+    if (isOverloaded) return connection.fail(undefined, new AmqpError("connectionForced", tooManyLogins), undefined)
     loginRefused(connection, this.mechanism)
     const explanation = `Login was refused using authentication mechanism ${this.mechanism}. For details see the broker logfile.`
     // A client that does not know better takes a closed socket for a refused login.

@@ -52,7 +52,16 @@ export interface NameRights extends PublisherRights {
   seeStream?(topic: ForeignTopic): boolean
 }
 
+export const tooManyLogins = "too many clients are logging in: try again later"
+
+/** A connection whose password may have to wait for its check. */
+export interface LoginWaiter {
+  /** It is set during the wait. The connection calls it when it closes, and then gets no answer. */
+  cancelLogin: (() => void) | undefined
+}
+
 export interface LoginRequest {
+  readonly waiter?: LoginWaiter
   /** undefined: anonymous. */
   readonly username: string | undefined
   /** Of the connection: it chooses the chain of authenticators. */
@@ -168,8 +177,8 @@ export interface ConnectionContext {
   afterTick(task: () => void): void
   /** Unique text, for names that the server makes. */
   randomName(): string
-  /** undefined: refused, after a delay that is the same for all. */
-  login(request: LoginRequest, done: (loggedIn: LoggedIn | undefined) => void): void
+  /** undefined: refused, after a delay that is the same for all. With `isOverloaded`, the password was not checked, and the client should try again. */
+  login(request: LoginRequest, done: (loggedIn: LoggedIn | undefined, isOverloaded?: boolean) => void): void
   /** Of a client that another node has let in. */
   relayed?(client: Pick<RelayedClient, "principal" | "clientId">, address: string, transport?: string): LoggedIn
   /** undefined for a node alone. */

@@ -78,7 +78,8 @@ export type LoginAnswer =
 
 /** One conversation of enhanced authentication. */
 export interface LoginExchange {
-  step(data: Uint8Array, done: (answer: LoginAnswer) => void): void
+  /** It may return a function that withdraws the step. */
+  step(data: Uint8Array, done: (answer: LoginAnswer) => void): (() => void) | void
 }
 
 /** Says who may come in; answers once, within the call or later. */

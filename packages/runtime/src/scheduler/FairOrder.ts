@@ -4,6 +4,7 @@
  * Invariant: a tenant or an address is listed only while one of its requests waits.
  */
 import { type Link, LinkedList } from "../collections/LinkedList.js"
+import { Patience } from "./Patience.js"
 
 /** The waiting requests of one tenant, or of one address in a tenant. */
 class Group<Member> {
@@ -21,6 +22,12 @@ class Group<Member> {
 
 class TenantGroup<A> extends Group<Group<A>> {
   readonly groupsByAddress = new Map<string, Group<A>>()
+  patience: Patience | undefined = undefined
+
+  excess(addressName: string): A | undefined {
+    const own = this.groupsByAddress.get(addressName) ?? new Group<A>("")
+    return largestOf(this.groupsByAddress.values(), own).members.last?.value
+  }
 }
 
 const largestOf = <G extends { readonly size: number }>(groups: Iterable<G>, preferred: G): G => {
@@ -73,10 +80,21 @@ export class FairOrder<A> {
     return address.members.first?.value
   }
 
+  /** Each tenant has its own, which is forgotten when none of its requests waits. */
+  patienceOf(tenantName: string): Patience | undefined {
+    const tenant = this.groupsByTenant.get(tenantName)
+    return tenant && (tenant.patience ??= new Patience())
+  }
+
+  /** The newest request of the tenant's largest address, if more requests wait than its clients have patience for. */
+  hopeless(tenantName: string, addressName: string): A | undefined {
+    const tenant = this.groupsByTenant.get(tenantName)
+    return tenant?.patience !== undefined && tenant.size > tenant.patience.waitingMax ? tenant.excess(addressName) : undefined
+  }
+
   /** The newest request of the largest address in the largest tenant. Among groups of equal size, those that are named here are chosen. */
   excess(tenantName: string, addressName: string): A | undefined {
-    const tenant = largestOf(this.groupsByTenant.values(), this.groupsByTenant.get(tenantName) ?? new TenantGroup<A>(""))
-    const own = tenant.groupsByAddress.get(addressName) ?? new Group<A>("")
-    return largestOf(tenant.groupsByAddress.values(), own).members.last?.value
+    const own = this.groupsByTenant.get(tenantName) ?? new TenantGroup<A>("")
+    return largestOf(this.groupsByTenant.values(), own).excess(addressName)
   }
 }

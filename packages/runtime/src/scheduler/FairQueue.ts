@@ -9,11 +9,14 @@ import * as Effect from "effect/Effect"
 import * as FiberRef from "effect/FiberRef"
 import type { Scope } from "effect/Scope"
 import { FairOrder } from "./FairOrder.js"
+import type { Patience } from "./Patience.js"
 
 export interface Requester {
   readonly tenant: string
   /** The client's address. The addresses of one IPv6 network should be given as one. */
   readonly address?: string | undefined
+  /** For a fiber that its client's departure cannot interrupt. If the client has left while the request waited, the fiber ends at its turn. */
+  readonly hasLeft?: (() => boolean) | undefined
 }
 
 const theBroker: Requester = { tenant: "" }
@@ -26,7 +29,12 @@ export interface FairQueueOptions<Full> {
   readonly runningMax: number | (() => number)
   readonly runningPerTenantMax?: number
   /** Beyond `max` waiting requests, the newest request of the requester that has the most is refused. Absent: any number may wait. */
-  readonly waiting?: { readonly max: number; readonly refusal: () => Full }
+  readonly waiting?: {
+    readonly max: number | (() => number)
+    readonly refusal: () => Full
+    /** Once a tenant's clients give up while they wait, only as many of its requests may wait as can finish in time. */
+    readonly followsPatience?: boolean
+  }
 }
 
 interface Request {
@@ -36,6 +44,8 @@ interface Request {
   /** Set while the request waits. */
   stopWaiting: (() => void) | undefined
 }
+
+const limitOf = (limit: number | (() => number)): number => (typeof limit === "number" ? limit : limit())
 
 export class FairQueue<Full = never> {
   private running = 0
@@ -55,26 +65,30 @@ export class FairQueue<Full = never> {
 
   /** Whether a new request of any tenant would have to wait. */
   get isBusy(): boolean {
-    const { runningMax } = this.options
-    return this.running >= (typeof runningMax === "number" ? runningMax : runningMax())
+    return this.running >= limitOf(this.options.runningMax)
   }
 
   /** Calls `decided` at most once, possibly before it returns. Returns a function that ends the request, whether it runs or waits. */
   enter({ address = "", tenant }: Requester, decided: (isAdmitted: boolean) => void): () => void {
     const request: Request = { tenant, decided, isRunning: false, stopWaiting: undefined }
-    if (this.waitingCount === 0 && !this.isBusy && this.mayRun(tenant)) this.start(request)
-    else {
-      this.order ??= new FairOrder()
-      request.stopWaiting = this.order.add(tenant, address, request)
-      this.startWaiting()
-      const isOverfull = this.order.size > (this.options.waiting?.max ?? Number.POSITIVE_INFINITY)
-      const refused = isOverfull ? this.order.excess(tenant, address) : undefined
-      if (refused !== undefined) {
-        this.leave(refused)
-        refused.decided(false)
-      }
+    if (this.waitingCount === 0 && !this.isBusy && this.mayRun(tenant)) {
+      this.start(request)
+      return () => this.leave(request)
     }
-    return () => this.leave(request)
+    const order = (this.order ??= new FairOrder())
+    request.stopWaiting = order.add(tenant, address, request)
+    const startedCount = this.patienceOf(tenant)?.startedCount ?? 0
+    this.startWaiting()
+    const isOverfull = order.size > limitOf(this.options.waiting?.max ?? Number.POSITIVE_INFINITY)
+    const refused = isOverfull ? order.excess(tenant, address) : order.hopeless(tenant, address)
+    if (refused !== undefined) {
+      this.leave(refused)
+      refused.decided(false)
+    }
+    return () => {
+      if (request.stopWaiting !== undefined) this.patienceOf(tenant)?.noteDeparture(startedCount)
+      this.leave(request)
+    }
   }
 
   /** Runs the effect in its turn. An interrupted fiber gives up its turn or its place in the queue. */
@@ -105,11 +119,17 @@ export class FairQueue<Full = never> {
     const { waiting } = this.options
     let leave: (() => void) | undefined
     const turn = Effect.async<void, Full>((resume) => {
-      leave = this.enter(requester, (isAdmitted) =>
-        resume(isAdmitted || waiting === undefined ? Effect.void : Effect.fail(waiting.refusal()))
-      )
+      leave = this.enter(requester, (isAdmitted) => {
+        const hasWaited = leave !== undefined
+        if (hasWaited && requester.hasLeft?.() === true) resume(Effect.interrupt)
+        else resume(isAdmitted || waiting === undefined ? Effect.void : Effect.fail(waiting.refusal()))
+      })
     })
     return { turn, leave: Effect.sync(() => leave?.()) }
+  }
+
+  private patienceOf(tenant: string): Patience | undefined {
+    return this.options.waiting?.followsPatience === true ? this.order?.patienceOf(tenant) : undefined
   }
 
   private readonly mayRun = (tenant: string): boolean =>
@@ -134,6 +154,8 @@ export class FairQueue<Full = never> {
     while (!this.isBusy) {
       const request = this.order?.next(this.mayRun)
       if (request === undefined) return
+      const patience = this.patienceOf(request.tenant)
+      if (patience !== undefined) patience.startedCount++
       this.leave(request)
       this.start(request)
     }

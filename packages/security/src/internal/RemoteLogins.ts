@@ -25,8 +25,13 @@ export interface RemoteOptions {
 export const timeoutMsDefault = 5000
 
 /** The cause is for the log and `auth try`, not for the client. */
-export const unavailable = (cause: unknown): AuthenticationFailed =>
-  new AuthenticationFailed({ reason: "unavailable", message: "the identity provider is not available", detail: causeText(cause) })
+export const unavailable = (cause: unknown, isOverloaded?: true): AuthenticationFailed =>
+  new AuthenticationFailed({
+    reason: "unavailable",
+    message: "the identity provider is not available",
+    detail: causeText(cause),
+    isOverloaded
+  })
 
 export const causeText = (cause: unknown): string => {
   if (cause instanceof AggregateError) return cause.errors.map(causeText).join(", ")
@@ -51,10 +56,8 @@ export class RemoteLogins {
     private readonly options: RemoteOptions,
     private readonly nowMs: () => number
   ) {
-    const waiting = {
-      max: options.waitingMax ?? 5000,
-      refusal: () => unavailable("too many logins are waiting for it: see auth.waitingLoginsMax")
-    }
+    const refusal = () => unavailable("too many logins are waiting for it: see auth.waitingLoginsMax", true)
+    const waiting = { max: options.waitingMax ?? 5000, refusal, followsPatience: true }
     this.queue = new FairQueue({ runningMax: options.concurrencyMax ?? 16, waiting })
   }
 

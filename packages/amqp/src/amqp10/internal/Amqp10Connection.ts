@@ -287,6 +287,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
 
   onClose(): void {
     if (this.isClosed) return
+    this.opening.cancelLogin?.()
     this.end(true)
     this.leave()
   }

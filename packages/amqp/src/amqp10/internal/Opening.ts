@@ -7,7 +7,15 @@ import { rabbitProfile } from "@effectmq/schemas/RabbitProfile"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
 import { parsePlain } from "@effectmq/security/core/SaslPlain"
-import type { HostElsewhere, LoggedIn, LoginRequest, OpenedHost, RelayedClient } from "../../server/ConnectionContext.js"
+import { tooManyLogins } from "../../server/ConnectionContext.js"
+import type {
+  HostElsewhere,
+  LoggedIn,
+  LoginRequest,
+  LoginWaiter,
+  OpenedHost,
+  RelayedClient
+} from "../../server/ConnectionContext.js"
 import { loginRefused } from "../../hosts/internal/events/clientLifecycle.js"
 import { Amqp10Error } from "../../codec/internal/amqp10/Amqp10Error.js"
 import { type Composite, composite, compositeOf } from "../../codec/internal/amqp10/Composite.js"
@@ -52,12 +60,13 @@ export interface OpeningPeer {
 
 type Stage = "header" | "init" | "response" | "login" | "second-header" | "open" | "opening" | "answered"
 
-const SaslCode = { ok: 0, auth: 1 } as const
+const SaslCode = { ok: 0, auth: 1, sysTemp: 4 } as const
 const hostPrefix = "vhost:"
 
 const outOfTurn = (what: string) => new Amqp10Error("amqp:illegal-state", `unexpected ${what}`, "connection")
 
-export class Opening {
+export class Opening implements LoginWaiter {
+  cancelLogin: LoginWaiter["cancelLogin"] = undefined
   private stage: Stage = "header"
   private loggedIn: LoggedIn | undefined = undefined
   /** Its `clientId` is replaced at open, where the client first says its name. */
@@ -179,9 +188,11 @@ export class Opening {
 
   private authenticate(mechanism: string, response: Buffer | undefined): void {
     const { peer } = this
-    const answer = (isIn: boolean): void => {
-      peer.output.write(encodeFrame(FrameType.sasl, 0, composite("saslOutcome", { code: isIn ? SaslCode.ok : SaslCode.auth })))
+    const answer = (isIn: boolean, isOverloaded = false): void => {
+      const code = isIn ? SaslCode.ok : isOverloaded ? SaslCode.sysTemp : SaslCode.auth
+      peer.output.write(encodeFrame(FrameType.sasl, 0, composite("saslOutcome", { code })))
       if (isIn) this.stage = "second-header"
+      else if (isOverloaded) peer.failConnection(new Amqp10Error("amqp:connection:forced", tooManyLogins))
       else peer.failConnection(new Amqp10Error("amqp:unauthorized-access", `login with ${mechanism.slice(0, 20)} was refused`))
     }
     const secret = mechanism === "PLAIN" && response !== undefined ? parsePlain(response) : undefined
@@ -194,7 +205,7 @@ export class Opening {
   private login(
     mechanism: string,
     secret: Pick<LoginRequest, "username" | "password"> | undefined,
-    done: (isIn: boolean) => void
+    done: (isIn: boolean, isOverloaded: boolean) => void
   ): void {
     const { peer } = this
     const { context, output } = peer
@@ -208,15 +219,16 @@ export class Opening {
       certificateCommonName,
       address: output.remoteAddress,
       transport: output.transport,
-      clientId
+      clientId,
+      waiter: this
     }
     peer.username = username
     this.stage = "login"
     peer.hold()
-    context.login(this.request, (loggedIn) => {
+    context.login(this.request, (loggedIn, isOverloaded = false) => {
       this.loggedIn = loggedIn
-      if (loggedIn === undefined) loginRefused(peer, mechanism)
-      if (!peer.isClosed) done(loggedIn !== undefined)
+      if (loggedIn === undefined && !isOverloaded) loginRefused(peer, mechanism)
+      if (!peer.isClosed) done(loggedIn !== undefined, isOverloaded)
       peer.release()
     })
   }

@@ -10,7 +10,7 @@ import { type ConnackFields, type ConnectPacket, packetSizeLimit, remainingLengt
 import { ReasonCode } from "../../codec/ReasonCode.js"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Credentials } from "@effectmq/security/Authenticator"
-import type { Admission, LoginAnswer, Refusal, RelayedLogin } from "../ConnectionContext.js"
+import type { Admission, LoginAnswer, LoginExchange, Refusal, RelayedLogin } from "../ConnectionContext.js"
 import { type ConnectionMachine, pauseFor } from "../ConnectionMachine.js"
 import { judgeReturning } from "../ClientRights.js"
 import { atQos, learnToConnect } from "../internal/learnRights.js"
@@ -61,16 +61,7 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
     context.login.relayed?.(machine.relayed, credentials, (answer) => answered(machine, answer))
     return
   }
-  if (method === undefined) {
-    let isAnswered = false
-    const stop = context.login.login(credentials, (answer) => {
-      isAnswered = true
-      machine.stopWaiting = undefined
-      answered(machine, answer)
-    })
-    if (!isAnswered) machine.stopWaiting = stop ?? undefined
-    return
-  }
+  if (method === undefined) return awaitAnswer(machine, (done) => context.login.login(credentials, done))
   machine.authenticationMethod = method
   context.login.exchange(method, credentials, (exchange) => {
     if (machine.state !== "authenticating") return
@@ -80,8 +71,22 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
       return
     }
     machine.exchange = exchange
-    exchange.step(packet.authenticationData ?? Buffer.alloc(0), (answer) => answered(machine, answer))
+    awaitAnswer(machine, (done) => exchange.step(packet.authenticationData ?? Buffer.alloc(0), done))
   })
+}
+
+/** If the client leaves first, its login is withdrawn, so that it does not hold up those of others. */
+const awaitAnswer = (
+  machine: ConnectionMachine,
+  ask: (done: (answer: LoginAnswer) => void) => ReturnType<LoginExchange["step"]>
+): void => {
+  let isAnswered = false
+  const stop = ask((answer) => {
+    isAnswered = true
+    machine.stopWaiting = undefined
+    answered(machine, answer)
+  })
+  if (!isAnswered) machine.stopWaiting = stop ?? undefined
 }
 
 const shuttingDown: Refusal = { reasonCode: ReasonCode.serverUnavailable, message: "the server is shutting down" }
@@ -149,7 +154,7 @@ const goOn = (machine: ConnectionMachine): void => {
 /** The next message of enhanced authentication before CONNACK. */
 export const continueLogin = (machine: ConnectionMachine, data: Uint8Array): void => {
   holdBack(machine)
-  machine.exchange?.step(data, (answer) => answered(machine, answer))
+  awaitAnswer(machine, (done) => machine.exchange?.step(data, done))
 }
 
 const answered = (machine: ConnectionMachine, answer: LoginAnswer): void => {

@@ -14,6 +14,7 @@ import {
   bearerOf,
   type Gate,
   guard,
+  hasLeft,
   isPrivate,
   noRole,
   tooManyGuesses,
@@ -111,7 +112,9 @@ export const makeCallers = (gate: Gate, cacheSeconds: number) =>
           )
         )
         const isWrong = ({ status }: AdminError) => status !== 503
-        const principal = yield* gate.guesses.attempt(check, { address, guess, isWrong, refusal: tooManyGuesses })
+        const request = yield* HttpServerRequest.HttpServerRequest
+        const attempt = { address, guess, isWrong, refusal: tooManyGuesses, hasLeft: () => hasLeft(request) }
+        const principal = yield* gate.guesses.attempt(check, attempt)
         const forMs = principal.external === undefined ? rememberedMs : Math.min(cacheSeconds, externalSecondsMax) * 1000
         const untilMs = Math.min(Date.now() + forMs, principal.expiresAtMs ?? Number.POSITIVE_INFINITY)
         remembered.set(key, { principal, untilMs }, loginBytes)

@@ -4,7 +4,7 @@
 import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
 import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
-import { addressOf, type Gate } from "@effectmq/admin/callers/AdminGuard"
+import { addressOf, type Gate, hasLeft } from "@effectmq/admin/callers/AdminGuard"
 import { AdminError, bodyBytesMax, bodyLimits, knownTenant, ofMetadata } from "@effectmq/admin/http/AdminRequest"
 import { bodyText } from "@effectmq/admin/http/bodyText"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -106,8 +106,9 @@ export const makeRestApp = (gate: Gate, cacheSeconds: number) =>
       if (!isKnownId) yield* Effect.ignore(metadata.sync)
       yield* knownTenant(tenant)
       const rest = new RestRequest(tenant, caller, parts, query, yield* bodyOf(request), () => metadata.image())
-      // A change is audited even if its caller has gone.
-      const fair = Effect.locally(found.route(rest), currentRequester, requesterOf(tenant, addressOf(request)))
+      const requester = { ...requesterOf(tenant, addressOf(request)), hasLeft: () => hasLeft(request) }
+      const fair = Effect.locally(found.route(rest), currentRequester, requester)
+      // A change that has begun is audited even if its caller has gone.
       const route = request.method === "GET" ? fair : Effect.uninterruptible(fair)
       const actor = actorOf("schema registry", caller.admin.user, addressOf(request))
       const value = yield* Effect.tapError(actingAs(actor, Effect.provideService(route, AdminCaller, caller.admin)), (error) =>
