@@ -4,7 +4,7 @@ import { createServer, type IncomingMessage, type ServerResponse } from "node:ht
 import { createRequire } from "node:module"
 import { type AddressInfo, connect, type Socket } from "node:net"
 import { fromWeb, HttpServerRequest } from "@effect/platform/HttpServerRequest"
-import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { expect, it, onTestFinished, vi } from "vitest"
@@ -159,6 +159,22 @@ it.each([
   expect(await read()).toMatch(/^413 .*: see node.memoryBytes$/)
   processMemory.limitBytes = 2048 * mebibyte
   expect(await read()).toBe("read")
+})
+
+it("refuses the newest long bodies while memory is short, and keeps those that wait", async () => {
+  const { post, seen, send } = await serve()
+  processMemory.stage = memoryStage.reclaiming
+  onTestFinished(() => void (processMemory.stage = memoryStage.normal))
+  vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] })
+  const uploader = send(`${headOf(mebibyte)}x`)
+  await vi.waitUntil(() => seen.requests[0]?.readableDidRead, { interval: 1 })
+  for (let at = 1; at < 12; at++) {
+    uploader.write("x")
+    send(`${headOf(mebibyte)}x`)
+    await vi.waitUntil(() => seen.requests[at]?.isPaused(), { interval: 1 })
+  }
+  expect(seen.sockets.flatMap(({ destroyed }, at) => (destroyed ? [at] : []))).toEqual([9, 10, 11])
+  expect(await post("x".repeat(120_000))).toBe(120_000)
 })
 
 it("accepts simultaneous long bodies, up to the largest size", async () => {

@@ -52,7 +52,16 @@ let longBodyBytes = 0
 const heldBytesMax = (): number => Math.min(processMemory.capped(unlimited, 1 / 4), processMemory.burstBytesMax)
 
 const longBodyBytesMax = (): number => processMemory.capped(unlimited, 1 / 16)
-const longBodies = new FairQueue({ runningMax: () => (longBodyBytes < longBodyBytesMax() ? unlimited : 0) })
+/**
+ * While memory is short, a further long body is refused before it has filled its buffers. If it displaced an older one instead, a flood would
+ * leave so much garbage that the node would do little but collect it, and a probe would wait behind the flood.
+ */
+const waitingBodiesMax = (): number =>
+  processMemory.isShort ? heldBytesMax() / 2 / (shortBodyBytesMax + systemBufferBytes) : unlimited
+const longBodies = new FairQueue({
+  runningMax: () => (longBodyBytes < longBodyBytesMax() ? unlimited : 0),
+  waiting: { max: waitingBodiesMax, refusal: () => undefined }
+})
 /** The last body that was admitted, if it exceeds the limit. It is read once it fits or the others hold little, so a body of any size gets its turn. */
 let nextBody: { readonly bytes: number; readonly begin: () => void } | undefined
 
@@ -183,7 +192,8 @@ export class HttpConnection implements MemoryConsumer {
       }, silentTurnMsMax).unref()
       request.on("data", slow).resume()
     }
-    const leave = longBodies.enter(requester, () => {
+    const leave = longBodies.enter(requester, (isAdmitted) => {
+      if (!isAdmitted) return this.evict()
       takenBytes = bodyBytes
       longBodyBytes += bodyBytes
       nextBody = { bytes: bodyBytes, begin }
