@@ -161,7 +161,8 @@ export class MemoryPressure {
     }
     this.overAtMs = nowMs
     if (this.stage === memoryStage.refusing) return
-    const patienceMs = patienceMsByStage[this.stage] * Math.max(0, 1 - this.excessBytes / this.gapBytes) ** 2
+    const roomShare = 1 - this.excessBytes / (this.ceilingBytes - this.reliefFromBytes)
+    const patienceMs = patienceMsByStage[this.stage] * Math.max(0, roomShare) ** 2
     if (this.isResidentNearLimit) this.stage = memoryStage.refusing
     else if (nowMs - this.stageSinceMs >= patienceMs) this.stage++
     else return
