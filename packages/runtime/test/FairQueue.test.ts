@@ -131,6 +131,8 @@ it("applies the patience of a tenant's clients only to that tenant, and only unt
   })
   const ten = (prefix: string) => Array.from({ length: 10 }, (_, number) => `${prefix}/${number}`)
   enter(...ten("a/gone"))
+  leaves.get("a/gone/0")?.()
+  enter("a/gone/10")
   for (const name of ten("a/gone").slice(2)) leaves.get(name)?.()
   enter(...ten("b/x"), ...ten("a/flood").slice(0, 5), "a/other/0")
   expect(refused).toEqual(["a/flood/3", "a/flood/4", "a/flood/2"])
@@ -157,3 +159,15 @@ it.effect("skips the uninterruptible request of a client that has left while it 
     expect([begun, queue.runningCount]).toEqual([["first", "patient"], 0])
   })
 )
+
+it("learns no limit from clients that hang up at once", () => {
+  const { enter, leaves, refused } = queueOf({
+    runningMax: 1,
+    waiting: { max: 100, refusal: () => "full", followsPatience: true }
+  })
+  for (let number = 0; number < 50; number++) {
+    enter(`a/patient/${number}`, `a/hasty/${number}`)
+    leaves.get(`a/hasty/${number}`)?.()
+  }
+  expect(refused).toEqual([])
+})

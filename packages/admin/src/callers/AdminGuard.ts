@@ -117,9 +117,8 @@ const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<Adm
   const address = addressOf(request)
   // A signature cannot be guessed, and expired tokens must not shut out others behind the same address.
   if (tokens !== undefined && isJwt(given) && !isJwt(token ?? "")) return tokens.callerOf(given, address)
-  const isAdminToken = token !== undefined && sameText(given, token)
   const check = Effect.suspend(() => {
-    if (isAdminToken) return Effect.succeed(administrator)
+    if (token !== undefined && sameText(given, token)) return Effect.succeed(administrator)
     if (tokens !== undefined) return tokens.callerOf(given, address)
     gate.onWrongToken?.(address)
     return Effect.fail(
@@ -135,7 +134,7 @@ const byToken = (request: Request, given: string, gate: Gate): Effect.Effect<Adm
     guess: given,
     isWrong,
     refusal: tooManyGuesses,
-    hasLeft: () => !isAdminToken && hasLeft(request)
+    hasLeft: () => hasLeft(request)
   })
 }
 

@@ -36,7 +36,7 @@ export interface Attempt<E, Refusal> {
   readonly isWrong: (error: E) => boolean
   /** For an address that has to wait. */
   readonly refusal: (waitMs: number) => Refusal
-  /** The guess of a client that has left while it waited is not checked. */
+  /** The guess of a client that has left while it waited is not checked. This must not depend on the guess, or wrong ones would be free. */
   readonly hasLeft?: () => boolean
 }
 

@@ -17,7 +17,8 @@ import type {
   LoginRequest,
   OpenedHost,
   OpenRefusal,
-  RelayedClient
+  RelayedClient,
+  SecretUpdated
 } from "../server/ConnectionContext.js"
 import { tooManyLogins } from "../server/ConnectionContext.js"
 import { countOf, type DefinitionsService } from "../Definitions.js"
@@ -96,12 +97,12 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
     })
   }
 
-  const updateSecret = (client: ClientLogin, request: LoginRequest, password: Buffer): Effect.Effect<boolean> =>
+  const updateSecret = (client: ClientLogin, request: LoginRequest, password: Buffer, done: SecretUpdated): Effect.Effect<void> =>
     Effect.match(whileConnected(request, login.renewWith(client, password, listenerOf(request))), {
-      onSuccess: () => true,
-      onFailure: ({ message }) => {
+      onSuccess: () => done(true),
+      onFailure: ({ isOverloaded, message }) => {
         noteRefused(client.subject.principal.tenant, request, `the new secret was refused: ${message}`)
-        return false
+        done(false, isOverloaded)
       }
     })
 
@@ -210,8 +211,7 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
         },
         rate: client.rate,
         usedRights: client.usedRights,
-        updateSecret: (secret: Buffer, done: (isAccepted: boolean) => void) =>
-          void run(Effect.map(updateSecret(client, request, secret), done)),
+        updateSecret: (secret: Buffer, done: SecretUpdated) => void run(updateSecret(client, request, secret, done)),
         mechanism: request.mechanism || undefined,
         usage,
         left: () => {

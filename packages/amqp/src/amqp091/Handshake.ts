@@ -130,8 +130,10 @@ export class Handshake implements LoginWaiter {
 
   private updateSecret(secret: Buffer): void {
     const { connection } = this
-    const answer = (isAccepted: boolean): void => {
+    const answer = (isAccepted: boolean, isOverloaded = false): void => {
       if (isAccepted) connection.reviewRights()
+      else if (isOverloaded)
+        connection.fail(undefined, new AmqpError("connectionForced", tooManyLogins), "connection.update-secret")
       else connection.fail(undefined, new AmqpError("notAllowed", "the new secret was refused"), "connection.update-secret")
       if (connection.opened !== undefined) connection.send(0, "connection.update-secret-ok", {})
       connection.release()

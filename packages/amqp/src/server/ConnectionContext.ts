@@ -52,6 +52,9 @@ export interface NameRights extends PublisherRights {
   seeStream?(topic: ForeignTopic): boolean
 }
 
+/** With `isOverloaded`, the secret was not checked, and the client should connect again. */
+export type SecretUpdated = (isAccepted: boolean, isOverloaded?: boolean) => void
+
 export const tooManyLogins = "too many clients are logging in: try again later"
 
 /** A connection whose password may have to wait for its check. */
@@ -114,7 +117,7 @@ export interface OpenedHost {
   /** Absent for a client without a user. */
   readonly usage?: ConnectionUsage | undefined
   /** Authenticates the same user again, with another password or token. */
-  updateSecret?(secret: Buffer, done: (isAccepted: boolean) => void): void
+  updateSecret?(secret: Buffer, done: SecretUpdated): void
   /** The connection is over. */
   left(): void
   /** Whether the client may still be here: after a new secret, or a change of its rights. */

@@ -41,6 +41,8 @@ interface Request {
   readonly tenant: string
   readonly decided: (isAdmitted: boolean) => void
   isRunning: boolean
+  /** When the request began to wait, as `Patience` measures it. */
+  arrival: number
   /** Set while the request waits. */
   stopWaiting: (() => void) | undefined
 }
@@ -70,14 +72,14 @@ export class FairQueue<Full = never> {
 
   /** Calls `decided` at most once, possibly before it returns. Returns a function that ends the request, whether it runs or waits. */
   enter({ address = "", tenant }: Requester, decided: (isAdmitted: boolean) => void): () => void {
-    const request: Request = { tenant, decided, isRunning: false, stopWaiting: undefined }
+    const request: Request = { tenant, decided, isRunning: false, arrival: 0, stopWaiting: undefined }
     if (this.waitingCount === 0 && !this.isBusy && this.mayRun(tenant)) {
       this.start(request)
       return () => this.leave(request)
     }
     const order = (this.order ??= new FairOrder())
     request.stopWaiting = order.add(tenant, address, request)
-    const startedCount = this.patienceOf(tenant)?.startedCount ?? 0
+    request.arrival = this.patienceOf(tenant)?.startedCount ?? 0
     this.startWaiting()
     const isOverfull = order.size > limitOf(this.options.waiting?.max ?? Number.POSITIVE_INFINITY)
     const refused = isOverfull ? order.excess(tenant, address) : order.hopeless(tenant, address)
@@ -86,7 +88,7 @@ export class FairQueue<Full = never> {
       refused.decided(false)
     }
     return () => {
-      if (request.stopWaiting !== undefined) this.patienceOf(tenant)?.noteDeparture(startedCount)
+      if (request.stopWaiting !== undefined) this.patienceOf(tenant)?.noteDeparture(request.arrival)
       this.leave(request)
     }
   }
@@ -154,8 +156,7 @@ export class FairQueue<Full = never> {
     while (!this.isBusy) {
       const request = this.order?.next(this.mayRun)
       if (request === undefined) return
-      const patience = this.patienceOf(request.tenant)
-      if (patience !== undefined) patience.startedCount++
+      this.patienceOf(request.tenant)?.noteStart(request.arrival)
       this.leave(request)
       this.start(request)
     }

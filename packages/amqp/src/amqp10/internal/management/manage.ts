@@ -2,6 +2,7 @@
  * The resources of `/management`, with RabbitMQ's paths, fields and status codes. Rights are those of the same methods of 0.9.1; as in
  * RabbitMQ, a missing right ends the session.
  */
+import { tooManyLogins } from "../../../server/ConnectionContext.js"
 import { createHash } from "node:crypto"
 import { purgeQueue, type Queue } from "@effectmq/queues/Queue"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
@@ -354,7 +355,8 @@ class Managing {
   private renewToken(): void {
     const { body, session } = this
     if (body.type !== "binary") throw new BadRequest("the token is not binary")
-    const answer = (isAccepted: boolean): void => {
+    const answer = (isAccepted: boolean, isOverloaded = false): void => {
+      if (isOverloaded) return this.done(new Amqp10Error("amqp:connection:forced", tooManyLogins, "connection"))
       if (!isAccepted) return this.done(new Amqp10Error("amqp:unauthorized-access", "the new token was refused", "connection"))
       session.peer.reviewRights()
       this.done({ status: 204 })
