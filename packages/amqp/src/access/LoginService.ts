@@ -20,7 +20,7 @@ import type {
   RelayedClient,
   SecretUpdated
 } from "../server/ConnectionContext.js"
-import { tooManyLogins } from "../server/ConnectionContext.js"
+import { tooManyLogins } from "./internal/tooManyLogins.js"
 import { countOf, type DefinitionsService } from "../Definitions.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import { binderOf } from "./internal/Binders.js"

@@ -55,8 +55,6 @@ export interface NameRights extends PublisherRights {
 /** With `isOverloaded`, the secret was not checked, and the client should connect again. */
 export type SecretUpdated = (isAccepted: boolean, isOverloaded?: boolean) => void
 
-export const tooManyLogins = "too many clients are logging in: try again later"
-
 /** A connection whose password may have to wait for its check. */
 export interface LoginWaiter {
   /** It is set during the wait. The connection calls it when it closes, and then gets no answer. */

@@ -7,7 +7,7 @@ import { rabbitProfile } from "@effectmq/schemas/RabbitProfile"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import type { Connection, ConnectionHandler } from "@effectmq/network/Connection"
 import { parsePlain } from "@effectmq/security/core/SaslPlain"
-import { tooManyLogins } from "../../server/ConnectionContext.js"
+import { tooManyLogins } from "../../access/internal/tooManyLogins.js"
 import type {
   HostElsewhere,
   LoggedIn,

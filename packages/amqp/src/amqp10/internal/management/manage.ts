@@ -2,7 +2,7 @@
  * The resources of `/management`, with RabbitMQ's paths, fields and status codes. Rights are those of the same methods of 0.9.1; as in
  * RabbitMQ, a missing right ends the session.
  */
-import { tooManyLogins } from "../../../server/ConnectionContext.js"
+import { tooManyLogins } from "../../../access/internal/tooManyLogins.js"
 import { createHash } from "node:crypto"
 import { purgeQueue, type Queue } from "@effectmq/queues/Queue"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
