@@ -261,6 +261,27 @@ it("reads a long body only as fast as the intake is refilled", async () => {
   expect(await answer).toBe(2 * mebibyte)
 })
 
+it("leaves a new connection with much input unread while clients are slowed, and serves short requests meanwhile", async () => {
+  const { post, seen, send } = await serve()
+  const refill = (intakeBytes: number) => {
+    processMemory.intakeBytes = intakeBytes
+    for (const listener of [...processMemory.refillListeners]) listener()
+  }
+  const inputBytesOf = (socket: object) => (socket === seen.sockets[0] ? 50_000 : 100)
+  processMemory.sockets = { outputBytesMax: 0, limitsAlways: true, limitBuffers() {}, discardOutput() {}, inputBytesOf }
+  onTestFinished(() => {
+    processMemory.sockets = undefined
+    refill(Number.POSITIVE_INFINITY)
+  })
+  refill(0)
+  const long = send(get("/early", "x".repeat(50_000)))
+  await expect.poll(() => seen.sockets.length).toBe(1)
+  expect(await post("abc")).toBe(3)
+  expect(seen.sockets[0].bytesRead).toBe(0)
+  refill(100_000)
+  expect(String(await once(long, "data"))).toMatch(/^HTTP.1.1 200/)
+})
+
 it("keeps few parsers of closed connections, because each keeps its unfinished headers", async () => {
   const { seen, send } = await serve()
   const { parsers } = createRequire(import.meta.url)("_http_common") as { parsers: { list: Array<unknown> } }

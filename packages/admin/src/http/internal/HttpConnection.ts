@@ -10,7 +10,7 @@
  */
 import http, { type IncomingMessage, type RequestListener, type Server, type ServerResponse } from "node:http"
 import type { Socket } from "node:net"
-import { Server as TlsServer } from "node:tls"
+import { Server as TlsServer, TLSSocket } from "node:tls"
 import { intakeLine } from "@effectmq/network/internal/IntakeLine"
 import { guaranteedBytes } from "@effectmq/network/MemoryBudget"
 import { type MemoryConsumer, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
@@ -98,6 +98,8 @@ export class HttpConnection implements MemoryConsumer {
   /** What the socket had written when `heldBytes` was last called. */
   private surveyedBytes = 0
   private latest: IncomingMessage | undefined
+  /** The connection as `intakeLine` knows it before its first read. */
+  private unread: { pause(): void; resume(): void } | undefined
   private endTurn: (() => void) | undefined
   private silence: ReturnType<typeof setTimeout> | undefined
 
@@ -117,6 +119,7 @@ export class HttpConnection implements MemoryConsumer {
       if (newcomers.size <= Math.max(newcomersMin, processMemory.spareBytes / systemBufferBytes)) break
       oldest.evict()
     }
+    this.waitForIntake()
   }
 
   static of(socket: Socket): HttpConnection | undefined {
@@ -241,6 +244,20 @@ export class HttpConnection implements MemoryConsumer {
     this.recount()
   }
 
+  /**
+   * Node accepts one connection in each turn, so a probe would wait until the node had read and collected the input of a whole flood.
+   * While clients are slowed, a new connection with much input is therefore left unread until its turn, and costs nothing if it is closed first.
+   */
+  private waitForIntake(): void {
+    if (processMemory.intakeBytes === unlimited || this.socket instanceof TLSSocket) return
+    const bytes = processMemory.sockets?.inputBytesOf?.(this.socket) ?? 0
+    if (bytes <= guaranteedBytes) return
+    // A paused stream would still fill its buffer, so the handle itself must stop.
+    const socket = this.socket as { _handle?: { readStart(): void; readStop(): void } | null }
+    this.unread = { pause: () => socket._handle?.readStop(), resume: () => socket._handle?.readStart() }
+    intakeLine.received(this.unread, bytes)
+  }
+
   private received(bytes: number): void {
     processMemory.allocated(bytes)
     this.silence?.refresh()
@@ -319,6 +336,7 @@ export class HttpConnection implements MemoryConsumer {
 
   private release(): void {
     newcomers.delete(this)
+    if (this.unread !== undefined) intakeLine.forget(this.unread)
     this.hold(0)
     this.endTurn?.()
   }
