@@ -309,7 +309,9 @@ export class HttpConnection implements MemoryConsumer {
     this.trailerBytes = Math.min(this.trailerBytes, this.openCount * trailerBytesMax)
     // A response of any size can be sent, beside other requests.
     const unsentBytes = Math.min(this.socket.writableLength, Math.floor(bytesMax / 2))
-    const bytes = this.headBytes + this.openBytes + this.trailerBytes + unsentBytes
+    // The part of a body that waits in Node's buffer is already in `openBytes`.
+    const trailerBytes = Math.max(0, this.trailerBytes - (this.latest?.readableLength ?? 0))
+    const bytes = this.headBytes + this.openBytes + trailerBytes + unsentBytes
     const hasGrown = bytes > this.bytes
     this.hold(bytes > guaranteedBytes ? bytes : 0)
     if (!hasGrown || this.bytes === 0) return
