@@ -1,5 +1,5 @@
 /**
- * What clients are told when too many logins are waiting, and what becomes of the login of a client that leaves.
+ * A full queue of logins causes a temporary error in each protocol, and the login of a disconnected client is dropped.
  */
 import { once } from "node:events"
 import { connect } from "node:net"

@@ -1,2 +1,2 @@
-/** What a client is told whose password was not checked, because too many logins are waiting. */
+/** The error text for a login that is refused because the queue of logins is full. */
 export const tooManyLogins = "too many clients are logging in: try again later"
