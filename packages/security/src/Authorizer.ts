@@ -90,6 +90,8 @@ export interface Permissions {
    * `lacksAnswer` tells whether `check` has met such a right so far, also if the service has just failed and is not asked again.
    */
   readonly learn?: ((check: (lacksAnswer?: () => boolean) => void) => Promise<boolean> | undefined) | undefined
+  /** Called when the client has left. The outside service is not asked for any further rights of this client, unless others need them too. */
+  withdraw?(): void
 }
 
 /** A check stops at its first denial, so each round may find further rights to ask for. */

@@ -259,6 +259,7 @@ export class Login {
         this.count(tenant, -1)
         isOpen = false
         stopTimer?.()
+        permissions.inner.withdraw?.()
         reportEnd?.()
       }
     }

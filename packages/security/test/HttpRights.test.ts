@@ -102,3 +102,51 @@ it("waits once for requests that fail slowly", async () => {
   const answer = (url: string) => (url === "host" ? "allow" : undefined)
   expect(await waitsFor(["a", "b"], answer)).toEqual({ count: 2, verdicts: [undefined, undefined] })
 })
+
+/** A service with one request at a time, which answers nothing until `release` is called. */
+const busyService = () => {
+  let release = () => {}
+  const released = new Promise<void>((resolve) => (release = resolve))
+  const asked: Array<string> = []
+  const rights = new AskedRights({
+    ...{ cacheMs: 60_000, concurrencyMax: 1, waitingMax: 10 },
+    nowMs: () => 0,
+    ask: ({ url }) => {
+      asked.push(url)
+      return released.then(() => "allow")
+    },
+    warn: () => {}
+  })
+  const needs = (...queues: ReadonlyArray<string>) => {
+    const client = new ClientQuestions(rights, { tenant: "default", user: "ann" }, { tenant: "default" }, (use) => [
+      { url: "name" in use ? use.name : "", method: "GET", headers: {} }
+    ])
+    const isAnswered = client.learn(() => {
+      for (const name of queues) client.verdictOf({ kind: "queue", action: "publish", name })
+    })
+    return { isAnswered, leave: () => client.withdraw() }
+  }
+  return { asked, needs, release }
+}
+
+it("drops the questions of a client that has left, except those that another client waits for", async () => {
+  const { asked, needs, release } = busyService()
+  const [gone, staying] = [needs("sent", "shared", "a", "b", "c", "d"), needs("shared")]
+  gone.leave()
+  gone.leave()
+  release()
+  expect([await gone.isAnswered, await staying.isAnswered]).toEqual([false, true])
+  expect(asked).toEqual(["sent", "shared"])
+})
+
+it("asks again for a client that needs a right in the turn in which it was withdrawn", async () => {
+  const { asked, needs, release } = busyService()
+  needs("sent")
+  needs("again").leave()
+  const [second, third] = [needs("again"), needs("again")]
+  await new Promise(setImmediate)
+  third.leave()
+  release()
+  expect(await second.isAnswered).toBe(true)
+  expect(asked).toEqual(["sent", "again"])
+})

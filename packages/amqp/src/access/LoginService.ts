@@ -145,13 +145,16 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>) =>
     })
 
   /** An outside service may decide who uses a virtual host, which the client names only after its login. */
-  const entersHost = ({ address, clientId }: LoginRequest, principal: Principal, virtualHost: string): Effect.Effect<boolean> =>
-    Effect.promise(async () => {
-      const permissions = parts.authorizer.permissions({ principal, clientId, address, virtualHost })
-      const check = () => permissions.entersHost?.() !== false
-      await whenKnown(permissions, check)
-      return check()
-    })
+  const entersHost = (request: LoginRequest, principal: Principal, virtualHost: string): Effect.Effect<boolean> => {
+    const { address, clientId } = request
+    const permissions = parts.authorizer.permissions({ principal, clientId, address, virtualHost })
+    const check = () => permissions.entersHost?.() !== false
+    const learning = Effect.onInterrupt(
+      Effect.promise(async () => whenKnown(permissions, check)),
+      () => Effect.sync(() => permissions.withdraw?.())
+    )
+    return Effect.map(whileConnected(request, learning), check)
+  }
 
   const open = (
     request: LoginRequest,

@@ -254,7 +254,9 @@ const admitAlive = (
   const { registry, space } = admission.tenant
   const learning = learnToConnect(machine, admission)
   if (learning !== undefined) {
+    machine.stopWaiting = () => admission.permissions.withdraw?.()
     return void learning.then((isAnswered) => {
+      machine.stopWaiting = undefined
       if (machine.state === "authenticating" && !isAnswered) refuseLogin(machine, rightsUnknown)
       if (machine.state === "authenticating") admitAlive(machine, admission, data, settled, waitCount)
       else settled()

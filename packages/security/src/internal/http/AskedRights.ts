@@ -12,7 +12,6 @@
  */
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
-import * as Effect from "effect/Effect"
 import { Listeners } from "../../core/Listeners.js"
 import type { Verdict } from "../../core/internal/LoginRules.js"
 import type { HttpRequest } from "../../core/internal/RequestTemplate.js"
@@ -30,12 +29,22 @@ export class Question {
   heldUntilMs = 0
   asking: Promise<boolean> | undefined = undefined
   isRefreshing = false
+  /** The clients that wait for `asking`. */
+  waiterCount = 0
+  /** Set while the request waits for its turn. */
+  leaveQueue: (() => void) | undefined = undefined
 
   constructor(
     readonly request: HttpRequest,
     readonly sizeBytes: number,
     readonly owner: { readonly tenant: string; readonly user: string }
   ) {}
+}
+
+export interface Asked {
+  readonly answered: Promise<boolean>
+  /** Call it at most once. A request that has not been sent yet is dropped when its last client withdraws. */
+  withdraw(): void
 }
 
 export interface AskedRightsOptions {
@@ -54,12 +63,13 @@ const graceMsMin = 5000
 /** A question that has failed is not asked again for this time. */
 export const failurePauseMs = 1000
 const warnEveryMs = 10_000
+const tooManyWaiting = "too many requests are waiting for it: see auth.waitingLoginsMax"
 
 export class AskedRights {
   readonly listeners = new Listeners<RightsChange>()
   /** Each client also keeps the questions that it uses, so other clients cannot evict those. */
   private readonly questionsByKey = new Cache<string, Question>({ bytesMax: sharedBytesMax })
-  private readonly queue: FairQueue<Error>
+  private readonly queue: FairQueue<undefined>
   private readonly toRefresh = new Set<Question>()
   private refresherCount = 0
   private readonly activeTenants = new Set<string>()
@@ -67,8 +77,8 @@ export class AskedRights {
   private warnedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(readonly options: AskedRightsOptions) {
-    const refusal = () => new Error("too many requests are waiting for it: see auth.waitingLoginsMax")
-    this.queue = new FairQueue({ runningMax: options.concurrencyMax, waiting: { max: options.waitingMax, refusal } })
+    const waiting = { max: options.waitingMax, refusal: () => undefined }
+    this.queue = new FairQueue({ runningMax: options.concurrencyMax, waiting })
   }
 
   questionOf(request: HttpRequest, owner: Question["owner"]): Question {
@@ -97,14 +107,14 @@ export class AskedRights {
   }
 
   /** Resolves to whether the question has a verdict now, which is an earlier one if the service has failed. */
-  ask(question: Question, requester: Requester): Promise<boolean> {
-    const inTurn = this.queue.run(
-      Effect.promise(() => this.send(question)),
-      requester
-    )
-    return this.once(question, () =>
-      Effect.runPromise(Effect.catchAll(inTurn, (error) => Effect.sync(() => this.failed(question, error))))
-    )
+  ask(question: Question, requester: Requester): Asked {
+    const answered = this.once(question, () => this.sendInTurn(question, requester))
+    question.waiterCount++
+    const withdraw = (): void => {
+      if (question.asking !== answered || --question.waiterCount > 0) return
+      question.leaveQueue?.()
+    }
+    return { answered, withdraw }
   }
 
   /** Must be called twice in each `cacheMs`. */
@@ -120,11 +130,33 @@ export class AskedRights {
   }
 
   private once(question: Question, send: () => Promise<void>): Promise<boolean> {
-    question.asking ??= send().then(() => {
-      question.asking = undefined
+    if (question.asking !== undefined) return question.asking
+    const asking: Promise<boolean> = send().then(() => {
+      if (question.asking === asking) question.asking = undefined
       return question.verdict !== undefined
     })
-    return question.asking
+    question.waiterCount = 0
+    question.asking = asking
+    return asking
+  }
+
+  private sendInTurn(question: Question, requester: Requester): Promise<void> {
+    return new Promise((resolve) => {
+      const end = (): void => {
+        leave()
+        resolve()
+      }
+      question.leaveQueue = () => {
+        // A client that asks in this same turn must begin a new request.
+        question.asking = question.leaveQueue = undefined
+        end()
+      }
+      const leave = this.queue.enter(requester, (isAdmitted) => {
+        question.leaveQueue = undefined
+        if (isAdmitted) void this.send(question).finally(end)
+        else resolve(this.failed(question, new Error(tooManyWaiting)))
+      })
+    })
   }
 
   private async refresh(): Promise<void> {

@@ -8,7 +8,7 @@ import type { Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import { LeastRecent } from "@effectmq/runtime/caches/LeastRecent"
 import type { Verdict } from "../../core/internal/LoginRules.js"
 import type { HttpRequest } from "../../core/internal/RequestTemplate.js"
-import { type AskedRights, failurePauseMs, type Question } from "./AskedRights.js"
+import { type Asked, type AskedRights, failurePauseMs, type Question } from "./AskedRights.js"
 import type { Use } from "./ServiceFormat.js"
 
 interface Needed {
@@ -53,6 +53,8 @@ export class ClientQuestions {
   private check: Check | undefined
   private missCount = 0
   private backgroundCount = 0
+  private open: Set<Asked> | undefined
+  private isWithdrawn = false
 
   constructor(
     private readonly rights: AskedRights,
@@ -87,6 +89,13 @@ export class ClientQuestions {
       this.check = outer
     }
     return check.missing.size === 0 ? undefined : this.complete(check)
+  }
+
+  /** The client has left, so its open questions and all later ones count as unanswered. */
+  withdraw(): void {
+    if (this.isWithdrawn) return
+    this.isWithdrawn = true
+    for (const asked of this.open ?? []) asked.withdraw()
   }
 
   /** The service can take longer than an answer or a failure is remembered, so both are held from the end of the wait. */
@@ -130,10 +139,21 @@ export class ClientQuestions {
     const waiting = missing.entries()
     const askInTurn = async () => {
       for (const [needed, question] of waiting) {
-        if (unanswered.size > 0 || !(await this.rights.ask(question, this.requester))) unanswered.add(needed)
+        if (unanswered.size > 0 || !(await this.ask(question))) unanswered.add(needed)
       }
     }
     await Promise.all(Array.from({ length: Math.min(askersMax, missing.size) }, askInTurn))
     return unanswered
+  }
+
+  private async ask(question: Question): Promise<boolean> {
+    if (this.isWithdrawn) return false
+    const asked = this.rights.ask(question, this.requester)
+    this.open ??= new Set()
+    this.open.add(asked)
+    const isAnswered = await asked.answered
+    this.open.delete(asked)
+    if (this.open.size === 0) this.open = undefined
+    return isAnswered && !this.isWithdrawn
   }
 }

@@ -59,6 +59,10 @@ export class ServicePermissions implements Permissions {
     return this.decisions.questions.learn(check)
   }
 
+  withdraw(): void {
+    this.decisions.questions.withdraw()
+  }
+
   publish(topic: string, retain: boolean): boolean {
     return this.judgeOfTopic("publish", publishedTopic(topic), retain)?.publish(topic, retain) === true
   }
