@@ -1,8 +1,10 @@
 /** What HTTP clients can make a process with a small memory budget hold. */
 import { once } from "node:events"
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http"
+import { createServer as createTlsServer } from "node:https"
 import { createRequire } from "node:module"
 import { type AddressInfo, connect, type Socket } from "node:net"
+import { connect as connectTls } from "node:tls"
 import { fromWeb, HttpServerRequest } from "@effect/platform/HttpServerRequest"
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
@@ -303,6 +305,36 @@ it("closes the oldest connections without a request when their system buffers wo
   await expect.poll(() => seen.sockets.length).toBe(111)
   expect(seen.sockets.flatMap(({ destroyed }, at) => (destroyed ? [at] : []))).toEqual([1, 2, 3, 4, 5, 6, 7, 8, 9, 10])
   expect(await post("abc")).toBe(3)
+})
+
+it("closes the oldest unfinished TLS handshakes of a flooded port, and neither its served clients nor those of another port", async () => {
+  const { seen, send } = await serve()
+  processMemory.spareBytes = 0
+  // A shared key needs no certificate.
+  const [psk, suite] = [Buffer.alloc(16), { ciphers: "PSK", maxVersion: "TLSv1.2" } as const]
+  const accepted: Array<Socket> = []
+  const server = createTlsServer({ ...suite, pskCallback: () => psk }).on("connection", (socket: Socket) => accepted.push(socket))
+  HttpConnection.serve(
+    server,
+    (_, response) => response.end(),
+    () => seen.evictions++
+  )
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  onTestFinished(() => {
+    processMemory.spareBytes = Number.POSITIVE_INFINITY
+    for (const socket of accepted) socket.destroy()
+    server.close()
+  })
+  const address = { host: "127.0.0.1", port: (server.address() as AddressInfo).port }
+  const served = connectTls({ ...address, ...suite, rejectUnauthorized: false, pskCallback: () => ({ psk, identity: "test" }) })
+  served.on("error", () => {}).write(get("/"))
+  await once(served, "data")
+  send("GET /probe")
+  await expect.poll(() => seen.sockets.length).toBe(1)
+  for (let count = 0; count < 66; count++) connect(address).on("error", () => {})
+  await expect.poll(() => accepted.length).toBe(67)
+  expect(accepted.flatMap(({ destroyed }, at) => (destroyed ? [at] : []))).toEqual([1, 2, 3])
+  expect([seen.sockets[0].destroyed, seen.evictions]).toEqual([false, 3])
 })
 
 it("parses no further long headers in a turn in which closed connections still hold much", async () => {

@@ -7,6 +7,7 @@ import type { Arrival } from "../src/internal/AcceptGate.js"
 import {
   contendedHandshakeMsMax,
   handshakeBytes,
+  handshakeBytesMax,
   HandshakeLine,
   orderlyWaitMsMax,
   promptHandshakesMax
@@ -92,4 +93,34 @@ it("lets clients wait for the memory of unfinished handshakes, and ends a slow o
   clock.nowMs = contendedHandshakeMsMax
   await expect.poll(finish).toBe("0126543")
   expect(refused).toEqual([1, 2, 3, 4])
+})
+
+it("begins only as many handshakes as the spare memory would cover at their largest size", async () => {
+  budgetFor(2 * promptHandshakesMax)
+  const { finish } = await lineOf(7)
+  processMemory.spareBytes = (promptHandshakesMax + 2.5) * handshakeBytesMax
+  onTestFinished(() => void (processMemory.spareBytes = Number.POSITIVE_INFINITY))
+  expect(finish()).toBe("012")
+})
+
+it.each([
+  [2 ** 28, true],
+  [2 ** 31, false]
+])("with a budget of %i bytes, refusing a waiting client that sends more than any hello is %s", async (limitBytes, isRefused) => {
+  budgetFor(2 * promptHandshakesMax, limitBytes)
+  const { sockets } = await lineOf(2)
+  sockets[1].write(Buffer.alloc(20_000))
+  await nextTurn()
+  expect(sockets[1].destroyed).toBe(isRefused)
+})
+
+it("refuses the other clients with long hellos before it has read them", async () => {
+  budgetFor(2 * promptHandshakesMax)
+  const { finish, sockets } = await lineOf(5)
+  const inputBytesOf = (socket: object) => (socket === sockets[2] ? 100 : 20_000)
+  processMemory.sockets = { outputBytesMax: 0, limitsAlways: true, limitBuffers() {}, discardOutput() {}, inputBytesOf }
+  onTestFinished(() => void (processMemory.sockets = undefined))
+  sockets[1].write(Buffer.alloc(20_000))
+  await nextTurn()
+  expect([finish(), sockets[0].destroyed]).toEqual(["02", false])
 })

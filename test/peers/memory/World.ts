@@ -35,6 +35,7 @@ export class World {
   readonly nodes: Array<BrokerProcess> = []
   readonly containers: Array<Container> = []
   readonly rocketMqPorts: Array<number> = []
+  readonly adminTlsPorts: Array<number> = []
   readonly failedProbes: Array<string> = []
   private readonly tls = makeCertificates()
   private names = 0
@@ -60,6 +61,10 @@ export class World {
       this.containers.push(container)
       const rocketMqPort = await freePort()
       this.rocketMqPorts.push(rocketMqPort)
+      this.adminTlsPorts.push(await freePort())
+      const { certFile, keyFile } = this.tls
+      const adminTls = { "admin.tls.host": host, "admin.tls.certFile": certFile, "admin.tls.keyFile": keyFile }
+      const tlsPorts = { "admin.tls.port": this.adminTlsPorts[at], "amqp.https.port": 0, "registry.https.port": 0 }
       const cluster = { "node.id": at + 1, "cluster.rpc.port": port, "cluster.nodes": members, "cluster.nodeTimeoutSeconds": 6 }
       const rocketMq = { "rocketmq.enabled": true, "rocketmq.tcp.port": rocketMqPort, "rocketmq.tcp.host": host }
       const settings = {
@@ -69,6 +74,8 @@ export class World {
         "mqtt.wss.enabled": false,
         ...container.settings,
         ...rocketMq,
+        ...adminTls,
+        ...tlsPorts,
         ...(count > 1 && cluster)
       }
       const place = { host, enter: container.enter }

@@ -2,14 +2,25 @@
  * The ways in which clients of the admin API make a broker hold memory. They stay below `admin.connectionsMax`, which the probes share.
  */
 import { request } from "node:http"
+import { connect as connectTls, type TLSSocket } from "node:tls"
 import { expect } from "vitest"
 import { type Cause, destroying, range, unreadResponses, written } from "./Cause.js"
 import { hasMoreThan, produceFlood } from "./kafkaCauses.js"
 
+const longHead = Buffer.from(`GET /api/v1/clients/${"x".repeat(250_000)}`)
+
 export const unfinishedHeaders: Cause = async (world) => {
-  const beginning = Buffer.from(`GET /api/v1/clients/${"x".repeat(250_000)}`)
   const sockets = range(480).map(() => world.socket(world.nodes[0].adminPort).resume())
-  await Promise.all(sockets.map((socket) => written(socket, beginning)))
+  await Promise.all(sockets.map((socket) => written(socket, longHead)))
+  await world.hasReadInput()
+  return destroying(sockets)
+}
+
+export const unfinishedHeadersOverTls: Cause = async (world) => {
+  const sockets = range(480).map(() => connectTls({ socket: world.socket(world.adminTlsPorts[0]), rejectUnauthorized: false }))
+  const sent = (socket: TLSSocket) =>
+    new Promise((resolve) => socket.on("error", resolve).on("close", resolve).resume().write(longHead, resolve))
+  await Promise.all(sockets.map(sent))
   await world.hasReadInput()
   return destroying(sockets)
 }

@@ -4,7 +4,7 @@
 import type { Socket } from "node:net"
 import { Duplex } from "node:stream"
 import { connect } from "node:tls"
-import { type Cause, destroying } from "./Cause.js"
+import { type Cause, destroying, range, writeAtLineRate } from "./Cause.js"
 import type { World } from "./World.js"
 
 /** About what a broker needs for a TLS connection. */
@@ -43,3 +43,15 @@ export const unfinishedHandshakes: Cause = async (world) => {
   })
   return destroying(sockets)
 }
+
+/** Each client announces a hello of nearly the largest size that OpenSSL accepts, and sends most of it in full records. */
+export const unfinishedHellos =
+  (count: number, portOf: (world: World) => number): Cause =>
+  async (world) => {
+    const recordOf = (start: ReadonlyArray<number>) => Buffer.concat([Buffer.of(22, 3, 1, 0x40, 0, ...start)], 5 + 0x4000)
+    const hello = Buffer.concat([recordOf([1, 2, 0, 0]), ...range(6).map(() => recordOf([]))])
+    const sockets = range(count).map(() => world.socket(portOf(world)).resume())
+    await writeAtLineRate(sockets, hello)
+    await world.hasReadInput()
+    return destroying(sockets)
+  }

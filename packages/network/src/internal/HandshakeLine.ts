@@ -12,6 +12,7 @@ import { Buffer } from "node:buffer"
 import type { Socket } from "node:net"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Arrival } from "./AcceptGate.js"
+import { inspectedPerMs } from "./turnAwaySenders.js"
 
 /** Up to this wait, clients are served in the order of their arrival. */
 export const orderlyWaitMsMax = 1000
@@ -23,16 +24,25 @@ export const promptHandshakesMax = 64
 /** While connections keep arriving, a round of handshakes begins after this much accepting. */
 const acceptingMsMax = 10
 const handshakesPerTurn = 4
-/** A client's first message is far shorter. One that sends more is not read from until its turn. */
+/** A client's first message is far shorter. One that sends more is not read from until its turn, or refused if memory is scarce. */
 const helloBytesMax = 16 * 1024
 /** About what OpenSSL takes for a connection. */
 export const handshakeBytes = 40 * 1024
+/** OpenSSL reserves the announced size of a hello at once, so a client can make its handshake take this much. */
+export const handshakeBytesMax = 208 * 1024
+/** So many handshakes can run even if the spare memory would not cover that size. */
+const unfinishedMin = 32
 /** After this time, an unfinished handshake gives its memory to a client that waits for it. */
 export const contendedHandshakeMsMax = 5000
+const longHello = "its TLS hello is too long to wait"
 const recheckMs = 250
 const recordHeaderBytes = 5
 
-const unfinishedMax = (): number => Math.max(1, processMemory.cappedIfScarce(Number.POSITIVE_INFINITY, 1 / 8 / handshakeBytes))
+const unfinishedMax = (): number => {
+  if (!processMemory.isScarce) return Number.POSITIVE_INFINITY
+  const coveredCount = Math.max(unfinishedMin, Math.floor(processMemory.spareBytes / handshakeBytesMax))
+  return Math.max(1, processMemory.capped(coveredCount, 1 / 8 / handshakeBytes))
+}
 
 /** The header of a record ends with its length (RFC 8446, section 5.1). */
 const hasWholeRecord = (bytes: Buffer): boolean =>
@@ -48,6 +58,9 @@ export class HandshakeLine {
   private waiting: Array<Waiting> = []
   /** When each unfinished handshake began, oldest first. Only those that began while memory was scarce are counted. */
   private readonly begunAtMs = new Map<Arrival, number>()
+  /** The clients whose handshakes have not begun, including those that have sent nothing yet. */
+  private readonly parked = new Map<Socket, Arrival>()
+  private nextInspectionMs = 0
   private recheck: ReturnType<typeof setTimeout> | undefined
   private leftCount = 0
   private isScheduled = false
@@ -101,13 +114,18 @@ export class HandshakeLine {
     const begin = () => {
       socket.off("data", onData).off("end", onEnd).off("close", onClose).pause()
       socket.unshift(hello)
+      this.parked.delete(socket)
       arrival.gate.setQueued(arrival, false)
       this.start(socket, arrival)
     }
     const onData = (chunk: Buffer) => {
-      processMemory.allocated(chunk.length)
       hello = hello === undefined ? chunk : Buffer.concat([hello, chunk])
-      if (hello.length > helloBytesMax) socket.pause()
+      const isLong = hello.length > helloBytesMax
+      const isRefused = isLong && processMemory.isScarce
+      if (isRefused) this.refuseLongHellos(arrival)
+      processMemory.allocated(chunk.length)
+      if (isRefused) return
+      if (isLong) socket.pause()
       else if (processMemory.isScarce && !hasWholeRecord(hello)) return
       if (place !== undefined) return
       place = { sinceMs: this.nowMs(), begin: () => socket.destroyed || begin() }
@@ -116,8 +134,24 @@ export class HandshakeLine {
       this.plan()
     }
     const onEnd = () => arrival.gate.refuse(arrival, "tls-handshake", "the client left before its handshake began")
-    const onClose = () => this.leave(place)
+    const onClose = () => {
+      this.parked.delete(socket)
+      this.leave(place)
+    }
+    this.parked.set(socket, arrival)
     socket.on("data", onData).on("end", onEnd).on("close", onClose).resume()
+  }
+
+  /** The other clients are inspected too, because reading a flood of long hellos would make garbage faster than the node could collect it. */
+  private refuseLongHellos(first: Arrival): void {
+    first.gate.refuse(first, "handshakes-limit", longHello)
+    const nowMs = this.nowMs()
+    if (nowMs < this.nextInspectionMs) return
+    this.nextInspectionMs = nowMs + this.parked.size / inspectedPerMs
+    for (const [socket, arrival] of this.parked) {
+      const unreadBytes = socket.destroyed ? 0 : (processMemory.sockets?.inputBytesOf?.(socket) ?? 0)
+      if (unreadBytes > helloBytesMax) arrival.gate.refuse(arrival, "handshakes-limit", longHello)
+    }
   }
 
   private leave(place: Waiting | undefined): void {

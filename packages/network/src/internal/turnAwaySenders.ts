@@ -16,7 +16,7 @@ const unpausedFillingBytesMin = 32 * 1024
 const fullBuffersBytes = 4 * 64 * 1024
 
 /** An inspection costs a system call for each connection. At this rate, inspections take about a tenth of the time. */
-const inspectedPerMs = 64
+export const inspectedPerMs = 64
 
 type Connections = ConnectionSet<StreamConnection>
 

@@ -15,6 +15,7 @@ import { intakeLine } from "@effectmq/network/internal/IntakeLine"
 import { guaranteedBytes } from "@effectmq/network/MemoryBudget"
 import { type MemoryConsumer, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
+import { addNewcomer, countHandshakes, systemBufferBytes } from "./newcomers.js"
 import { settleOnClose } from "./settleOnClose.js"
 
 /** A sign-in is never longer, so only authenticated clients take turns. Node buffers about as much of a body that waits. */
@@ -33,17 +34,11 @@ const requestBytes = 2048
 /** Node keeps up to 1,000 parsers of closed connections, and each of them keeps the unfinished headers of its last request. */
 const idleParsersMax = 8
 
-/** A client can fill the system's buffer of its connection before the process has read a byte. */
-const systemBufferBytes = 128 * 1024
-const newcomersMin = 64
-
 const unlimited = Number.POSITIVE_INFINITY
 
 const connectionsBySocket = new WeakMap<Socket, HttpConnection>()
 /** The connections that hold more than is guaranteed, in the order of their latest activity. */
 const holders = new Set<HttpConnection>()
-/** The connections that have not completed the headers of a first request, oldest first. */
-const newcomers = new Set<HttpConnection>()
 let heldBytes = 0
 /** Node frees the unfinished headers of a closed connection only after this turn of the event loop, in which many more can arrive. */
 let closingBytes = 0
@@ -102,8 +97,10 @@ export class HttpConnection implements MemoryConsumer {
   private unread: { pause(): void; resume(): void } | undefined
   private endTurn: (() => void) | undefined
   private silence: ReturnType<typeof setTimeout> | undefined
+  private readonly removeNewcomer: () => void
 
   constructor(
+    server: Server,
     private readonly socket: Socket,
     private readonly onEvicted: () => void
   ) {
@@ -114,11 +111,7 @@ export class HttpConnection implements MemoryConsumer {
       return (event === "data" && socket.destroyed) || emit(event, ...values)
     }
     socket.once("close", () => this.release())
-    newcomers.add(this)
-    for (const oldest of newcomers) {
-      if (newcomers.size <= Math.max(newcomersMin, processMemory.spareBytes / systemBufferBytes)) break
-      oldest.evict()
-    }
+    this.removeNewcomer = addNewcomer(server, () => this.evict())
     this.waitForIntake()
   }
 
@@ -128,12 +121,13 @@ export class HttpConnection implements MemoryConsumer {
 
   /** Passes the server's requests to `handler`. `onEvicted` is called for each connection that is closed to free memory. */
   static serve(server: Server, handler: RequestListener, onEvicted: () => void): void {
+    if (server instanceof TlsServer) countHandshakes(server, onEvicted)
     server.on(server instanceof TlsServer ? "secureConnection" : "connection", (socket: Socket) => {
       if (processMemory.isAmple) return
       processMemory.consumers.add(holders)
       // Other runtimes may lack this function.
       http.setMaxIdleHTTPParsers?.(idleParsersMax)
-      connectionsBySocket.set(socket, new HttpConnection(socket, onEvicted))
+      connectionsBySocket.set(socket, new HttpConnection(server, socket, onEvicted))
     })
     server.on("request", (request, response) => {
       settleOnClose(response)
@@ -272,7 +266,7 @@ export class HttpConnection implements MemoryConsumer {
     if (this.openCount >= openRequestsMax && !this.socket.destroyed) this.evict()
     const [headBytes, bodyBytes] = [headBytesOf(request), bodyLengthOf(request)]
     const bytes = requestBytes + headBytes + Math.min(bodyBytes, shortBodyBytesMax)
-    newcomers.delete(this)
+    this.removeNewcomer()
     this.latest = request
     this.headBytes = Math.max(0, this.headBytes - headBytes - bodyBytes)
     this.openBytes += bytes
@@ -337,7 +331,7 @@ export class HttpConnection implements MemoryConsumer {
   }
 
   private release(): void {
-    newcomers.delete(this)
+    this.removeNewcomer()
     if (this.unread !== undefined) intakeLine.forget(this.unread)
     this.hold(0)
     this.endTurn?.()
