@@ -21,10 +21,10 @@ const budgetFor = (handshakes: number, limitBytes = 2 ** 28) => {
 }
 
 /** A line at which clients have arrived in one turn. Each has sent its number as its first message. Number 0 is the last that need not wait. */
-const lineOf = async (count: number) => {
+const lineOf = async (count: number, allUnfinished = { count: 0 }) => {
   const [begun, tasks, clock] = [[] as Array<string>, [] as Array<() => void>, { nowMs: 0 }]
   const begin = (socket: Socket) => void begun.push(String(socket.read()).slice(5))
-  const line = new HandshakeLine(begin, tasks.push.bind(tasks), () => clock.nowMs)
+  const line = new HandshakeLine(begin, tasks.push.bind(tasks), () => clock.nowMs, allUnfinished)
   const refused: Array<number> = []
   for (let at = 1; at < promptHandshakesMax; at++)
     line.enter(new PassThrough() as unknown as Socket, { gate: { refuse: () => refused.push(at) } } as unknown as Arrival)
@@ -97,8 +97,9 @@ it("lets clients wait for the memory of unfinished handshakes, and ends a slow o
 
 it("begins only as many handshakes as the spare memory would cover at their largest size", async () => {
   budgetFor(2 * promptHandshakesMax)
-  const { finish } = await lineOf(7)
-  processMemory.spareBytes = (promptHandshakesMax + 2.5) * handshakeBytesMax
+  const ofOtherListeners = 10
+  const { finish } = await lineOf(7, { count: ofOtherListeners })
+  processMemory.spareBytes = (promptHandshakesMax + ofOtherListeners + 2.5) * handshakeBytesMax
   onTestFinished(() => void (processMemory.spareBytes = Number.POSITIVE_INFINITY))
   expect(finish()).toBe("012")
 })

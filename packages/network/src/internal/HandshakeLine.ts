@@ -30,7 +30,7 @@ const helloBytesMax = 16 * 1024
 export const handshakeBytes = 40 * 1024
 /** OpenSSL reserves the announced size of a hello at once, so a client can make its handshake take this much. */
 export const handshakeBytesMax = 208 * 1024
-/** So many handshakes can run even if the spare memory would not cover that size. */
+/** So many handshakes of each listener can run even if the spare memory would not cover that size. */
 const unfinishedMin = 32
 /** After this time, an unfinished handshake gives its memory to a client that waits for it. */
 export const contendedHandshakeMsMax = 5000
@@ -38,11 +38,8 @@ const longHello = "its TLS hello is too long to wait"
 const recheckMs = 250
 const recordHeaderBytes = 5
 
-const unfinishedMax = (): number => {
-  if (!processMemory.isScarce) return Number.POSITIVE_INFINITY
-  const coveredCount = Math.max(unfinishedMin, Math.floor(processMemory.spareBytes / handshakeBytesMax))
-  return Math.max(1, processMemory.capped(coveredCount, 1 / 8 / handshakeBytes))
-}
+/** All listeners draw on the same spare memory. */
+const unfinishedInProcess = { count: 0 }
 
 /** The header of a record ends with its length (RFC 8446, section 5.1). */
 const hasWholeRecord = (bytes: Buffer): boolean =>
@@ -72,12 +69,13 @@ export class HandshakeLine {
   constructor(
     private readonly begin: (socket: Socket) => void,
     private readonly schedule: (run: () => void) => void = setImmediate,
-    private readonly nowMs: () => number = () => performance.now()
+    private readonly nowMs: () => number = () => performance.now(),
+    private readonly allUnfinished = unfinishedInProcess
   ) {}
 
   enter(socket: Socket, arrival: Arrival): void {
     if (!this.isScheduled) this.arrivalCount = 0
-    const isBusy = ++this.arrivalCount > promptHandshakesMax || 2 * this.begunAtMs.size >= unfinishedMax()
+    const isBusy = ++this.arrivalCount > promptHandshakesMax || 2 * this.begunAtMs.size >= this.unfinishedMax
     this.hasNewArrival = true
     this.plan()
     if (isBusy) this.park(socket, arrival)
@@ -85,12 +83,26 @@ export class HandshakeLine {
   }
 
   finished(arrival: Arrival): void {
-    if (this.begunAtMs.delete(arrival) && this.waiting.length > 0) this.plan()
+    if (this.forget(arrival) && this.waiting.length > 0) this.plan()
+  }
+
+  private get unfinishedMax(): number {
+    if (!processMemory.isScarce) return Number.POSITIVE_INFINITY
+    const othersCount = this.allUnfinished.count - this.begunAtMs.size
+    const coveredCount = Math.floor(processMemory.spareBytes / handshakeBytesMax) - othersCount
+    return Math.max(1, processMemory.capped(Math.max(unfinishedMin, coveredCount), 1 / 8 / handshakeBytes))
+  }
+
+  private forget(arrival: Arrival): boolean {
+    const wasUnfinished = this.begunAtMs.delete(arrival)
+    if (wasUnfinished) this.allUnfinished.count--
+    return wasUnfinished
   }
 
   private start(socket: Socket, arrival: Arrival): void {
     if (processMemory.isScarce) {
       this.begunAtMs.set(arrival, this.nowMs())
+      this.allUnfinished.count++
       socket.on("close", this.finished.bind(this, arrival))
     }
     processMemory.allocated(handshakeBytes)
@@ -99,10 +111,10 @@ export class HandshakeLine {
 
   /** Returns whether another handshake may begin. */
   private makeRoom(): boolean {
-    if (this.begunAtMs.size < unfinishedMax()) return true
+    if (this.begunAtMs.size < this.unfinishedMax) return true
     const [[oldest, sinceMs]] = this.begunAtMs
     if (this.servedAtMs - sinceMs < contendedHandshakeMsMax) return false
-    this.begunAtMs.delete(oldest)
+    this.forget(oldest)
     oldest.gate.refuse(oldest, "handshakes-limit")
     return true
   }

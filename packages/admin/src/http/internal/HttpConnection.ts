@@ -111,7 +111,7 @@ export class HttpConnection implements MemoryConsumer {
       return (event === "data" && socket.destroyed) || emit(event, ...values)
     }
     socket.once("close", () => this.release())
-    this.removeNewcomer = addNewcomer(server, () => this.evict())
+    this.removeNewcomer = addNewcomer(server, { bytes: systemBufferBytes, evict: () => this.evict() })
     this.waitForIntake()
   }
 

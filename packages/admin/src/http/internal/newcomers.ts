@@ -4,33 +4,43 @@
  */
 import type { Socket } from "node:net"
 import type { Server as TlsServer } from "node:tls"
+import { handshakeBytesMax } from "@effectmq/network/internal/HandshakeLine"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
-/** A client can fill the system's buffer of its connection before the process has read a byte. A TLS hello can be as large. */
+/** A client can fill the system's buffer of its connection before the process has read a byte. */
 export const systemBufferBytes = 128 * 1024
 const newcomersMin = 64
 
-/** For each port that has newcomers, the functions that close them, oldest first. */
-const evictionsByPort = new Map<object, Set<() => void>>()
-let count = 0
-
-const remove = (port: object, evict: () => void): void => {
-  const evictions = evictionsByPort.get(port)
-  if (evictions?.delete(evict) !== true) return
-  count--
-  if (evictions.size === 0) evictionsByPort.delete(port)
+interface Newcomer {
+  /** The memory that its client can make it take. */
+  readonly bytes: number
+  evict(): void
 }
 
-/** Returns a function that ends the newcomer's entry, and that is safe to call twice. `evict` is never called from within this call. */
-export const addNewcomer = (port: object, evict: () => void): (() => void) => {
-  while (count + 1 > Math.max(newcomersMin, processMemory.spareBytes / systemBufferBytes)) {
-    const [fullest, [evictOldest]] = [...evictionsByPort].reduce((most, one) => (one[1].size > most[1].size ? one : most))
-    remove(fullest, evictOldest)
-    evictOldest()
+/** The newcomers of each port that has any, oldest first. */
+const newcomersByPort = new Map<object, Set<Newcomer>>()
+let count = 0
+let totalBytes = 0
+
+const remove = (port: object, newcomer: Newcomer): void => {
+  const newcomers = newcomersByPort.get(port)
+  if (newcomers?.delete(newcomer) !== true) return
+  count--
+  totalBytes -= newcomer.bytes
+  if (newcomers.size === 0) newcomersByPort.delete(port)
+}
+
+/** Returns a function that ends the newcomer's entry, and that is safe to call twice. Only older newcomers are evicted within this call. */
+export const addNewcomer = (port: object, newcomer: Newcomer): (() => void) => {
+  while (count >= newcomersMin && totalBytes + newcomer.bytes > processMemory.spareBytes) {
+    const [fullest, [oldest]] = [...newcomersByPort].reduce((most, one) => (one[1].size > most[1].size ? one : most))
+    remove(fullest, oldest)
+    oldest.evict()
   }
-  evictionsByPort.set(port, (evictionsByPort.get(port) ?? new Set<() => void>()).add(evict))
+  newcomersByPort.set(port, (newcomersByPort.get(port) ?? new Set<Newcomer>()).add(newcomer))
   count++
-  return () => remove(port, evict)
+  totalBytes += newcomer.bytes
+  return () => remove(port, newcomer)
 }
 
 const addressesOf = ({ localAddress, remoteAddress, remotePort }: Socket): string =>
@@ -42,10 +52,11 @@ export const countHandshakes = (server: TlsServer, onEvicted: () => void): void 
   server.on("connection", (socket: Socket) => {
     if (processMemory.isAmple) return
     const addresses = addressesOf(socket)
-    const removeNewcomer = addNewcomer(server, () => {
+    const evict = (): void => {
       socket.destroy()
       onEvicted()
-    })
+    }
+    const removeNewcomer = addNewcomer(server, { bytes: handshakeBytesMax, evict })
     removalsByAddresses.set(addresses, removeNewcomer)
     socket.once("close", () => {
       removeNewcomer()
