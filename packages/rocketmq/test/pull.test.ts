@@ -1,32 +1,73 @@
+import { setImmediate as nextTurn } from "node:timers/promises"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
-import { pull } from "../src/internal/remoting/consume.js"
+import { pull, shortReadsPerTurn } from "../src/internal/remoting/consume.js"
+
+type Run = (read: () => Effect.Effect<unknown>, done: (result: unknown) => void) => void
+
+/** A broker whose queue has one batch. `onRead` is called for each read of it. */
+const brokerWith = (batchBytes: number, run: Run, onRead = () => {}) => {
+  const Read = ({ bytesMax }: { readonly bytesMax: number }) => {
+    if (bytesMax > 0) onRead()
+    return Effect.succeed({ endOffset: 1, batches: bytesMax === 0 ? [] : [Buffer.alloc(batchBytes)] })
+  }
+  onTestFinished(() => void (processMemory.intakeBytes = processMemory.limitBytes = Number.POSITIVE_INFINITY))
+  return {
+    topics: { readable: () => ({ partitions: 1 }) },
+    consumers: { Read, epochOf: String },
+    runs: { take() {} },
+    run,
+    attempt() {}
+  }
+}
+
+const pullFrom = (broker: object, messageBytes: number) =>
+  new Promise((resolve) => {
+    const request = {
+      broker,
+      client: { group: String, connection: { saturated: false } },
+      session: { subscriptions: new WeakMap(), messageBytes, turns: new FairQueue({ runningMax: Number.POSITIVE_INFINITY }) },
+      text: String,
+      optional: () => undefined,
+      integer: () => 0
+    }
+    pull(request as never, true, resolve)
+  })
 
 it.each([
   { batchBytes: 500_000, chargedBytes: 500_000 },
   { batchBytes: 10, chargedBytes: 100 }
-])("a paced pull of 100 bytes that reads $batchBytes takes $chargedBytes from the intake", ({ batchBytes, chargedBytes }) => {
-  processMemory.intakeBytes = 1000
-  onTestFinished(() => void (processMemory.intakeBytes = Number.POSITIVE_INFINITY))
-  const Read = ({ bytesMax }: { readonly bytesMax: number }) =>
-    Effect.succeed({ endOffset: 1, batches: bytesMax === 0 ? [] : [Buffer.alloc(batchBytes)] })
-  const run = (read: () => Effect.Effect<unknown>, done: (result: unknown) => void) => done(Effect.runSync(read()))
-  const request = {
-    broker: {
-      topics: { readable: () => ({ partitions: 1 }) },
-      consumers: { Read, epochOf: String },
-      runs: {},
-      run,
-      attempt: () => {}
-    },
-    client: { group: String, connection: { saturated: false } },
-    session: { subscriptions: new WeakMap(), messageBytes: 100, turns: new FairQueue({ runningMax: Number.POSITIVE_INFINITY }) },
-    text: String,
-    optional: () => undefined,
-    integer: () => 0
+])(
+  "a paced pull of 100 bytes that reads $batchBytes takes $chargedBytes from the intake",
+  async ({ batchBytes, chargedBytes }) => {
+    processMemory.intakeBytes = 1000
+    await pullFrom(
+      brokerWith(batchBytes, (read, done) => done(Effect.runSync(read()))),
+      100
+    )
+    expect(processMemory.intakeBytes).toBe(1000 - chargedBytes)
   }
-  pull(request as never, true, () => {})
-  expect(processMemory.intakeBytes).toBe(1000 - chargedBytes)
+)
+
+it.each([
+  { messageBytes: 500_000, perTurn: 1 },
+  { messageBytes: 100, perTurn: shortReadsPerTurn }
+])("lets $perTurn pulls of $messageBytes bytes read in each turn when a shortage ends", async ({ messageBytes, perTurn }) => {
+  Object.assign(processMemory, { intakeBytes: 0, limitBytes: 2 ** 28 })
+  const countsByTurn = [0]
+  const broker = brokerWith(
+    10,
+    (read, done) => void Effect.runPromise(read()).then(done),
+    () => countsByTurn[countsByTurn.length - 1]++
+  )
+  let isAnswered = false
+  void Promise.all(Array.from({ length: 100 }, () => pullFrom(broker, messageBytes))).then(() => (isAnswered = true))
+  await expect.poll(() => processMemory.refillListeners.size).toBe(100)
+  processMemory.intakeBytes = Number.POSITIVE_INFINITY
+  for (const listener of [...processMemory.refillListeners]) listener()
+  while (!isAnswered) countsByTurn.push(await nextTurn(0))
+  expect(countsByTurn.reduce((sum, count) => sum + count)).toBe(100)
+  expect(Math.max(...countsByTurn)).toBeLessThanOrEqual(perTurn)
 })

@@ -55,13 +55,17 @@ const subscribedFilter = (request: Request, flags: number, group: string): strin
 
 /** A read from a cache never lets the event loop turn, so the long answers of many pulls would keep timers and sockets waiting. */
 const longAnswerBytesMin = 128 * 1024
-const longAnswersByBroker = new WeakMap<Request["broker"], InTurn>()
+/** An answer that is expected to be short can still be one long message, and a small node collects garbage after a few dozen of those. */
+export const shortReadsPerTurn = 32
+const turnsByBroker = new WeakMap<Request["broker"], { readonly long: InTurn; readonly short: InTurn }>()
 
-/** Lets one pull pass in each turn of the event loop. */
-const turnOfLongAnswer = (broker: Request["broker"]): Effect.Effect<void> => {
-  const inTurn = longAnswersByBroker.get(broker) ?? inTurns(1)
-  longAnswersByBroker.set(broker, inTurn)
-  return inTurn(nextTurnOf("rocketmq.pull"))
+/** Lets one long read pass in each turn of the event loop. Short reads are limited only if memory is scarce. */
+const turnOfRead = (broker: Request["broker"], expectedBytes: number): Effect.Effect<void> => {
+  const isLong = expectedBytes >= longAnswerBytesMin
+  if (!isLong && !processMemory.isScarce) return Effect.void
+  const turns = turnsByBroker.get(broker) ?? { long: inTurns(1), short: inTurns(shortReadsPerTurn) }
+  turnsByBroker.set(broker, turns)
+  return (isLong ? turns.long : turns.short)(nextTurnOf("rocketmq.pull"))
 }
 
 /** Like `broker.run`, in a turn of the connection. A pull that waits for its turn has no fiber yet. */
@@ -186,13 +190,19 @@ export const pull = (
     return answerFrom(new RecordRun(read, from))
   }
   const fetch = () => {
+    const read = (bytesMax: number) =>
+      Effect.suspend(() => {
+        // Other pulls of the connection may have been answered while this one waited.
+        isHeldBack ||= isBehind(client.connection)
+        return broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 })
+      })
     isHeldBack = isBehind(client.connection)
-    const read = (bytesMax: number) => Effect.suspend(() => broker.consumers.Read({ ...place, from, bytesMax, waitMs: 0 }))
     if (isHeldBack) return read(0)
     isPaced = isIntakeLimited()
     // Nothing is read ahead while memory is short, so that short answers cost little of the intake.
-    if (isPaced) return pacedRead(expectedBytes, read(Math.max(expectedBytes, 1)))
-    return expectedBytes < longAnswerBytesMin ? read(bytesMax) : Effect.zipRight(turnOfLongAnswer(broker), read(bytesMax))
+    const readInTurn = Effect.zipRight(turnOfRead(broker, expectedBytes), read(isPaced ? Math.max(expectedBytes, 1) : bytesMax))
+    // The turn comes second, because all paced reads go on together when the shortage ends.
+    return isPaced ? pacedRead(expectedBytes, readInTurn) : readInTurn
   }
   const answer = (read: AnswerOf<"Read"> | Refusal) =>
     done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read)))
