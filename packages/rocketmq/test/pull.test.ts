@@ -8,16 +8,16 @@ import { pull, shortReadsPerTurn } from "../src/internal/remoting/consume.js"
 type Run = (read: () => Effect.Effect<unknown>, done: (result: unknown) => void) => void
 
 /** A broker whose queue has one batch. `onRead` is called for each read of it. */
-const brokerWith = (batchBytes: number, run: Run, onRead = () => {}) => {
+const brokerWith = (batchBytes: number, run: Run, onRead = (_bytesMax: number) => {}) => {
   const Read = ({ bytesMax }: { readonly bytesMax: number }) => {
-    if (bytesMax > 0) onRead()
+    if (bytesMax > 0) onRead(bytesMax)
     return Effect.succeed({ endOffset: 1, batches: bytesMax === 0 ? [] : [Buffer.alloc(batchBytes)] })
   }
   onTestFinished(() => void (processMemory.intakeBytes = processMemory.limitBytes = Number.POSITIVE_INFINITY))
   return {
     topics: { readable: () => ({ partitions: 1 }) },
     consumers: { Read, epochOf: String },
-    runs: { take() {} },
+    runs: { take() {}, hasRoom: true },
     run,
     attempt() {}
   }
@@ -57,10 +57,14 @@ it.each([
 ])("lets $perTurn pulls of $messageBytes bytes read in each turn when a shortage ends", async ({ messageBytes, perTurn }) => {
   Object.assign(processMemory, { intakeBytes: 0, limitBytes: 2 ** 28 })
   const countsByTurn = [0]
+  const readSizes = new Set<number>()
   const broker = brokerWith(
     10,
     (read, done) => void Effect.runPromise(read()).then(done),
-    () => countsByTurn[countsByTurn.length - 1]++
+    (bytesMax) => {
+      countsByTurn[countsByTurn.length - 1]++
+      readSizes.add(bytesMax)
+    }
   )
   let isAnswered = false
   void Promise.all(Array.from({ length: 100 }, () => pullFrom(broker, messageBytes))).then(() => (isAnswered = true))
@@ -70,4 +74,33 @@ it.each([
   while (!isAnswered) countsByTurn.push(await nextTurn(0))
   expect(countsByTurn.reduce((sum, count) => sum + count)).toBe(100)
   expect(Math.max(...countsByTurn)).toBeLessThanOrEqual(perTurn)
+  expect(Math.max(...readSizes)).toBeLessThanOrEqual(messageBytes)
+})
+
+it.each([
+  { batchBytes: 500_000, readsPerRefill: 3 },
+  { batchBytes: 15_000, readsPerRefill: 80 }
+])("a refill lets $readsPerRefill pulls read $batchBytes bytes, before any sender", async ({ batchBytes, readsPerRefill }) => {
+  Object.assign(processMemory, { intakeBytes: 0, limitBytes: 2 ** 28 })
+  let readCount = 0
+  const broker = brokerWith(
+    batchBytes,
+    (read, done) => void Effect.runPromise(read()).then(done),
+    () => readCount++
+  )
+  const answers = Promise.all(Array.from({ length: 100 }, () => pullFrom(broker, 100)))
+  await expect.poll(() => processMemory.refillListeners.size).toBe(100)
+  const refill = (bytes: number) => {
+    processMemory.intakeBytes = bytes
+    for (const listener of [...processMemory.refillListeners]) listener()
+  }
+  refill(1_200_000)
+  // Senders take what is left of a refill before the event loop turns.
+  await nextTurn()
+  processMemory.intakeBytes = 0
+  await expect.poll(() => processMemory.refillListeners.size).toBe(100 - readsPerRefill)
+  expect(readCount).toBe(readsPerRefill)
+  refill(Number.POSITIVE_INFINITY)
+  await answers
+  expect(readCount).toBe(100)
 })

@@ -233,7 +233,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
         const turns = sharedTurnsByShardGroup.get(shardGroupId) ?? inTurns(sharedReadsMax())
         sharedTurnsByShardGroup.set(shardGroupId, turns)
         // Reads from memory finish at once, so hundreds of them and their collections would otherwise share one turn of the event loop.
-        return turns(Effect.zipRight(nextTurnOf("rocketmq.shared-read"), pacedRead(0, Read(call))))
+        return turns(Effect.zipRight(nextTurnOf("rocketmq.shared-read"), pacedRead(Read(call))))
       })
     const { calls, homes } = yield* serve({ rules, metadata, writers, Read: sharedRead })
     callsAt = yield* shardGroupCalls({

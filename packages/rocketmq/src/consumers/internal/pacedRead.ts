@@ -7,7 +7,8 @@ import * as Effect from "effect/Effect"
 
 export const isIntakeLimited = (): boolean => Number.isFinite(processMemory.intakeBytes)
 
-const pace = (bytes: number): Effect.Effect<void> =>
+/** Waits until some of the intake is left, and takes `bytes` from it. */
+export const pace = (bytes: number): Effect.Effect<void> =>
   Effect.suspend(() => {
     if (processMemory.intakeBytes > 0) {
       processMemory.noteRead(bytes)
@@ -18,8 +19,10 @@ const pace = (bytes: number): Effect.Effect<void> =>
   })
 
 /** A read returns at least one whole batch, which can be far larger than the estimate. */
-export const pacedRead = <E>(expectedBytes: number, read: Effect.Effect<AnswerOf<"Read">, E>) =>
-  Effect.tap(Effect.zipRight(pace(expectedBytes), read), ({ batches }) => {
+export const chargingExcess = <E>(expectedBytes: number, read: Effect.Effect<AnswerOf<"Read">, E>) =>
+  Effect.tap(read, ({ batches }) => {
     const readBytes = batches.reduce((sum, batch) => sum + batch.length, 0)
     processMemory.noteRead(Math.max(0, readBytes - expectedBytes))
   })
+
+export const pacedRead = <E>(read: Effect.Effect<AnswerOf<"Read">, E>) => Effect.zipRight(pace(0), chargingExcess(0, read))

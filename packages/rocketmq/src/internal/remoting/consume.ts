@@ -18,7 +18,7 @@ import { filterOf, filterText } from "../core/Filter.js"
 import { fromRecord, identified } from "../core/Message.js"
 import { groupOfRetryTopic } from "../core/names.js"
 import { Refusal, refuse } from "../core/Refusal.js"
-import { isIntakeLimited, pacedRead } from "../../consumers/internal/pacedRead.js"
+import { chargingExcess, isIntakeLimited, pace } from "../../consumers/internal/pacedRead.js"
 import { checkPartition, checkRead } from "../Topics.js"
 import { waitForEnds } from "./EndWaits.js"
 import { type Handler, type Request, responseCode, success } from "./Request.js"
@@ -181,7 +181,7 @@ export const pull = (
   const kept = isIntakeLimited() ? undefined : broker.runs.take(reader, from)
   if (kept !== undefined) return void done(broker.attempt(() => answerFrom(kept)))
   // A filter may match little.
-  const bytesMax = Math.max(expectedBytes, filter !== undefined || broker.runs.hasRoom ? runBytes : 1)
+  let wantedBytes = Math.max(expectedBytes, filter !== undefined || broker.runs.hasRoom ? runBytes : 1)
   const answerRead = (read: AnswerOf<"Read">) => {
     // Rights may have changed while it waited.
     const current = request.loggedIn()
@@ -189,20 +189,23 @@ export const pull = (
     current.group(group)
     return answerFrom(new RecordRun(read, from))
   }
-  const fetch = () => {
-    const read = (bytesMax: number) =>
-      Effect.suspend(() => {
-        // Other pulls of the connection may have been answered while this one waited.
-        isHeldBack ||= isBehind(client.connection)
-        return broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 })
-      })
+  const read = (bytesMax: number) =>
+    Effect.suspend(() => {
+      // Other pulls of the connection may have been answered while this one waited.
+      isHeldBack ||= isBehind(client.connection)
+      return broker.consumers.Read({ ...place, from, bytesMax: isHeldBack ? 0 : bytesMax, waitMs: 0 })
+    })
+  /** A read waits for the intake while memory is short, and otherwise for its turn. If that changes meanwhile, it waits for the other. */
+  const fetch = (): ReturnType<typeof read> => {
     isHeldBack = isBehind(client.connection)
     if (isHeldBack) return read(0)
     isPaced = isIntakeLimited()
-    // Nothing is read ahead while memory is short, so that short answers cost little of the intake.
-    const readInTurn = Effect.zipRight(turnOfRead(broker, expectedBytes), read(isPaced ? Math.max(expectedBytes, 1) : bytesMax))
-    // The turn comes second, because all paced reads go on together when the shortage ends.
-    return isPaced ? pacedRead(expectedBytes, readInTurn) : readInTurn
+    // A pull that has met a shortage reads nothing ahead, also if the shortage ends while it waits.
+    if (isPaced) wantedBytes = Math.max(expectedBytes, 1)
+    return Effect.flatMap(isPaced ? pace(expectedBytes) : turnOfRead(broker, expectedBytes), () => {
+      if (isPaced !== isIntakeLimited()) return fetch()
+      return isPaced ? chargingExcess(expectedBytes, read(wantedBytes)) : read(wantedBytes)
+    })
   }
   const answer = (read: AnswerOf<"Read"> | Refusal) =>
     done(read instanceof Refusal ? read : broker.attempt(() => answerRead(read)))
