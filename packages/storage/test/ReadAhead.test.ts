@@ -1,5 +1,5 @@
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { expect, it } from "vitest"
+import { expect, it, vi } from "vitest"
 import { ReadAhead } from "../src/internal/file/ReadAhead.js"
 import { Segment } from "../src/internal/file/Segment.js"
 import type { SegmentReader } from "../src/internal/file/SegmentReader.js"
@@ -14,12 +14,14 @@ it("reads ahead for a reader of large pieces, and forgets what nobody asks for",
     await append(shard, [{ key: "k", value: String(index) }])
     await run(engine.clean)
   }
+  // Only reads are counted, because the write-ahead log writes its mark on a timer.
+  const reads = vi.spyOn(disk, "readNow").mock.calls
   /** The values at an offset, and whether the disk was read for them. */
   const read = async (offset: number, readsAhead = true) => {
-    const before = disk.calls
+    const before = reads.length
     const { batches } = await run(shard.read(offset, { bytesMax: 1_000_000 }))
-    const after = disk.calls
-    if (readsAhead) await until(() => disk.calls > after)
+    const after = reads.length
+    if (readsAhead) await until(() => reads.length > after)
     return [recordsOf(batches).map((record) => record.value), after > before]
   }
   expect(await read(0)).toEqual([["0"], true])
@@ -64,8 +66,8 @@ it("serves further readers from verified memory, and finds later damage once tha
   await value()
   await value()
   damage()
-  const calls = disk.calls
-  expect([await value(), disk.calls]).toEqual(["sound", calls])
+  const reads = vi.spyOn(disk, "readNow").mock.calls
+  expect([await value(), reads.length]).toEqual(["sound", 0])
   await tick()
   await tick()
   expect(await value()).toBe("corrupt")
