@@ -89,7 +89,7 @@ class ListShard implements Shard {
   offsetForTimestamp = (timestampMs: number) =>
     Effect.sync(() => {
       for (const batch of this.batches) {
-        for (const record = new RecordCursor(decompressBatch(batch)); record.next(); ) {
+        for (const record = new RecordCursor(decompressBatch(batch)); record.next();) {
           if (record.offset >= this.start && record.timestampMs >= timestampMs) return record.offset
         }
       }

@@ -90,7 +90,7 @@ export class ClusterLoad {
     await admin.createTopics({ topics: [{ topic, numPartitions: partitions, configEntries }] })
     await producer.connect()
     begin()
-    for (let left = megabytes; left > 0; ) {
+    for (let left = megabytes; left > 0;) {
       const messages = [{ partition: left % partitions, value: Buffer.alloc(1_000_000) }]
       await producer.send({ topic, messages }).then(
         () => left--,

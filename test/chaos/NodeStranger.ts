@@ -14,7 +14,7 @@ export const frameOf = (content: Buffer): Buffer => {
 /** The whole frames at the beginning of the bytes. */
 export const framesIn = (bytes: Buffer): ReadonlyArray<Buffer> => {
   const frames: Array<Buffer> = []
-  for (let at = 0; at + 4 <= bytes.length; ) {
+  for (let at = 0; at + 4 <= bytes.length;) {
     const end = at + 4 + bytes.readUInt32BE(at)
     if (end > bytes.length) break
     frames.push(bytes.subarray(at + 4, end))

@@ -85,7 +85,7 @@ it("browses, peeks, sends back and explores from any node, and loses no letter w
 
   for (const nodeId of nodeIds) {
     // One request works for a bounded time.
-    for (let sentCount = 0; sentCount < letters; ) {
+    for (let sentCount = 0; sentCount < letters;) {
       const { kept, left, sent } = await call<AmqpSentBack>(nodeId, "POST", `amqp/queues/${dead(nodeId)}/send-back`, {})
       expect({ kept, sent }).toEqual({ kept: [], sent: [{ queue: `work-${nodeId}`, messages: letters - sentCount - left }] })
       sentCount = letters - left
@@ -158,7 +158,7 @@ it("a node without protocols forwards browsing, tailing, peeking and exploring t
     const payload = `through node ${nodeId}`
     await call("POST", "records/plant", { key: "plant/2", payload })
     stored.push(payload)
-    for (let events = ""; !events.includes(btoa(payload)); ) events += Buffer.from((await reader.read()).value)
+    for (let events = ""; !events.includes(btoa(payload));) events += Buffer.from((await reader.read()).value)
     await reader.cancel()
   }
 

@@ -80,7 +80,7 @@ it("is turned on node by node, and kill -9 during a rotation loses nothing", asy
   }
   // A rewrite that was over before it was seen proves nothing: then the keys are rotated again.
   let generation = 1
-  for (let isCaught = false; !isCaught; ) {
+  for (let isCaught = false; !isCaught;) {
     expect(generation).toBeLessThan(6)
     expect((await cluster.call(1, "POST", "encryption/rotate")).body).toEqual({ generation: ++generation })
     const isHalfway = ({ doneBytes, isRunning, name, totalBytes }: typeof EncryptedStore.Type) =>

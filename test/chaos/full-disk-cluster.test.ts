@@ -119,7 +119,7 @@ describe.runIf(SmallDisk.isPermitted("full disk of one node of a cluster"))("a f
     const publisher = await open("publisher")
     const acknowledged: Array<string> = []
     let refusals = 0
-    for (let number = 0; refusals === 0 && number < smallMebibytes * 16; ) {
+    for (let number = 0; refusals === 0 && number < smallMebibytes * 16;) {
       const some = Array.from({ length: 20 }, async () => {
         const text = String(number++)
         if ((await publisher.publish("full/data", `${text} ${payload}`, 1)) < 0x80) acknowledged.push(text)

@@ -34,7 +34,7 @@ const served = async <A extends Answer>(call: () => Promise<A>): Promise<A> => {
 const readAll = async (client: RemotingClient, topic: string, from = queues): Promise<Array<string>> => {
   const bodies: Array<string> = []
   for (const queueId of from) {
-    for (let offset = 0, code = 0; code === 0; ) {
+    for (let offset = 0, code = 0; code === 0;) {
       const pulled = await served(() => client.pull("reader", topic, offset, { queueId, sysFlag: 4 }))
       bodies.push(...pulled.messages.map(({ body }) => body))
       ;[offset, code] = [pulled.next, pulled.code]

@@ -150,7 +150,7 @@ export const dynamicOperations = ({ shows, request, api, set, unset, connect, li
       await set("alarms.walSyncMs", 1)
       // The broker is in this process: what keeps it busy makes its syncs seem long.
       const busy = setInterval(() => {
-        for (const from = performance.now(); performance.now() - from < 20; );
+        for (const from = performance.now(); performance.now() - from < 20;);
       }, 10)
       try {
         const publisher = await connect()

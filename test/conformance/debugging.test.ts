@@ -67,7 +67,7 @@ describe("browsing a topic", () => {
     for (const contains of ["", "7"]) {
       for (const end of ["newest", "oldest"]) {
         const seen: Array<string> = []
-        for (let cursor = {}, hasMore = true; hasMore; ) {
+        for (let cursor = {}, hasMore = true; hasMore;) {
           const next = await page("disorder", { end, contains, limit: "23", ...cursor })
           seen.push(...values(next))
           cursor = end === "newest" ? { to: next.from } : { from: next.to }

@@ -120,7 +120,7 @@ describe.skipIf(isStandIn)("storage engines of topics", () => {
         const request = { maxWaitMs: 50, minBytes: 1, isolationLevel: 0, topics: [{ topic: name, partitions }] }
         const { errorCode, records } = (await consumer.call("Fetch", 4, request)).responses[0].partitions[0]
         expect(errorCode).toBe(ErrorCode.none)
-        for (let at = 0; at < records.length; ) {
+        for (let at = 0; at < records.length;) {
           const end = at + 12 + records.readInt32BE(at + 8)
           forEachRecord(records.subarray(at, end), (record) => {
             if (record.offset < offset) return

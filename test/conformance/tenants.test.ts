@@ -23,7 +23,7 @@ const connack = async (broker: Broker, version: 4 | 5, fields: { readonly userna
 
 /** A new user reaches the other nodes of a cluster within a second, so a login may have to be repeated there. */
 const logInAsNewUser = async (broker: Broker, fields: ConnectFields) => {
-  for (const untilMs = performance.now() + (isSpread ? 10_000 : 0); ; ) {
+  for (const untilMs = performance.now() + (isSpread ? 10_000 : 0); ;) {
     const client = await RawClient.open(broker.port, 4)
     try {
       return { client, connack: await client.connect(fields) }

@@ -127,7 +127,7 @@ export class LeanClient {
     window = 1000
   ): Promise<void> {
     const before = this.pubacks
-    for (let index = 0; index < count && !this.closed; ) {
+    for (let index = 0; index < count && !this.closed;) {
       const free = qos === 0 ? window : window - (index - (this.pubacks - before))
       const upTo = Math.min(count, index + free)
       const parts: Array<Buffer> = []

@@ -30,7 +30,7 @@ const publishOf = (sizeBytes: number, topic: string, packetId: number, seed: num
 
 /** Writes the bytes piece by piece, each in a turn of its own so that they are read apart. */
 const dribble = async (client: LeanClient, bytes: Buffer, pieceOf: (at: number) => number): Promise<void> => {
-  for (let at = 0; at < bytes.length && !client.closed; ) {
+  for (let at = 0; at < bytes.length && !client.closed;) {
     const upTo = Math.min(bytes.length, at + pieceOf(at))
     client.write(bytes.subarray(at, upTo))
     at = upTo

@@ -42,7 +42,7 @@ describe("long queues", () => {
     const { socket, ...connection } = await openFlood(port, queue)
     const one = frames.publish("", queue, Buffer.alloc(bodyBytes), persistent)
     const numberAt = one.length - 1 - bodyBytes
-    for (let number = 0; number < count; ) {
+    for (let number = 0; number < count;) {
       const many = Buffer.concat(Array.from({ length: Math.min(atOnce, count - number) }, () => one))
       for (let at = numberAt; at < many.length; at += one.length) many.writeUInt32BE(number++, at)
       if (!socket.write(many)) await new Promise((resolve) => socket.once("drain", resolve))

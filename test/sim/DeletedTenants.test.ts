@@ -133,7 +133,7 @@ class Tenants {
         const payloads = labels(`${name}#`)
         for (const [at, payload] of payloads.entries())
           writer.publish(at + 1, `t/${name}`, payload, { qos, isRetained: at === 0 })
-        for (let doneCount = 0; doneCount < payloads.length; ) {
+        for (let doneCount = 0; doneCount < payloads.length;) {
           const { code, id, type } = await writer.next()
           expect(code).toBe(0)
           if (type === packetTypes.pubrec) writer.acknowledge(packetTypes.pubrel, id)

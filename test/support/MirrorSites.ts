@@ -173,7 +173,7 @@ export class Site {
     const ends = await this.ends(topic, partition)
     const [records, committedOffsets] = [new Map<number, StoredRecord>(), [] as Array<number>]
     for (const [isolationLevel, limit] of [ends.endOffset, ends.stableOffset].entries()) {
-      for (let fetchOffset = ends.startOffset; fetchOffset < limit; ) {
+      for (let fetchOffset = ends.startOffset; fetchOffset < limit;) {
         const topics = [{ topic, partitions: [{ partition, fetchOffset, partitionMaxBytes: 256 * 1024 }] }]
         const [answer] = (await this.call("Fetch", 11, { maxWaitMs: 100, minBytes: 1, isolationLevel, topics })).responses[0]
           .partitions

@@ -51,7 +51,7 @@ export const adminOf = (broker: Pick<BrokerProcess, "adminUrl">) => {
     records: async (topic: string): Promise<Array<string>> => {
       const payloads: Array<string> = []
       for (const { endOffset, partition } of await call("GET", `topics/${topic}/partitions`)) {
-        for (let from = 0; from < endOffset; ) {
+        for (let from = 0; from < endOffset;) {
           const { nextOffset, records } = await call(
             "GET",
             `topics/${topic}/records?partition=${partition}&from=${from}&limit=1000`

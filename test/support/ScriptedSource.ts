@@ -113,7 +113,7 @@ export const startSource = async (configs: Readonly<Record<string, string>> = {}
     let received = Buffer.alloc(0)
     socket.on("error", () => {})
     socket.on("data", (chunk: Buffer) => {
-      for (received = Buffer.concat([received, chunk]); received.length >= 4 && received.length >= 4 + received.readInt32BE(); ) {
+      for (received = Buffer.concat([received, chunk]); received.length >= 4 && received.length >= 4 + received.readInt32BE();) {
         const reader = new WireReader(received.subarray(4, 4 + received.readInt32BE()))
         received = received.subarray(4 + received.readInt32BE())
         const { apiKey, correlationId, version } = readRequestHeader(reader)

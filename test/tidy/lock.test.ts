@@ -25,7 +25,7 @@ const entries = (JSON.parse(read("package-lock.json")) as { readonly packages: R
 
 /** Where Node finds a package from a folder: its own node_modules, then those of the folders above. */
 const isFound = (from: string, name: string): boolean => {
-  for (let folder = from; ; ) {
+  for (let folder = from; ;) {
     if (entries[folder === "" ? `node_modules/${name}` : `${folder}/node_modules/${name}`] !== undefined) return true
     if (folder === "") return false
     const above = folder.lastIndexOf("/node_modules/")

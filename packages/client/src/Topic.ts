@@ -41,10 +41,7 @@ export interface Delivery<A> {
 
 /** An offset applies to every partition, or is given by partition; partitions that are left out start at their first record. */
 export type StartPosition =
-  | "earliest"
-  | "latest"
-  | { readonly time: Date }
-  | { readonly offset: number | Readonly<Record<number, number>> }
+  "earliest" | "latest" | { readonly time: Date } | { readonly offset: number | Readonly<Record<number, number>> }
 
 export interface SubscribeOptions {
   /** Where the group starts in a partition for which it has no position yet. Default `earliest`. */

@@ -59,7 +59,7 @@ const weightOf = (batch: SourceBatch): number => countOf(batch) + batchWeight
 const findBatch = (shard: Shard, fromOffset: number, crc: number): Effect.Effect<number | undefined, StorageError> =>
   Effect.gen(function* () {
     let offset = Math.max(fromOffset, shard.startOffset())
-    for (let bytes = 0; offset < shard.committedOffset() && bytes < searchedBytesMax; ) {
+    for (let bytes = 0; offset < shard.committedOffset() && bytes < searchedBytesMax;) {
       const { batches, nextOffset } = yield* shard.read(offset, { bytesMax: 256 * 1024 })
       const found = batches.find((batch) => readBatchHeader(batch).crc === crc)
       if (found !== undefined) return batchEndOffset(found)

@@ -62,7 +62,7 @@ describe("Coordinator", () => {
       if (event === events[0]) {
         setImmediate(() => (hasTurned = true))
         // It takes longer than one step on any machine.
-        for (const untilMs = performance.now() + 11; performance.now() < untilMs; );
+        for (const untilMs = performance.now() + 11; performance.now() < untilMs;);
       }
       if (event === events.at(-1)) turnsSeen.push(hasTurned)
       return codec.encode(event)

@@ -244,7 +244,7 @@ export class ShardServer {
     const { size } = this.lent
     // An iterator that stands still would keep the deleted entries alive.
     if (size === 0) this.unscanned = this.lent.values()
-    for (let left = Math.min(size, Math.max(looksPerScanMin, Math.ceil(size / scansPerPassMax))); left > 0; ) {
+    for (let left = Math.min(size, Math.max(looksPerScanMin, Math.ceil(size / scansPerPassMax))); left > 0;) {
       const next = this.unscanned.next()
       if (next.done === true) this.unscanned = this.lent.values()
       else {

@@ -40,7 +40,7 @@ class RangeCopy {
 
   async *batches(given: ReadonlyArray<Source>, { from, isCompacted, to }: DamagedRange): AsyncGenerator<Uint8Array> {
     const sources = [...given]
-    for (let offset = from; offset < to; ) {
+    for (let offset = from; offset < to;) {
       const { batches, nextOffset } = await this.piece(sources, { ...this.shard, offset, holdsCompaction: isCompacted })
       yield* batches.filter((batch) => batchBaseOffset(batch) < to)
       offset = nextOffset

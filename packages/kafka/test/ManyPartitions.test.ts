@@ -136,7 +136,7 @@ it("a reset of offsets lets the event loop turn between slow partitions", async 
     turnsSeen.push(hasTurned)
     setImmediate(() => (hasTurned = true))
     // It takes longer than one step on any machine.
-    for (const untilMs = performance.now() + 11; performance.now() < untilMs; );
+    for (const untilMs = performance.now() + 11; performance.now() < untilMs;);
     return Effect.succeed(new ManualShard())
   }
   const topics = { nodeId: 1, get: () => ({ partitions: 2, topicId: 1, createdAtMs: 0 }), look }

@@ -42,7 +42,7 @@ it.scopedLive("a bound topic relays a batch in slices and in order, and pauses w
     partition.follow({ wants: () => true, relay }, Effect.runFork, 0)
     const rounds: Array<number> = []
     for (let stored = 0; stored < count; rounds.push(stored)) {
-      for (let before = -1; before < relayed.length; ) {
+      for (let before = -1; before < relayed.length;) {
         before = relayed.length
         yield* Effect.promise(() => new Promise((resolve) => setImmediate(resolve)))
         expect(relayed.length - before).toBeLessThanOrEqual(4096)

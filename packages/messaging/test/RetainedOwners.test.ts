@@ -61,7 +61,7 @@ it("go on from a position in another cursor, without a gap or a repetition", asy
   const on = (cluster = await PeerCluster.start(1, 2, 3))
   await retainAll(on, 100)
   const found: Array<string> = []
-  for (let position = 0, isDone = false; !isDone; ) {
+  for (let position = 0, isDone = false; !isDone;) {
     const cursor = on.space(2).peers?.retained?.find("#", position)
     if (cursor === undefined) throw new Error("the cluster has no owners")
     while (await new Promise((resolve) => cursor.wait(() => resolve(true)) || resolve(false)));

@@ -413,7 +413,7 @@ describe("control packets", () => {
           parser.on("packet", (packet) => void packets.push({ ...packet }))
           // mqtt-packet reads a DISCONNECT without properties beyond its end where more follows: one at a time.
           const all = out.bytes()
-          for (let at = 0; at < all.length; ) {
+          for (let at = 0; at < all.length;) {
             let size = 0
             let i = at + 1
             for (let shift = 0; ; shift += 7) {

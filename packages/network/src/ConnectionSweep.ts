@@ -41,7 +41,7 @@ export class ConnectionSweep<C extends object> {
 
   private *passes(): Generator<void> {
     try {
-      for (let pass: WeakSet<C> | undefined; pass !== this.visited; ) {
+      for (let pass: WeakSet<C> | undefined; pass !== this.visited;) {
         pass = this.visited
         for (const connection of this.connections()) yield this.catchUp(connection)
       }

@@ -3,12 +3,7 @@ import * as Data from "effect/Data"
 import { type AnyTransportKind, anyTransportKindOf, type TransportKind, transportKindOf } from "./Connection.js"
 
 export type ListenErrorReason =
-  | "address-in-use"
-  | "access-denied"
-  | "address-not-available"
-  | "certificate"
-  | "invalid-options"
-  | "other"
+  "address-in-use" | "access-denied" | "address-not-available" | "certificate" | "invalid-options" | "other"
 
 export class ListenError extends Data.TaggedError("ListenError")<{
   readonly kind: TransportKind

@@ -56,7 +56,7 @@ export class PacketTap {
 
   /** Whole packets. */
   received(bytes: Buffer, start: number, end: number): void {
-    for (let at = start; at < end; ) {
+    for (let at = start; at < end;) {
       const size = this.format.sizeAt(bytes, at) || end - at
       this.record("in", bytes, at, size)
       at += size

@@ -94,7 +94,7 @@ describe("when connections are refused", () => {
     Effect.gen(function* () {
       const { far, near } = yield* cutCluster
       const frame = Buffer.alloc(1024 * 1024, 1)
-      for (let sent = 0; sent < 40; ) {
+      for (let sent = 0; sent < 40;) {
         for (; !near.link.saturated; sent++) near.link.send(frame)
         expect((sent - far.recorder.frames.length) * frame.length).toBeLessThanOrEqual(streamWindowBytes)
         const { drains } = near.recorder

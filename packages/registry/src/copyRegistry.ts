@@ -100,7 +100,7 @@ export const copyRegistry = (source: RegistrySource): Effect.Effect<ReadonlyArra
     const usualLevel = (yield* read(source, "/config", Config))?.compatibilityLevel ?? undefined
     const skipsKnown = source.isUrgent === true && subjects.length > urgentSubjectsMax
     // A subject fails until the subjects that it refers to are copied, so the failed ones are repeated while there is progress.
-    for (let left = subjects; ; ) {
+    for (let left = subjects; ;) {
       const comparedCount = source.compared.size
       const [failures] = yield* Effect.partition(
         left,

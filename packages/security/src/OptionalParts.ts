@@ -14,12 +14,7 @@ import * as Tenancy from "./Tenancy.js"
 import * as TenantQuotas from "./TenantQuotas.js"
 
 export type OptionalParts =
-  | Tenancy.Tenancy
-  | TenantQuotas.TenantQuotas
-  | Alarms.Alarms
-  | Audit
-  | RecentErrors.RecentErrors
-  | RecentChanges.RecentChanges
+  Tenancy.Tenancy | TenantQuotas.TenantQuotas | Alarms.Alarms | Audit | RecentErrors.RecentErrors | RecentChanges.RecentChanges
 
 /** Provides the empty version of every optional part. To use a part, provide it above this Layer, because the nearest one wins. */
 export const layerNone: Layer.Layer<OptionalParts> = Layer.mergeAll(

@@ -163,7 +163,7 @@ class MemoryLog implements MemoryHost {
   makeRoom(shard: MemoryShard): void {
     const nowMs = this.now()
     shard.retain(nowMs)
-    for (let looks = 0; looks < Math.min(this.#shardsWithRetention.size, looksPerAppendMax); ) {
+    for (let looks = 0; looks < Math.min(this.#shardsWithRetention.size, looksPerAppendMax);) {
       this.#roomCursor ??= this.#shardsWithRetention.values()
       const next = this.#roomCursor.next()
       if (next.done === true) this.#roomCursor = undefined

@@ -158,7 +158,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
         rewrite.plan(shards.reduce((bytes, { shard }) => bytes + shard.bytes, 0))
         let hasOldValues = !isNew
         for (const { shard, to } of shards) {
-          for (let from = 0; from < to && !shard.removed; ) {
+          for (let from = 0; from < to && !shard.removed;) {
             const step = yield* oneClean.withPermits(1)(rewriting(() => rewriteChunk(log, shard, { from, to }, rewrite)))
             from = step.nextOffset
             hasOldValues ||= step.isChanged

@@ -41,7 +41,7 @@ describe("BatchTail", () => {
       return seen.at(-1) === 30 || seen.at(-1) === 99
     }
     const reads: Array<readonly [nextOffset: number, found: ReadonlyArray<number>]> = []
-    for (let from = 0; from < count && reads.length < count; ) {
+    for (let from = 0; from < count && reads.length < count;) {
       const { batches, nextOffset } = tail.read(from, count, { bytesMax: 1024 * 1024, keyFilter })
       reads.push([nextOffset, batches.map((batch) => batchBaseOffset(batch))])
       from = nextOffset

@@ -38,7 +38,7 @@ const batch = (text: string, options: FinishOptions = {}, timestampMs = Date.now
 
 const batchesOf = async (shard: Shard): Promise<Array<Uint8Array>> => {
   const all: Array<Uint8Array> = []
-  for (let offset = shard.startOffset(); offset < shard.committedOffset(); ) {
+  for (let offset = shard.startOffset(); offset < shard.committedOffset();) {
     const { batches, nextOffset } = await run(shard.read(offset, { bytesMax: 100_000 }))
     all.push(...batches)
     offset = nextOffset

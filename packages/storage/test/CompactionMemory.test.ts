@@ -29,7 +29,7 @@ it("compaction reads a long log into the same few buffers, and keeps the right v
   expect(disk.readInto.size).toBeGreaterThan(0)
   expect(disk.readInto.size).toBeLessThan(15)
   const records = []
-  for (let offset = shard.startOffset(); offset < shard.committedOffset(); ) {
+  for (let offset = shard.startOffset(); offset < shard.committedOffset();) {
     const { batches, nextOffset } = await run(shard.read(offset, { bytesMax: mebibyte }))
     records.push(...recordsOf(batches).map(({ key, value }) => ({ key, value })))
     offset = nextOffset

@@ -133,7 +133,7 @@ describe("a running engine", () => {
   const flip = (disk: SimulatedDisk, path: string, text: string) => disk.flipBit(path, 8 * disk.content(path).indexOf(text))
   const copyOf = (shard: Shard): SoundCopy =>
     async function* ({ from, to }) {
-      for (let offset = from; offset < to; ) {
+      for (let offset = from; offset < to;) {
         const { batches, nextOffset } = await run(shard.read(offset, { bytesMax: 1 }))
         yield* batches
         offset = nextOffset

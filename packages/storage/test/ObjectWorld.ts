@@ -92,7 +92,7 @@ export class ObjectWorld {
   /** The content of every object, as text. */
   objects(): ReadonlyMap<string, string> {
     const found = new Map<string, string>()
-    for (let after: string | undefined = ""; after !== undefined; ) {
+    for (let after: string | undefined = ""; after !== undefined;) {
       const page: Effect.Effect.Success<ReturnType<ObjectStoreService["list"]>> = Effect.runSync(this.inner.list("", { after }))
       for (const { key } of page.objects) found.set(key, Effect.runSync(this.inner.get(key)).bytes.toString("latin1"))
       after = page.next

@@ -97,7 +97,7 @@ const verify = async (disk: SimulatedDisk, ledger: Ledger): Promise<void> => {
   const found = new Map<number, Buffer | undefined>()
   await run(
     replayShard(journal, journal.startOffset(), (batch) => {
-      for (const cursor = new RecordCursor(batch); cursor.next(); ) found.set(cursor.offset, Buffer.from(cursor.value ?? []))
+      for (const cursor = new RecordCursor(batch); cursor.next();) found.set(cursor.offset, Buffer.from(cursor.value ?? []))
     })
   )
   const lost = [...ledger.entries].filter(

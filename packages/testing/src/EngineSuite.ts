@@ -275,7 +275,7 @@ export const suite = (name: string, makeStore: () => Store, { compaction = true,
         await Effect.runPromise(engine.clean)
         const left = async () => {
           const records: Array<StoredRecord> = []
-          for (let offset = shard.startOffset(); offset < shard.committedOffset(); ) {
+          for (let offset = shard.startOffset(); offset < shard.committedOffset();) {
             const { batches, nextOffset } = await Effect.runPromise(shard.read(offset, { bytesMax: 1_000_000 }))
             records.push(...recordsOf(batches.filter((batch) => !batchIsControl(batch)).map((batch) => decompressBatch(batch))))
             offset = nextOffset

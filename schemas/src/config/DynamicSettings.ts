@@ -68,7 +68,7 @@ export const overlay = (start: Resolved, stored: Iterable<readonly [string, Stor
   if (clashes(all).length === 0) return { resolved: all, ignored }
   const taken = new Map<string, unknown>()
   // One that did not fit at first may fit beside a later one.
-  for (let before = -1; before !== taken.size; ) {
+  for (let before = -1; before !== taken.size;) {
     before = taken.size
     for (const [name, value] of waiting) {
       if (clashes(withValues(start, new Map([...taken, [name, value]]))).length > 0) continue

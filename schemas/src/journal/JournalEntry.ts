@@ -47,7 +47,7 @@ export const entryEpoch = (entry: Buffer): number => entry.readUInt32BE(7)
 /** The payloads share the entry's memory. Throws if it is malformed. */
 export const entryOperations = (entry: Buffer): ReadonlyArray<Operation> => {
   const operations: Array<Operation> = []
-  for (let at = headerBytes; at < entry.length; ) {
+  for (let at = headerBytes; at < entry.length;) {
     const kind = kinds[entry.readUInt8(at)]
     const keyEnd = at + operationHeaderBytes + entry.readUInt16BE(at + 1)
     const end = keyEnd + entry.readUInt32BE(at + 3)

@@ -102,9 +102,7 @@ export interface MessageSender {
 }
 
 export type ListenerName =
-  | `mqtt.${"tcp" | "tls" | "ws" | "wss" | "quic"}`
-  | `kafka.${"tcp" | "tls"}`
-  | `amqp.${"tcp" | "tls" | "ws" | "wss"}`
+  `mqtt.${"tcp" | "tls" | "ws" | "wss" | "quic"}` | `kafka.${"tcp" | "tls"}` | `amqp.${"tcp" | "tls" | "ws" | "wss"}`
 
 /** These options of Node's `tls.createServer`, with their content in PEM. */
 export interface BrokerTls {

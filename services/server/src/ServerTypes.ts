@@ -28,28 +28,14 @@ import type { SecurityParts } from "./Security.js"
 
 /** Storage, metadata, settings and meters. */
 export type BaseServices =
-  | Metadata
-  | Controller
-  | ClusterControl
-  | ShardEngines
-  | ServerSettings
-  | NodeState
-  | Meters
-  | MetricsExporter
+  Metadata | Controller | ClusterControl | ShardEngines | ServerSettings | NodeState | Meters | MetricsExporter
 
 /** Routing and publishing. */
 export type MessagingServices = Messaging | BrokerPublisher | ServedProtocols | ConnectionLimits
 
 /** A node without its admin API. */
 export type NodeServices =
-  | BaseServices
-  | MessagingServices
-  | SecurityParts
-  | TopicPartitions
-  | SchemaValidation
-  | Alarms
-  | Spans
-  | PacketTraces
+  BaseServices | MessagingServices | SecurityParts | TopicPartitions | SchemaValidation | Alarms | Spans | PacketTraces
 
 export type ServerServices = NodeServices | AdminServer
 

@@ -11,7 +11,7 @@ const payload = Buffer.alloc(1024, "x")
 const timeRuns = async (send, runs, { durationMs, warmUpMs }) => {
   const timeFor = async (ms) => {
     const times = []
-    for (const endMs = performance.now() + ms; performance.now() < endMs; ) {
+    for (const endMs = performance.now() + ms; performance.now() < endMs;) {
       const startMs = performance.now()
       await send()
       times.push(performance.now() - startMs)

@@ -230,7 +230,7 @@ const group = async () => {
   const generations = upTo(options.members).fill(0)
   const takePart = async (index) => {
     const call = await caller()
-    for (let joined = { memberId: "" }; ; ) {
+    for (let joined = { memberId: "" }; ;) {
       const answer = await call(joinOf(topic, joined.memberId))
       if (!isFine(answer)) continue
       joined = readJoined(answer)

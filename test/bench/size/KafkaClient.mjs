@@ -332,7 +332,7 @@ export class ShareSessions {
   /** Fetches until it has acquired records in all partitions. */
   async acquireAll() {
     let acquired = []
-    for (const endMs = performance.now() + 300_000; acquired.length < this.partitions.length; ) {
+    for (const endMs = performance.now() + 300_000; acquired.length < this.partitions.length;) {
       assert(performance.now() < endMs, `only ${acquired.length} partitions have delivered records`)
       acquired = acquired.concat(await this.fetch({ maxWaitMs: 500 }))
     }

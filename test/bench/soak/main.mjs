@@ -105,7 +105,7 @@ const sendSteadily = async (run, { nodes }, connect, at) => {
 /** Each sample has the highest value among the nodes. */
 const takeSamples = async (run, { nodes }, minutes, say) => {
   const [samples, startMs] = [[], performance.now()]
-  for (let minute = 0; minute < minutes; ) {
+  for (let minute = 0; minute < minutes;) {
     await sleep(Math.max(2000, (minutes * 60_000) / sampleCount))
     minute = (performance.now() - startMs) / 60_000
     const all = await Promise.all(nodes.map(measure)).catch(run.fail)

@@ -25,7 +25,7 @@ const hasFileRequest = () => process.getActiveResourcesInfo().some((name) => nam
 
 /** A collection delays all timers. The heartbeats that then fire together hold an output buffer each, until the end of their turn. */
 const untilIdle = async () => {
-  for (let idleLooks = 0; idleLooks < 5; ) {
+  for (let idleLooks = 0; idleLooks < 5;) {
     const before = performance.eventLoopUtilization()
     await sleep(20)
     await nextTurn()

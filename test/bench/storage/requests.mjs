@@ -90,7 +90,7 @@ const startNode = async (world, store, partitions, options = {}) => {
 const readAll = async (shards) => {
   let count = 0
   const read = async (shard) => {
-    for (let offset = 0; offset < shard.committedOffset(); ) {
+    for (let offset = 0; offset < shard.committedOffset();) {
       const { batches, nextOffset } = await Effect.runPromise(shard.read(offset, { bytesMax: mebibyte }))
       count += batches.length
       offset = nextOffset

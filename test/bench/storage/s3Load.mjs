@@ -112,7 +112,7 @@ const reads = async () => {
   const ours = await over(async (engine) => {
     const shard = await openShard(engine, "cold")
     return seconds(async () => {
-      for (let offset = 0; offset < shard.committedOffset(); ) {
+      for (let offset = 0; offset < shard.committedOffset();) {
         const { batches, nextOffset } = await Effect.runPromise(shard.read(offset, { bytesMax: mebibyte }))
         for (const batch of batches) size += batch.length
         offset = nextOffset

@@ -97,7 +97,7 @@ const flowRules: Record<string, Rule> = {
   "a sender gets credit and window again and again": async ({ name, wire }) => {
     const address = await wire.queue(name)
     const { handle } = await wire.attach(false, { address }, { snd_settle_mode: 1 })
-    for (let sent = 0; sent < 3000; ) {
+    for (let sent = 0; sent < 3000;) {
       const { delivery_count: count, link_credit: credit } = (await wire.of("flow", handle)).fields
       for (; sent < Math.min(count + credit, 3000); sent++) wire.transfer(handle, { body: data("x") }, { settled: true })
     }

@@ -134,7 +134,7 @@ export class Wire {
 
   /** Takes the first such frame. Rejects with `NAME CONDITION` at a close, end or detach that comes instead. */
   async next(name: string, fits: (fields: Fields) => boolean = () => true, handle?: number): Promise<Frame> {
-    for (const deadline = performance.now() + 20_000; performance.now() < deadline; ) {
+    for (const deadline = performance.now() + 20_000; performance.now() < deadline;) {
       const at = this.inbox.findIndex((frame) => frame.name === name && fits(frame.fields))
       if (at >= 0) return this.inbox.splice(at, 1)[0] as Frame
       const end = this.inbox.find(

@@ -25,7 +25,7 @@ const xerialHeaderBytes = 16
 const unpackSnappy = async (bytes: Buffer): Promise<Buffer> => {
   if (!bytes.subarray(0, xerialMagic.length).equals(xerialMagic)) return Buffer.from(await uncompress(bytes))
   const parts: Array<Buffer> = []
-  for (let at = xerialHeaderBytes; at < bytes.length; ) {
+  for (let at = xerialHeaderBytes; at < bytes.length;) {
     const end = at + 4 + bytes.readUInt32BE(at)
     parts.push(Buffer.from(await uncompress(bytes.subarray(at + 4, end))))
     at = end

@@ -166,7 +166,7 @@ it.each(seeds)("every batch that is acknowledged can be read, seed %i", async (s
   expect(taken.length).toBeGreaterThan(1000)
   expect(taken.length).toBeLessThan(3000)
   const end = taken.reduce((sum, { records }) => sum + batchRecordCount(records), 0)
-  for (let next = 0; next < end; ) {
+  for (let next = 0; next < end;) {
     const topics = [{ topic: name, partitions: [{ fetchOffset: next, partitionMaxBytes: 1_000_000 }] }]
     const batches = splitBatches((await client.call("Fetch", 11, { topics })).responses[0].partitions[0].records)
     expect(batches.length).toBeGreaterThan(0)

@@ -161,7 +161,7 @@ export class TransactionHistory {
   private async read() {
     const values: Array<string> = []
     const aborted = new Set<number>()
-    for (let position = await this.listOffset(-2); ; ) {
+    for (let position = await this.listOffset(-2); ;) {
       const [fetched] = (await this.call("Fetch", 11, fetchRequest(this.name, position))).responses[0].partitions
       const batches = splitBatches(fetched.records).filter((batch) => batchBaseOffset(batch) < fetched.lastStableOffset)
       if (batches.length === 0) return { values, aborted: [...aborted].sort((left, right) => left - right) }

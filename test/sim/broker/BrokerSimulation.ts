@@ -23,18 +23,7 @@ const drainMs = 90_000
 const quietMs = 5_000
 
 type Action =
-  | "publish"
-  | "retain"
-  | "share"
-  | "join"
-  | "subscribe"
-  | "unsubscribe"
-  | "connect"
-  | "reset"
-  | "wait"
-  | "rival"
-  | "aim"
-  | "fault"
+  "publish" | "retain" | "share" | "join" | "subscribe" | "unsubscribe" | "connect" | "reset" | "wait" | "rival" | "aim" | "fault"
 
 const faults = ["kill", "powerLoss", "pause", "cut", "cutOneWay", "breakLinks"] as const
 

@@ -9,15 +9,7 @@ import type { VirtualWorld } from "@effectmq/testing/VirtualWorld"
 
 /** Of links and clocks. */
 export type CommonAction =
-  | "partition"
-  | "isolateLeader"
-  | "cutOneWay"
-  | "cutClients"
-  | "heal"
-  | "links"
-  | "slowLink"
-  | "jumpClock"
-  | "drift"
+  "partition" | "isolateLeader" | "cutOneWay" | "cutClients" | "heal" | "links" | "slowLink" | "jumpClock" | "drift"
 
 export type Weighted<A> = ReadonlyArray<readonly [weight: number, value: A]>
 

@@ -80,7 +80,7 @@ export class KafkaReader {
 
   private take({ errorCode, records }: ReturnType<typeof Wire.readFetched>): void {
     if (errorCode !== 0) return this.disconnect()
-    for (let at = 0; at + 12 <= records.length && at + batchSizeBytes(records, at) <= records.length; ) {
+    for (let at = 0; at + 12 <= records.length && at + batchSizeBytes(records, at) <= records.length;) {
       forEachRecord(records, ({ key, offset, value }) => this.read({ offset, producer: String(key), value: Number(value) }), at)
       this.position = Math.max(this.position, batchEndOffset(records, at))
       at += batchSizeBytes(records, at)

@@ -15,9 +15,7 @@ export type ObjectInput =
   | { readonly _tag: "Remove"; readonly name: string }
 
 export type ObjectOutput =
-  | { readonly _tag: "Value"; readonly value: string | undefined }
-  | { readonly _tag: "Done" }
-  | { readonly _tag: "Refused" }
+  { readonly _tag: "Value"; readonly value: string | undefined } | { readonly _tag: "Done" } | { readonly _tag: "Refused" }
 
 interface State {
   readonly value: string | undefined

@@ -174,7 +174,7 @@ const get = handle(amqpRoutes, "POST /amqp/queues/:name/get", function* (request
   }
   const views: Array<AmqpMessageView> = []
   const read = Effect.gen(function* () {
-    for (let bytes = 0; views.length < count && bytes < gottenBytesMax; ) {
+    for (let bytes = 0; views.length < count && bytes < gottenBytesMax;) {
       const gotten = yield* getOne(queue, hold)
       if (gotten === undefined) return
       if (Math.min(gotten.message.bodySize, payloadBytesMax) > shownBytesMax) {

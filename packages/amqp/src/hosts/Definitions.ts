@@ -38,5 +38,4 @@ export type Definition =
   | { readonly kind: "policy"; readonly policy: Policy }
 
 export type DefinitionChange =
-  | { readonly change: "put"; readonly definition: Definition }
-  | { readonly change: "deleted"; readonly definition: Definition }
+  { readonly change: "put"; readonly definition: Definition } | { readonly change: "deleted"; readonly definition: Definition }

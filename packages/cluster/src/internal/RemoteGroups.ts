@@ -79,7 +79,7 @@ export class RemoteGroups {
       const engines = remote.engines.map((engine) => wrapEngine(engine, { takeDiscardRequest: host.takeDiscardRequest }))
       const serving = yield* Effect.fork(activation.run(engines))
       yield* Effect.logInfo("this node owns a shard group").pipe(Effect.annotateLogs({ epoch, primary }))
-      for (let isTold = false; remote.failure === undefined && !remote.mustLeave && host.takesGroups(); ) {
+      for (let isTold = false; remote.failure === undefined && !remote.mustLeave && host.takesGroups();) {
         if (serving.unsafePoll() !== null) return yield* Fiber.join(serving)
         if (!isTold && activation.isServing) remote.serving()
         isTold = activation.isServing
@@ -88,7 +88,7 @@ export class RemoteGroups {
       if (remote.failure === undefined)
         yield* activation.depart(epoch + 1, departureWaitMsMax, performance.now() + departureMsMax)
       yield* Fiber.interrupt(serving)
-      for (const untilMs = performance.now() + lastWritesMsMax; remote.isWriting && performance.now() < untilMs; )
+      for (const untilMs = performance.now() + lastWritesMsMax; remote.isWriting && performance.now() < untilMs;)
         yield* Effect.sleep(2)
     })
     const close = () => {

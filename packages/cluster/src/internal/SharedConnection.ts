@@ -127,7 +127,7 @@ export class SharedConnection implements NodeLinkHandler {
       if (this.carrier.saturated) return
       const { closeReason, saturated } = link
       this.turns.delete(link)
-      for (let bytes = 0; bytes < saturatedBytes && link.waiting.length > 0; ) {
+      for (let bytes = 0; bytes < saturatedBytes && link.waiting.length > 0;) {
         const frame = link.waiting.shift() as Uint8Array
         link.waitingBytes -= frame.length
         bytes += frame.length

@@ -56,7 +56,7 @@ export class EntryTail {
   /** The entries after `from`, up to `to` or until they have `bytesMax`. */
   slice(from: number, to: number, bytesMax: number): ReadonlyArray<TailEntry> {
     const entries: Array<TailEntry> = []
-    for (let index = from; index < to && this.bytesBetween(from, index) < bytesMax; ) entries.push(this.at(++index) as TailEntry)
+    for (let index = from; index < to && this.bytesBetween(from, index) < bytesMax;) entries.push(this.at(++index) as TailEntry)
     return entries
   }
 

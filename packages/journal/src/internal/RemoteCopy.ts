@@ -71,7 +71,7 @@ export class RemoteCopy implements ShardCopy {
   private readRecent(offset: number, { bytesMax, keyFilter }: ReadOptions): ReadResult {
     const { recent } = this
     let first = 0
-    for (let last = recent.length; first < last; ) {
+    for (let last = recent.length; first < last;) {
       const middle = (first + last) >>> 1
       if (batchEndOffset(recent[middle] as Uint8Array) <= offset) first = middle + 1
       else last = middle

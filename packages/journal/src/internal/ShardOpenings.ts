@@ -78,7 +78,7 @@ export class ShardOpenings {
 
   async openAll(): Promise<void> {
     const steps = new Steps("journal.shard-openings")
-    for (const keys = this.host.held.keys(); this.hasUnopened; ) {
+    for (const keys = this.host.held.keys(); this.hasUnopened;) {
       const step = this.nextUnopened(keys)
       if (step.length === 0) return
       await this.openEach(step)

@@ -46,13 +46,7 @@ export const unknownTopicCode = (client: Client, operation: AclOperation, name: 
   isRefusedByName(client, operation, name) ? ErrorCode.topicAuthorizationFailed : ErrorCode.unknownTopicOrPartition
 
 export type ClusterOperation =
-  | "create"
-  | "alter"
-  | "describe"
-  | "cluster-action"
-  | "describe-configs"
-  | "alter-configs"
-  | "idempotent-write"
+  "create" | "alter" | "describe" | "cluster-action" | "describe-configs" | "alter-configs" | "idempotent-write"
 
 /** What an ACL on the cluster says. ClusterAction is stored as `write`, which has no other meaning there. */
 export const clusterRuling = ({ permissions }: Pick<Client, "permissions">, operation: ClusterOperation): boolean | undefined =>

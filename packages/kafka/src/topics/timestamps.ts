@@ -30,7 +30,7 @@ type Wanted = "first" | "newest"
 
 const inBatch = (plain: Uint8Array, from: number, sinceMs: number, wanted: Wanted): Stamped | undefined => {
   let found: Stamped | undefined
-  for (const cursor = new RecordCursor(plain); cursor.next(); ) {
+  for (const cursor = new RecordCursor(plain); cursor.next();) {
     if (cursor.offset < from || cursor.timestampMs < (found === undefined ? sinceMs : found.timestamp + 1)) continue
     found = { offset: cursor.offset, timestamp: cursor.timestampMs }
     if (wanted === "first") break
@@ -53,7 +53,7 @@ export class TimestampSearch {
       const end = shard.committedOffset()
       if (end === shard.startOffset()) return undefined
       let low = 0
-      for (let high = timestampMax; high - low > 1; ) {
+      for (let high = timestampMax; high - low > 1;) {
         const middle = Math.floor((low + high) / 2)
         yield* pause
         if ((yield* shard.offsetForTimestamp(middle)) < end) low = middle
@@ -73,7 +73,7 @@ export class TimestampSearch {
   ) {
     const end = shard.committedOffset()
     let found: Stamped | undefined
-    for (let next = fromOffset; ; ) {
+    for (let next = fromOffset; ;) {
       yield* pause
       const from = Math.max(next, shard.startOffset())
       if (from >= end) return found

@@ -111,7 +111,7 @@ export type Fields = any
 
 /** Gives the event loop back until it holds. */
 export const until = async <A>(look: () => A | undefined | false): Promise<A> => {
-  for (const endMs = performance.now() + 20_000; performance.now() < endMs; ) {
+  for (const endMs = performance.now() + 20_000; performance.now() < endMs;) {
     const found = look()
     if (found !== undefined && found !== false) return found
     await new Promise<void>((resolve) => setImmediate(resolve))

@@ -21,14 +21,7 @@ const packers: Record<Codec, (bytes: Buffer) => Buffer> = {
 }
 
 export type Defect =
-  | "checksum"
-  | "more-counted"
-  | "fewer-counted"
-  | "cut-off"
-  | "garbage"
-  | "control"
-  | "last-offset"
-  | "max-timestamp"
+  "checksum" | "more-counted" | "fewer-counted" | "cut-off" | "garbage" | "control" | "last-offset" | "max-timestamp"
 
 export interface BatchPlan {
   /** A value is given by its size; null is null. */

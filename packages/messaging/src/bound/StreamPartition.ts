@@ -261,7 +261,7 @@ export class StreamPartition implements Acknowledger {
 
   private relaySlice(backlog: Backlog, steps: Steps): void {
     const nowMs = this.time.nowMs()
-    for (let size = 0, checkedSize = 0; size < sliceSizeMax && !this.isHeldUp; ) {
+    for (let size = 0, checkedSize = 0; size < sliceSizeMax && !this.isHeldUp;) {
       if (backlog.cursor === undefined && backlog.batches.length === 0) {
         this.backlog = undefined
         break

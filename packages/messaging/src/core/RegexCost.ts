@@ -37,7 +37,7 @@ const timesMax = 8
 /** Cut into tokens, each with the quantifier behind it. The pattern compiles. */
 const tokensOf = (pattern: string): ReadonlyArray<Token> => {
   const tokens: Array<Token> = []
-  for (let at = 0; at < pattern.length; ) {
+  for (let at = 0; at < pattern.length;) {
     const rest = pattern.slice(at)
     const text = (/^(\\.|\[(?:\\.|[^\]\\])*\]|\(\?(?:<?[=!]|:|<\w+>)|[\s\S])/.exec(rest) as RegExpExecArray)[0]
     at += text.length

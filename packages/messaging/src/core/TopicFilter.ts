@@ -45,7 +45,7 @@ export const filterError = (filter: string, limits: TopicLimits): string | undef
   if (filter.length > limits.lengthMax) return `a topic filter has at most ${limits.lengthMax} characters`
   if (filter.indexOf("\u0000") !== -1) return "a topic filter must not contain a null character"
   let levels = 0
-  for (let start = 0; start <= filter.length; ) {
+  for (let start = 0; start <= filter.length;) {
     let end = filter.indexOf("/", start)
     if (end === -1) end = filter.length
     levels++

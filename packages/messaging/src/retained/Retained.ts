@@ -251,7 +251,7 @@ export class Retained {
 
   /** All messages, and the times of recent removals. */
   *contents(): Generator<readonly [topic: string, content: Message | number]> {
-    for (const cursor = this.entries.all(); !cursor.done; ) {
+    for (const cursor = this.entries.all(); !cursor.done;) {
       const message = cursor.next(Number.POSITIVE_INFINITY)?.message
       if (message !== undefined) yield [message.topic, message]
     }

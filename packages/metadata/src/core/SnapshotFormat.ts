@@ -128,7 +128,7 @@ export class SnapshotReader {
       if (!this.ended) this.digest.update(bytes.subarray(digestedEnd, end))
       digestedEnd = end
     }
-    for (let from = 0; from < bytes.length && this.problemFound === undefined; ) {
+    for (let from = 0; from < bytes.length && this.problemFound === undefined;) {
       const to = bytes.indexOf(10, from)
       const line = bytes.toString("utf8", from, to)
       if (this.ended) this.problemFound = "it has trailing data"

@@ -30,7 +30,7 @@ export const emptyTree = nodeOf(true, [], [])
 /** Returns the index of the greatest key that is not above `key`, or -1. */
 const floorOf = (keys: ReadonlyArray<string>, key: string): number => {
   let low = 0
-  for (let high = keys.length; low < high; ) {
+  for (let high = keys.length; low < high;) {
     const middle = (low + high) >>> 1
     if (key < (keys[middle] as string)) high = middle
     else low = middle + 1
@@ -42,7 +42,7 @@ const childOf = (branch: TreeNode, at: number): TreeNode => branch.items[at] as 
 const leastKeyOf = (node: TreeNode): string => node.keys[0] as string
 
 export const valueIn = (root: TreeNode, key: string, ifAbsent?: unknown): unknown => {
-  for (let node = root; ; ) {
+  for (let node = root; ;) {
     const at = floorOf(node.keys, key)
     if (at < 0) return ifAbsent
     if (node.isLeaf) return node.keys[at] === key ? node.items[at] : ifAbsent

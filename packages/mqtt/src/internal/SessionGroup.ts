@@ -97,7 +97,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
     const awaitArrivals = (gapMsMax: number) =>
       Effect.gen(function* () {
         const { clients } = parking
-        for (let left = Number.POSITIVE_INFINITY; clients.size > 0 && clients.size < left; ) {
+        for (let left = Number.POSITIVE_INFINITY; clients.size > 0 && clients.size < left;) {
           left = clients.size
           yield* lookUntil(
             context,

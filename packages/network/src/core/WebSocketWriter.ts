@@ -48,13 +48,13 @@ export class WebSocketWriter {
       return [header, bytes]
     }
     let size = end
-    for (let at = 0; at < end; ) {
+    for (let at = 0; at < end;) {
       const length = Math.min(this.sizeAt(bytes, at), end - at)
       size += headerSize(length)
       at += length
     }
     const framed = Buffer.allocUnsafe(size)
-    for (let at = 0, to = 0; at < end; ) {
+    for (let at = 0, to = 0; at < end;) {
       const length = Math.min(this.sizeAt(bytes, at), end - at)
       to = this.begin(framed, to, bytes, at)
       to += bytes.copy(framed, to, at, at + length)

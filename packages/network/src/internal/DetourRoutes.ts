@@ -91,7 +91,7 @@ export class DetourRoutes {
       )
       onFound()
       for (const waiter of this.waiters) if (waiter.nodeId === nodeId && this.waiters.delete(waiter)) waiter.resume()
-      for (let answered = 0; answered < probesToRecover; ) {
+      for (let answered = 0; answered < probesToRecover;) {
         yield* Effect.sleep(probeTicks * tickMs)
         answered = (yield* this.answersDirectly(target, probeTicks * tickMs)) ? answered + 1 : 0
       }

@@ -193,7 +193,7 @@ export class HandshakeLine {
   private serve(): boolean {
     const { waiting } = this
     this.servedAtMs = this.nowMs()
-    for (let count = 0; count < handshakesPerTurn && waiting.length > 0; ) {
+    for (let count = 0; count < handshakesPerTurn && waiting.length > 0;) {
       const isOrderly = waiting[0].begin === undefined || this.servedAtMs - waiting[0].sinceMs <= orderlyWaitMsMax
       if (waiting.at(isOrderly ? 0 : -1)?.begin !== undefined && !this.makeRoom()) return false
       const place = (isOrderly ? waiting.shift() : waiting.pop()) as Waiting

@@ -46,7 +46,7 @@ export const takeStock = (lane: ShardLane, shard: Shard, head: LaneHead | undefi
 /** Puts the unsettled messages of one lane behind those of another. */
 export const copyMessages = (source: ShardLane, target: ShardLane): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
-    for (let offset = source.settled.lowest; offset < source.endOffset(); ) {
+    for (let offset = source.settled.lowest; offset < source.endOffset();) {
       const [found, nextOffset] = yield* Effect.async<readonly [ReadonlyArray<StoredMessage>, number]>((resume) =>
         source.read(offset, 1024 * 1024, (...result) => resume(Effect.succeed(result)))
       )

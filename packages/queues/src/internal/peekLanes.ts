@@ -34,7 +34,7 @@ export const peekLanes = async (lanes: ReadonlyArray<Lane>, countMax: number): P
       const message = kept ?? stored.find((one) => one.offset === offset)?.message
       if (message !== undefined && isFullWith({ message, isRedelivered: deliveryCount > 0 })) return peeked
     }
-    for (let offset = storedFrom; offset !== undefined && offset < store.committedOffset(); ) {
+    for (let offset = storedFrom; offset !== undefined && offset < store.committedOffset();) {
       const { found, nextOffset } = await read(store, offset, readBytesMax)
       const ready = found.filter((one) => !lane.isAdopted(one.offset))
       for (const { message, wasGivenOut } of ready) if (isFullWith({ message, isRedelivered: wasGivenOut })) return peeked

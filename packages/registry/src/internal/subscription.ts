@@ -87,7 +87,7 @@ const storedPositions = (topic: Topic) =>
   Effect.gen(function* () {
     const reader = new TopicReader(topic, 0)
     const positions = new Map<string, number>()
-    for (let from = 0; ; ) {
+    for (let from = 0; ;) {
       const { nextOffset, records } = yield* readOn(reader, from)
       for (const { key, value } of records) positions.set(String(key), Math.max(0, Math.trunc(Number(String(value))) || 0))
       if (nextOffset === from) return positions

@@ -28,7 +28,7 @@ export const failAt = (sql: string, at: number, message: string): never => {
 
 export const tokenize = (sql: string): ReadonlyArray<Token> => {
   const tokens: Array<Token> = []
-  for (let start = 0; start < sql.length; ) {
+  for (let start = 0; start < sql.length;) {
     const found = patterns.find(([, pattern]) => {
       pattern.lastIndex = start
       return pattern.test(sql)

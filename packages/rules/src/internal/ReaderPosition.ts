@@ -131,7 +131,7 @@ export class ReaderPosition {
     const keptFrom = Math.min(this.offset, this.log.shard.startOffset())
     const earlier: Array<JobBranch> = []
     // The newest of the removed branches is included, because the mirror may still have its records.
-    for (let branch = last; branch.from > 0 && branch.until > keptFrom && earlier.length < earlierBranchesMax; ) {
+    for (let branch = last; branch.from > 0 && branch.until > keptFrom && earlier.length < earlierBranchesMax;) {
       branch = this.branchAt(branch.from - 1, forks)
       earlier.unshift({ ...namesOf(branch), until: branch.until })
     }

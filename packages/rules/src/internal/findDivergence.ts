@@ -75,7 +75,7 @@ const scanUnmarked = ({ neededFrom, shard }: ComparedLog, marks: ReadonlyArray<M
       while (at < marks.length && marks[at].offset < record.offset) at++
       return at === marks.length || !isInTimeOf(marks[at], record)
     }
-    for (let offset = Math.max(from, shard.startOffset()); offset < until; ) {
+    for (let offset = Math.max(from, shard.startOffset()); offset < until;) {
       const { batches, nextOffset } = yield* read(reader, offset, scanBytes)
       for (const batch of batches) if ((yield* findIn(batch, isUnsent)) !== undefined) return "unsent"
       // No reader can have passed an open transaction, or the end of the log.

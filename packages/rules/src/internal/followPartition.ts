@@ -235,7 +235,7 @@ const follow = (job: Job, sink: Sink, given: Topic, partition: number, group: Gr
         read: (from) => batchOf(reader, topic(), from, sink)
       })
       working()
-      for (let isBehind = false; ; ) {
+      for (let isBehind = false; ;) {
         if (!isBehind || !room.mayStay || (ahead === undefined && !reader.hasMore(position.offset))) yield* release
         if (ahead === undefined) yield* idle
         if (!isBehind && sink.gatherMs !== undefined) yield* Effect.sleep(sink.gatherMs)

@@ -82,7 +82,7 @@ export class Disk extends Context.Tag("@effectmq/storage/Disk")<Disk, DiskServic
 
 /** Writes all of `buffer`, going on after short writes. */
 export const writeFully = async (disk: DiskService, file: DiskFile, buffer: Uint8Array, position: number): Promise<void> => {
-  for (let done = 0; done < buffer.length; ) {
+  for (let done = 0; done < buffer.length;) {
     const count = await disk.write(file, done === 0 ? buffer : buffer.subarray(done), position + done)
     if (count <= 0) throw new DiskError("EIO", `nothing could be written to ${file.path}`)
     done += count

@@ -187,7 +187,7 @@ export class SimulatedDisk implements DiskService {
         continue
       }
       const { bytes, position } = change
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const end = Math.min(bytes.length, at + sectorBytes - ((position + at) % sectorBytes))
         if (this.random() < 0.5) copyInto(left, bytes.subarray(at, end), position + at)
         at = end

@@ -20,7 +20,7 @@ export const abortedRangesMax = 10_000
 
 const firstEndingFrom = (ranges: ReadonlyArray<AbortedRange>, offset: number): number => {
   let low = 0
-  for (let high = ranges.length; low < high; ) {
+  for (let high = ranges.length; low < high;) {
     const middle = (low + high) >>> 1
     if (ranges[middle].lastOffset < offset) low = middle + 1
     else high = middle

@@ -44,7 +44,7 @@ export const replayRecords = Effect.fnUntraced(function* (
 ) {
   const pause = makePause("storage.replay-shard")
   let bytes = 0
-  for (let position = shard.startOffset(); position < shard.committedOffset(); ) {
+  for (let position = shard.startOffset(); position < shard.committedOffset();) {
     const { batches, nextOffset } = yield* shard.read(position, options)
     for (const batch of batches) {
       bytes += batch.length

@@ -43,7 +43,7 @@ const search = Command.make(
       }
       let found: ReadonlyArray<AuditRecord> = []
       for (const chain of Option.isSome(options.chain) ? [options.chain.value] : auditChains) {
-        for (let offset = 0, end = Number.POSITIVE_INFINITY; offset < end; ) {
+        for (let offset = 0, end = Number.POSITIVE_INFINITY; offset < end;) {
           const page = yield* call(options, "GET /audit/:chain", { params: { chain }, query: { ...wanted, offset } })
           found = [...found, ...page.records].sort((left, right) => left.atMs - right.atMs).slice(-options.limit)
           offset = page.nextOffset
@@ -74,7 +74,7 @@ const verifyChain = (target: AdminTarget, chain: AuditChainName, heads: Set<stri
     const broken = (problem: string) => Effect.fail(failed(`the chain ${chain} is broken: ${problem}`))
     let [startOffset, offset] = [0, 0]
     let hash: string | undefined = ""
-    for (let end = Number.POSITIVE_INFINITY; offset < end; ) {
+    for (let end = Number.POSITIVE_INFINITY; offset < end;) {
       const page = yield* callAs(target, "GET /audit/:chain", { params: { chain }, query: { offset, limit: 10_000 } }, StoredPage)
       end = Math.min(end, page.endOffset)
       if (page.startOffset > offset) [startOffset, offset, hash] = [page.startOffset, page.startOffset, undefined]

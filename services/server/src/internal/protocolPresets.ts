@@ -47,9 +47,7 @@ export const withSettings = <A, E, R>(make: (settings: ServerSettings.ServerSett
 type StartOf<P extends Protocols.AnyProtocol> = ReturnType<P["start"]>
 
 export type ProtocolsError<P extends Protocols.AnyProtocol> =
-  | OpenBeyondLoopback
-  | InvalidRewriteRule
-  | Effect.Effect.Error<StartOf<P>>
+  OpenBeyondLoopback | InvalidRewriteRule | Effect.Effect.Error<StartOf<P>>
 
 export type ProtocolsNeeds<P extends Protocols.AnyProtocol> =
   | Exclude<BaseServices, Controller | ClusterControl | MetricsExporter>

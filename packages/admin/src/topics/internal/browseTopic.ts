@@ -147,7 +147,7 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
           }
           return
         }
-        for (let size = Math.min(wanted.limit + 1, 16); range.from > low; ) {
+        for (let size = Math.min(wanted.limit + 1, 16); range.from > low;) {
           const [from, to] = [Math.max(low, range.from - size), range.from]
           const window: Array<TopicRecord> = []
           let [at, bytes] = [from, 0]

@@ -64,7 +64,7 @@ export const firstPortionOf = <E>(parts: Stream.Stream<LazyFragment, E>): Effect
     )
     const portion: Effect.Effect<Portion, E> = Effect.gen(function* () {
       const taken: Array<Fragment> = []
-      for (let size = 0; size < portionBytes; ) {
+      for (let size = 0; size < portionBytes;) {
         const parts = yield* pullUnlessEnded
         if (parts === undefined) return { body: joined(taken) }
         for (const take of parts) {

@@ -110,7 +110,7 @@ export class TransferWriter {
         frameBytes
       )
       output.length += transferHeadBytes
-      for (let left = frameBytes; left > 0; ) {
+      for (let left = frameBytes; left > 0;) {
         const part = parts[0] as Buffer
         const piece = part.subarray(0, left)
         if (piece.length >= sharedBytesMin) output.writeShared(piece)

@@ -69,7 +69,7 @@ export const sendBack = (host: VirtualHost, source: Queue, countMax: number, rig
     const take = (count: number) =>
       Effect.gen(function* () {
         const letters: Array<Letter> = []
-        for (let bytes = 0; letters.length < count && bytes < batch.bytesMax; ) {
+        for (let bytes = 0; letters.length < count && bytes < batch.bytesMax;) {
           const { ready, readyBytes } = source.counts()
           const fitting = Math.ceil(batch.bytesMax / (1 + readyBytes / Math.max(1, ready)))
           const gotten = yield* get(Math.min(count - letters.length, getsAtOnce, fitting))

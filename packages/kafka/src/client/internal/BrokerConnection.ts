@@ -144,7 +144,7 @@ export class BrokerConnection {
 
   private receive(chunk: Buffer): void {
     for (const { timer } of this.pending) timer.refresh()
-    for (let at = 0; at < chunk.length && this.failure === undefined; ) {
+    for (let at = 0; at < chunk.length && this.failure === undefined;) {
       const count = chunk.copy(this.frame, this.filledBytes, at)
       at += count
       this.filledBytes += count

@@ -51,7 +51,7 @@ const readBytes = (reader: ByteReader): Buffer | undefined => {
 
 /** Throws `BytesError` at a message that is damaged. */
 export function* messagesOf(set: Buffer): Generator<OldMessage & { readonly codec: Compression }> {
-  for (const outer = new ByteReader(set); outer.remaining > 0; ) {
+  for (const outer = new ByteReader(set); outer.remaining > 0;) {
     outer.skip(8)
     const message = readBytes(outer) ?? Buffer.alloc(0)
     const reader = new ByteReader(message)

@@ -76,7 +76,7 @@ export const readViewedLog = Effect.fnUntraced(function* (
   while (bytesMax > 0 && batches.length === 0 && offset < endOffset) {
     const read = yield* shard.read(offset, { bytesMax })
     for (const batch of read.batches) {
-      for (const record = new RecordCursor(batch); record.next(); ) {
+      for (const record = new RecordCursor(batch); record.next();) {
         if (call.session.budget.charge(recordUnits)) yield* nextTurn(call)
         const value = record.offset < offset ? "hidden" : shownValueOf(client, record)
         if (value === "hidden") continue

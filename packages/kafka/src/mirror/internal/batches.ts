@@ -11,7 +11,7 @@ const { batchBaseOffset, batchEndOffset, batchLayout, batchRecordCount } = Recor
 /** The whole batches of a fetch, whose last one may be cut off. Throws if one is invalid. */
 export const wholeBatches = (records: Buffer): ReadonlyArray<Buffer> => {
   const batches: Array<Buffer> = []
-  for (let at = 0, endOffset = 0; at + batchLayout.crc <= records.length; ) {
+  for (let at = 0, endOffset = 0; at + batchLayout.crc <= records.length;) {
     const baseOffset = batchBaseOffset(records, at)
     if (records[at + batchLayout.magic] !== RecordBatch.batchMagic)
       throw new Error(`the records at offset ${baseOffset} have a format from before Kafka 0.11`)
@@ -57,7 +57,7 @@ const relationOf = async (local: Uint8Array, remote: Uint8Array): Promise<"same"
     new RecordCursor(await decompressBatchAsync(remote))
   ]
   let hasCommonRecord = false
-  for (let hasBoth = left.next() && right.next(); hasBoth; ) {
+  for (let hasBoth = left.next() && right.next(); hasBoth;) {
     if (left.offset !== right.offset) hasBoth = (left.offset < right.offset ? left : right).next()
     else if (left.timestampMs !== right.timestampMs || !contentOf(left).equals(contentOf(right))) return "different"
     else {
@@ -80,7 +80,7 @@ export const compareBatches = async (
     batches.filter((batch) => batchRecordCount(batch) > 0 && !isOwnMarker(batch))
   )
   let commonEnd = 0
-  for (let leftAt = 0, rightAt = 0; leftAt < left.length && rightAt < right.length; ) {
+  for (let leftAt = 0, rightAt = 0; leftAt < left.length && rightAt < right.length;) {
     const [one, other] = [left[leftAt], right[rightAt]]
     if (batchEndOffset(one) <= batchBaseOffset(other)) leftAt++
     else if (batchEndOffset(other) <= batchBaseOffset(one)) rightAt++

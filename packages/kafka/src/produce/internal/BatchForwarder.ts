@@ -91,7 +91,7 @@ export class BatchForwarder {
     if (lane === undefined) return Effect.void
     return Effect.gen(this, function* () {
       // While the lane is congested, its producers' connections are not read, so more batches can wait in their sockets.
-      for (let mayHaveUnread = true; mayHaveUnread; ) {
+      for (let mayHaveUnread = true; mayHaveUnread;) {
         mayHaveUnread = this.isCongested(place, place.index)
         yield* Effect.sleep(resumeMs)
         const { givenCount } = lane

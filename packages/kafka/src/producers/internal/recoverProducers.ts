@@ -110,7 +110,7 @@ const restoreIndex = ({ isVolatile, snapshot }: Recovery, from: number): Transac
 /** The offset of the producer's first transactional batch from `from` on, if there is one. */
 const firstBatchOf = (shard: Shard, producerId: number, from: number): Effect.Effect<number | undefined, Failure> =>
   Effect.gen(function* () {
-    for (let position = Math.max(from, shard.startOffset()); position < shard.committedOffset(); ) {
+    for (let position = Math.max(from, shard.startOffset()); position < shard.committedOffset();) {
       const { batches, nextOffset } = yield* shard.read(position, { bytesMax: 256 * 1024 })
       const found = batches.find((batch) => batchIsTransactional(batch) && batchProducerId(batch) === producerId)
       if (found !== undefined) return batchBaseOffset(found)

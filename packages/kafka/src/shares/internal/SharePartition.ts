@@ -153,7 +153,7 @@ export class SharePartition {
       const acquired = new Acquired()
       const { leases } = this
       // One pass, in the order of the log: what comes back meanwhile is for the next.
-      for (let passedOffset = 0; leases !== undefined && this.leases === leases; ) {
+      for (let passedOffset = 0; leases !== undefined && this.leases === leases;) {
         leases.skip(0, shard.startOffset())
         const offset = leases.nextOffset()
         if (offset === undefined || offset < passedOffset || !this.hasMore(settings)) break

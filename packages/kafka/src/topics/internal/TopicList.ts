@@ -12,7 +12,7 @@ const followedChangesMax = 64
 /** The index of the first topic whose name is not before this one. */
 export const positionOf = (sorted: ReadonlyArray<Topic>, name: string): number => {
   let low = 0
-  for (let high = sorted.length; low < high; ) {
+  for (let high = sorted.length; low < high;) {
     const middle = (low + high) >>> 1
     if (sorted[middle].name < name) low = middle + 1
     else high = middle

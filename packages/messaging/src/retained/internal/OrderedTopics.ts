@@ -47,7 +47,7 @@ export class OrderedTopics {
 
 const firstAtOrAfter = (sorted: ReadonlyArray<string>, position: number): number => {
   let low = 0
-  for (let high = sorted.length; low < high; ) {
+  for (let high = sorted.length; low < high;) {
     const middle = (low + high) >>> 1
     if (orderKeyOf(sorted[middle] as string) < position) low = middle + 1
     else high = middle

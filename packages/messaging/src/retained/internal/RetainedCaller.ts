@@ -144,7 +144,7 @@ export class RetainedCaller<Write extends RemoteWrite> {
     const { builder } = this
     const nowMs = uptimeMsOf(this.time)
     const timeOf = (at: number) => (writes[at] as Write).dueAtMs ?? nowMs
-    for (let from = 0, at = 0, atMs = Number.NEGATIVE_INFINITY; at < writes.length; ) {
+    for (let from = 0, at = 0, atMs = Number.NEGATIVE_INFINITY; at < writes.length;) {
       atMs = Math.max(atMs, timeOf(at))
       appendMessage(builder, (writes[at++] as Write).message)
       if (builder.sizeBytes < batchBytesMax && at < writes.length && Math.abs(timeOf(at) - timeOf(from)) <= batchSpanMs) continue

@@ -7,13 +7,7 @@
 
 /** Numbers of this moment. */
 export type GaugeName =
-  | "clientsConnected"
-  | "sessions"
-  | "subscriptions"
-  | "retainedMessages"
-  | "delayedMessages"
-  | "inflightMessages"
-  | "heapBytes"
+  "clientsConnected" | "sessions" | "subscriptions" | "retainedMessages" | "delayedMessages" | "inflightMessages" | "heapBytes"
 
 /** Numbers since start. */
 export type CountName =

@@ -84,7 +84,7 @@ const tooLongToMove = "disconnected a client whose queue is too long to move"
  */
 const endOversized = ({ context, parking }: DepartingGroup): Effect.Effect<void> =>
   Effect.gen(function* () {
-    for (let count = Number.POSITIVE_INFINITY; parking.clients.size < count; ) {
+    for (let count = Number.POSITIVE_INFINITY; parking.clients.size < count;) {
       let roomBytes = queuedBytesMax.group
       count = parking.clients.size
       yield* visitInSteps("mqtt.release-clients", parking.clients, (parked) => {

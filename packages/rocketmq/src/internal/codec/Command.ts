@@ -38,7 +38,7 @@ const binaryHeader = (bytes: Buffer, body: Buffer): Command => {
   const remark = textAt(bytes, 17, remarkBytes)
   const fields: Record<string, string> = Object.create(null)
   const end = 21 + remarkBytes + bytes.readInt32BE(17 + remarkBytes)
-  for (let at = 21 + remarkBytes; at < end; ) {
+  for (let at = 21 + remarkBytes; at < end;) {
     const nameBytes = bytes.readInt16BE(at)
     const name = textAt(bytes, at + 2, nameBytes)
     const valueBytes = bytes.readInt32BE(at + 2 + nameBytes)

@@ -5,7 +5,7 @@ export type Properties = Map<string, string>
 
 export const parseProperties = (text: string): Properties => {
   const properties: Properties = new Map()
-  for (let start = 0; start < text.length; ) {
+  for (let start = 0; start < text.length;) {
     const found = text.indexOf("\u0002", start)
     const end = found < 0 ? text.length : found
     const pair = text.slice(start, end)

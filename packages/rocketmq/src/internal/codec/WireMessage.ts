@@ -69,7 +69,7 @@ export const locatorId = (host: Buffer, { high, low }: Locator): string => {
 export const decodeBatch = (bytes: Buffer, bornMs: number): Array<Message> => {
   const messages: Array<Message> = []
   const within = (end: number) => (end <= bytes.length ? end : refuse("message", "a message ends outside of its batch"))
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     if (messages.length >= batchMessagesMax) refuse("message", `a batch has at most ${batchMessagesMax} messages`)
     const bodyStart = within(at + 20)
     const bodyEnd = bodyStart + bytes.readUInt32BE(at + 16)

@@ -80,7 +80,7 @@ const shared = (operand: Expression, build: (operand: Expression) => Expression)
 
 const tokensOf = (text: string): Array<string> => {
   const tokens: Array<string> = []
-  for (token.lastIndex = 0; token.lastIndex < text.length; ) {
+  for (token.lastIndex = 0; token.lastIndex < text.length;) {
     const at = token.lastIndex
     tokens.push(token.exec(text)?.[1] ?? refuse("filter", `invalid SQL92 filter at character ${at + 1}`))
   }

@@ -158,7 +158,7 @@ export const pull = (
     const mayFilterOn = filterTurn(subscribed)
     const { cursor } = run
     let turnBytes = 0
-    for (let goesOn = true; goesOn && writer.count < countMax && writer.sizeBytes < answerBytesMax && run.next(); ) {
+    for (let goesOn = true; goesOn && writer.count < countMax && writer.sizeBytes < answerBytesMax && run.next();) {
       turnBytes += cursor.end - cursor.start
       goesOn = turnBytes < turnBytesMax
       if (filter !== undefined || retryGroup !== undefined) {

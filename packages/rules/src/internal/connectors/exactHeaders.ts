@@ -32,7 +32,7 @@ const exactly = (value: bigint): number | string => (Number.isSafeInteger(Number
 
 const readSized = <A>(reader: ByteReader, read: () => A): Array<A> => {
   const items: Array<A> = []
-  for (const end = reader.uint32() + reader.position; reader.position < end; ) items.push(read())
+  for (const end = reader.uint32() + reader.position; reader.position < end;) items.push(read())
   return items
 }
 

@@ -11,7 +11,7 @@ const abortMarker = 0
 export function* batchesOf({ aborted, batches }: Fetched): Generator<readonly [batch: Buffer, isVisible: boolean]> {
   const waiting = aborted.toSorted((left, right) => right.firstOffset - left.firstOffset)
   const abortedProducers = new Set<number>()
-  for (let at = 0; at + RecordBatch.batchHeaderSizeBytes <= batches.length; ) {
+  for (let at = 0; at + RecordBatch.batchHeaderSizeBytes <= batches.length;) {
     const size = RecordBatch.batchSizeBytes(batches, at)
     if (at + size > batches.length) return
     const batch = batches.subarray(at, (at += size))

@@ -131,7 +131,7 @@ export const kafkaSource = (job: Job, options: OptionsOf<"kafka">, intoTopic: st
           working()
         } while (performance.now() < untilMs && !connection.isClosed)
       }
-      for (let [remoteCount, committedAtMs] = [0, performance.now()]; !connection.isClosed; ) {
+      for (let [remoteCount, committedAtMs] = [0, performance.now()]; !connection.isClosed;) {
         const leaders = await refreshed(connection)
         if (leaders.length !== remoteCount) await adaptTopic(connection)
         remoteCount = leaders.length

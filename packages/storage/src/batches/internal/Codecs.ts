@@ -80,7 +80,7 @@ const snappyBlocks = (bytes: Buffer, bytesMax: number): ReadonlyArray<Buffer> | 
   if (bytes.length < 8 || bytes.compare(xerialHeader, 0, 8, 0, 8) !== 0) return snappySize(bytes) > bytesMax ? undefined : [bytes]
   const blocks: Array<Buffer> = []
   let sizeBytes = 0
-  for (let at = xerialHeader.length; at < bytes.length; ) {
+  for (let at = xerialHeader.length; at < bytes.length;) {
     const end = at + 4 + bytes.readUInt32BE(at)
     if (end > bytes.length) throw new BytesError("a block of snappy is cut off")
     const block = bytes.subarray(at + 4, end)
@@ -192,7 +192,7 @@ const zstdFrameBytesMin = 4096
 /** Frames [RFC 8878 3.1.1]: magic, descriptor, [window], [dictionary], [size]; then blocks with headers of 3 bytes. */
 const zstdBound = (bytes: Buffer): number => {
   let bound = 0
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     if (bytes.readUInt32LE(at) !== zstdMagic) throw new BytesError("a frame of zstd begins with its magic")
     const descriptor = bytes.readUInt8(at + 4)
     const isSingle = (descriptor & 0x20) !== 0
@@ -201,7 +201,7 @@ const zstdBound = (bytes: Buffer): number => {
     const named = sizeBytes === 8 ? Number(bytes.readBigUInt64LE(at)) : sizeBytes === 4 ? bytes.readUInt32LE(at) : 0
     at += sizeBytes
     let blockBytes = 0
-    for (let isLast = false; !isLast; ) {
+    for (let isLast = false; !isLast;) {
       const header = bytes.readUIntLE(at, 3)
       const kind = (header >> 1) & 3
       blockBytes += kind === zstdBlock.compressed ? zstdBlockBytesMax : header >> 3

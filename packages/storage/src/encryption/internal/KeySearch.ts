@@ -69,7 +69,7 @@ export class KeySearch {
       const isReadable =
         Number.isInteger(fromOffset) && fromOffset >= stored.startOffset() && fromOffset < stored.committedOffset()
       if (!isReadable) return yield* Effect.flatMap(stored.read(fromOffset, { bytesMax }), this.decrypt)
-      for (let offset = fromOffset; ; ) {
+      for (let offset = fromOffset; ;) {
         const search = (otherwise: Read) => {
           const range = this.ranges[this.indexOf(offset)]
           return range !== undefined && range.from <= offset ? this.readIndexed(range, offset, bytesMax, filter) : otherwise
@@ -86,7 +86,7 @@ export class KeySearch {
   /** Of the first range that ends past the offset. */
   private indexOf(offset: number): number {
     let low = 0
-    for (let high = this.ranges.length; low < high; ) {
+    for (let high = this.ranges.length; low < high;) {
       const middle = (low + high) >>> 1
       if (this.ranges[middle].to > offset) high = middle
       else low = middle + 1

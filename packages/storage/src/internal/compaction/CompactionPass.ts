@@ -290,7 +290,7 @@ export class CompactionPass {
     if (ranges === undefined) return false
     // One producer may have aborted very many. Its ranges are in order.
     let low = 0
-    for (let high = ranges.length; low < high; ) {
+    for (let high = ranges.length; low < high;) {
       const middle = (low + high) >>> 1
       if (ranges[middle].to <= baseOffset) low = middle + 1
       else high = middle
@@ -316,7 +316,7 @@ export class CompactionPass {
     const { cursor } = this
     this.work += batchWork
     try {
-      for (cursor.reset(plain); cursor.next(); ) {
+      for (cursor.reset(plain); cursor.next();) {
         visit(cursor)
         this.work += recordWork + cursor.end - cursor.start + (isHashed(cursor) ? hashWork : 0)
         if (this.work >= turnWork) await this.nextTurn()

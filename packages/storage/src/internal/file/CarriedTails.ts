@@ -87,7 +87,7 @@ export class CarriedTails {
       if (!shard.replay(batch)) throw corrupt(`a batch in ${path} does not follow what ${shard.name} has`)
       shard.carried = shard.end
     }
-    for (let position = 0; position < sizeBytes; ) {
+    for (let position = 0; position < sizeBytes;) {
       const block = await readBlock(disk, path, position, sizeBytes)
       forEachEntry(block, restore)
       position += block.length

@@ -177,7 +177,7 @@ function* decode(bytes: Buffer, path: string): Generator<undefined, Catalog> {
     })
   }
   const shards = text.shards.map(shardFromRow)
-  for (let start = firstEnd; start >= 0 && start < lastStart; ) {
+  for (let start = firstEnd; start >= 0 && start < lastStart;) {
     const end = bytes.indexOf("\n", start + 1)
     for (const row of JSON.parse(`[${bytes.toString("utf8", start + 2, end)}]`) as Array<ShardRow>) shards.push(shardFromRow(row))
     start = end

@@ -315,7 +315,7 @@ export class FileShard extends BaseShard implements Shard {
   offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
     return Effect.tryPromise({
       try: async () => {
-        for (let index = 0; index < this.segments.length; ) {
+        for (let index = 0; index < this.segments.length;) {
           const segment = this.segments[index]
           if (segment.maxTimestampMs < timestampMs) {
             index++

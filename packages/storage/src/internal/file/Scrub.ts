@@ -87,7 +87,7 @@ async function* scrubWalFile(log: FileLog, file: DiskFile, sequence: number, end
       runsByPosition.set(position, { sizeBytes, checksum: crc32c(bytes, 0, sizeBytes) })
     return sizeBytes
   }
-  for (let position = walHeaderSizeBytes; position < end && sequence >= log.walSequence; ) {
+  for (let position = walHeaderSizeBytes; position < end && sequence >= log.walSequence;) {
     // The second read is for a frame that is larger than a step.
     const intactBytes =
       (await intactBytesAt(position, stepBytes)) || (await intactBytesAt(position, log.batchBytesMax + stepBytes))
@@ -116,7 +116,7 @@ async function* scrubCarried(log: FileLog, reports: ScrubReports): Steps {
   if (file === undefined) return
   const path = file.logPath(log.segmentsDirectory)
   try {
-    for (let position = 0; position < file.sizeBytes && !file.dropped; ) {
+    for (let position = 0; position < file.sizeBytes && !file.dropped;) {
       const { length } = await readBlock(log.disk, path, position, file.sizeBytes)
       position += length
       yield length
@@ -141,7 +141,7 @@ export async function* scrubTails(log: FileLog, reports: ScrubReports): Steps {
 async function* scrubSegment(log: FileLog, shard: FileShard, segment: Segment): Steps {
   const known = log.tables.damaged.get(segment)
   try {
-    for (let offset = segment.baseOffset; !segment.dropped; ) {
+    for (let offset = segment.baseOffset; !segment.dropped;) {
       offset = Math.max(offset, shard.start)
       if (offset >= segment.endOffset) break
       const memory = new ScratchMemory()

@@ -82,7 +82,7 @@ const openExisting = (disk: DiskService, path: string) => {
 
 /** The batches are views of the block. */
 export const forEachEntry = (block: Buffer, visit: (shardNumber: number, batch: Buffer) => void): void => {
-  for (let at = blockHeaderBytes; at < block.length; ) {
+  for (let at = blockHeaderBytes; at < block.length;) {
     const [shardNumber, start] = [block.readUInt32BE(at), at + entryHeaderBytes]
     at = start + batchSizeBytes(block, start)
     visit(shardNumber, block.subarray(start, at))

@@ -140,7 +140,7 @@ const bytesPerLook = 4096
 
 /** Where the intact frames end in bytes that begin with a frame. */
 export function* intactFramesEnd(bytes: Buffer, salt: number): Generator<void, number> {
-  for (let at = 0, lookAt = bytesPerLook; ; ) {
+  for (let at = 0, lookAt = bytesPerLook; ;) {
     if (at >= lookAt) {
       lookAt = at + bytesPerLook
       yield
@@ -222,7 +222,7 @@ export const scanWal = async (
   if (isCutShort(bytes, at, header.salt)) return { end: at, damagedAt: at }
   const salt = Buffer.alloc(4)
   salt.writeUInt32BE(header.salt)
-  for (let from = at + 16; from < zerosFrom + 8; ) {
+  for (let from = at + 16; from < zerosFrom + 8;) {
     if (steps.isDue()) await steps.pause()
     const found = bytes.subarray(from, from + searchedBytes + salt.length).indexOf(salt)
     const later = from + found - 8

@@ -142,7 +142,7 @@ export class WriteBehind {
   async #write(shard: FileShard, segment: Segment, first: Array<Uint8Array>, limit: number): Promise<SegmentGrowth> {
     const growth = new SegmentGrowth(segment, shard.id)
     const bytesMax = Math.min(segment.sizeBytes + syncBytesMax, this.segmentBytes(shard))
-    for (let run = first; ; ) {
+    for (let run = first; ;) {
       await this.writer.write(growth, run)
       const { endOffset } = growth
       run = this.#run(shard, endOffset, limit)

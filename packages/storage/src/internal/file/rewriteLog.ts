@@ -57,7 +57,7 @@ export const rewriteLog = async (log: FileLog, rewrite: Rewrite): Promise<void> 
   let damage: unknown
   for (const { end, shard } of shards) {
     try {
-      for (let offset: number | undefined = 0; offset !== undefined && offset < end; ) {
+      for (let offset: number | undefined = 0; offset !== undefined && offset < end;) {
         const from: number = offset
         offset = await log.inCleaningTurn(() => rewriteNext(log, shard, from, rewrite))
       }

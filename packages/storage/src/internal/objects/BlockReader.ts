@@ -43,7 +43,7 @@ export const batchesOf = (name: string, bytes: Buffer, range: Range): BatchTail 
     throw definiteError({ reason: "corrupt", message: `${name} ends before its batches do` })
   const tail = new BatchTail()
   let expected = firstOffset
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const end = at + batchHeaderSizeBytes > bytes.length ? bytes.length + 1 : at + batchSizeBytes(bytes, at)
     const isWhole = end <= bytes.length && validateBatch(bytes, at, end, "stored") === undefined
     if (!isWhole || batchBaseOffset(bytes, at) < expected || batchEndOffset(bytes, at) > endOffset)

@@ -96,7 +96,7 @@ export const readLogHead = async (calls: StoreCalls, log: string, number: number
   const object = logObject(log, number)
   const key = `${logFolder}${object}`
   try {
-    for (let end = headBytes; ; ) {
+    for (let end = headBytes; ;) {
       const { bytes } = await calls.run(calls.store.get(key, { start: 0, end }))
       const decoded = decodeChecked<{ parts: ReadonlyArray<PartRow> } | { sealedBy: string }>("log", key, bytes)
       if ("neededBytes" in decoded) {

@@ -105,7 +105,7 @@ const readToEnd = async (
 
 /** Ends a log in the name of another one, and returns what it holds by claim. */
 export const takeOver = async (calls: StoreCalls, log: string, by: string): Promise<ClaimStates> => {
-  for (let checkpoint = await readCheckpoint(calls, log); ; ) {
+  for (let checkpoint = await readCheckpoint(calls, log); ;) {
     const { next, claims, version } = checkpoint
     const states = new Map<number, GrowingState>(
       claims.map(([claim, startOffset, rows]) => [claim, { startOffset, runs: rows.map(runOf) }])

@@ -123,7 +123,7 @@ export class Merger {
     this.hasFailed = true
     if (this.damage !== undefined && this.log.nowMs() - this.damage.atMs >= this.log.options().purgeAfterMs) this.forgetDamage()
     let steps: Array<Step> = []
-    for (let isBusy = true; isBusy; ) {
+    for (let isBusy = true; isBusy;) {
       isBusy = await this.turns.take(() => this.mergeWindow())
       if (steps.length === 0) steps = this.dueSteps()
       for (const step of steps.splice(0, stepsPerWindow)) {

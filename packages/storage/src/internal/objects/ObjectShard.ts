@@ -160,7 +160,7 @@ export class ObjectShard extends BaseShard implements Shard {
     const isStoring = this.unstoredSnapshot !== undefined
     this.unstoredSnapshot = snapshot
     if (isStoring) return
-    for (let next: Uint8Array | undefined; next !== this.unstoredSnapshot; ) {
+    for (let next: Uint8Array | undefined; next !== this.unstoredSnapshot;) {
       next = this.unstoredSnapshot
       const encoded = Buffer.from(next).toString("base64")
       const manifest = () => (this.isReleased ? undefined : this.nextManifest({ snapshot: encoded }))

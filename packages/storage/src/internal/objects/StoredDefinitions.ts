@@ -24,7 +24,7 @@ const read = async (calls: StoreCalls, key: string): Promise<TopicDefinition | u
 
 const list = async (calls: StoreCalls): Promise<ReadonlyArray<TopicDefinition>> => {
   const found: Array<TopicDefinition> = []
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const { next, objects } = await calls.run(calls.store.list(definitionFolder, { after }))
     for (let at = 0; at < objects.length; at += readsAtOnce) {
       const some = await Promise.all(objects.slice(at, at + readsAtOnce).map(({ key }) => read(calls, key)))

@@ -9,7 +9,7 @@ import { type StoreCalls, toStorageError } from "./StoreCalls.js"
 
 const list = async (calls: StoreCalls): Promise<ReadonlyArray<StoredKey>> => {
   const found: Array<StoredKey> = []
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const { next, objects } = await calls.run(calls.store.list(keyFolder, { after }))
     for (const { key } of objects) found.push(decodeWhole("key", key, (await calls.run(calls.store.get(key))).bytes))
     if (next === undefined) return found

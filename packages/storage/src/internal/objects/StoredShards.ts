@@ -9,7 +9,7 @@ import type { ObjectShard } from "./ObjectShard.js"
 import { hasReason, type StoreCalls } from "./StoreCalls.js"
 
 export const visitObjects = async (calls: StoreCalls, prefix: string, visit: (object: ObjectInfo) => void): Promise<void> => {
-  for (let after: string | undefined; ; ) {
+  for (let after: string | undefined; ;) {
     const page = await calls.run(calls.store.list(prefix, { after }))
     for (const object of page.objects) visit(object)
     if (page.next === undefined) return

@@ -131,7 +131,7 @@ export class Upkeep {
     for (const { end, shard } of due) {
       try {
         while (shard.isOwned && shard.committedOffset() < end) await this.pause(shard)
-        for (let offset = 0; offset < end && shard.isOwned; )
+        for (let offset = 0; offset < end && shard.isOwned;)
           offset = await this.reserve(shard, () => this.convertNext(shard, offset, rewrite))
         if (shard.isOwned) await log.store(shard, () => shard.nextManifest({ keyGeneration: rewrite.generation }))
       } catch (error) {

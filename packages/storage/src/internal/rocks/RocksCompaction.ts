@@ -31,7 +31,7 @@ export const compact = async (
 }
 
 const runPass = async (log: RocksLog, shard: RocksShard, pass: CompactionPass, limit: number): Promise<void> => {
-  for (let from = Math.max(shard.start, shard.cleanEnd); from < limit && !pass.isFull && !shard.removed; ) {
+  for (let from = Math.max(shard.start, shard.cleanEnd); from < limit && !pass.isFull && !shard.removed;) {
     const { batches, nextOffset } = await log.readStored(shard, from, limit, chunk)
     for (const batch of batches) await pass.note(batch)
     from = nextOffset
@@ -41,7 +41,7 @@ const runPass = async (log: RocksLog, shard: RocksShard, pass: CompactionPass, l
   const { endOffset: end } = pass
   const { runs } = shard
   let runIndex = 0
-  for (let from = shard.start; from < end && !shard.removed; ) {
+  for (let from = shard.start; from < end && !shard.removed;) {
     const read = await log.readStored(shard, from, end, chunk)
     const batches: Array<readonly [number, Uint8Array | undefined]> = []
     const freedByRun = new Map<number, number>()

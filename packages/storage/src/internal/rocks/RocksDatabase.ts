@@ -73,7 +73,7 @@ const writerThread = (load: NodeJS.Require): void => {
     uncollectedBytes += bytes.length
     const batch = database.batch()
     const ranges: Array<RangeOptions> = []
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const kind = bytes[at]
       const keyEnd = at + 7 + bytes.readUInt16BE(at + 1)
       const end = keyEnd + bytes.readUInt32BE(at + 3)

@@ -26,7 +26,7 @@ const allKeys = { gte: Buffer.of(0), lt: Buffer.of(0xff), highWaterMarkBytes: fi
 
 const nextFile = async (iterator: RocksIterator, number: number): Promise<Option.Option<BackupFile>> => {
   const writes = new RocksWrites()
-  for (let bytes = 0; bytes < fileBytes; ) {
+  for (let bytes = 0; bytes < fileBytes;) {
     const rows = await inThreadPool("read", () => iterator.nextv(rowsPerRead))
     if (rows.length === 0) break
     for (const [key, value] of rows) {

@@ -173,7 +173,7 @@ export class TieredShard implements Shard {
   }
 
   private async readTier(fromOffset: number, options: ReadOptions): Promise<ReadResult> {
-    for (let offset = fromOffset; ; ) {
+    for (let offset = fromOffset; ;) {
       if (this.removed) throw definiteError({ reason: "closed", message: "the shard was removed" })
       if (offset < this.startOffset() || !Number.isInteger(offset)) {
         const [startOffset, committedOffset] = [this.startOffset(), this.committedOffset()]

@@ -132,7 +132,7 @@ export class ApplicationRun {
     await this.until(startMsMax, () => (hasBegun() ? undefined : "no process has reached the cluster"))
     const { world } = this.run
     const mayWork = () => this.isWorkloadIdle && this.processes.some(({ isDone, isJob }) => isJob && !isDone)
-    for (const untilMs = world.nowMs + firstWorkMsMax; mayWork() && world.nowMs < untilMs; ) await world.sleep(pollMs)
+    for (const untilMs = world.nowMs + firstWorkMsMax; mayWork() && world.nowMs < untilMs;) await world.sleep(pollMs)
   }
 
   /** Resolves when the faults of the processes are over. */

@@ -41,7 +41,7 @@ const labelsByField: Readonly<Record<string, string>> = {
 const describeRecords = (records: Buffer, hasOffsets: boolean): string => {
   if (records[batchLayout.magic] < batchMagic) return `${records.length} bytes of the old record format`
   const values: Array<string> = []
-  for (let at = 0; at + batchHeaderSizeBytes <= records.length; ) {
+  for (let at = 0; at + batchHeaderSizeBytes <= records.length;) {
     const batch = records.subarray(at, at + Math.max(batchHeaderSizeBytes, batchSizeBytes(records, at)))
     at += batch.length
     if (batch.length < batchSizeBytes(batch, 0)) break

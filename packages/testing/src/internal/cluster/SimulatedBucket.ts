@@ -71,7 +71,7 @@ export class SimulatedBucket {
   /** The content of the objects whose keys begin with `prefix`. */
   objects(prefix: string): ReadonlyMap<string, Buffer> {
     const found = new Map<string, Buffer>()
-    for (let after: string | undefined = ""; after !== undefined; ) {
+    for (let after: string | undefined = ""; after !== undefined;) {
       const page: Effect.Effect.Success<ReturnType<ObjectStoreService["list"]>> = Effect.runSync(
         this.store.list(prefix, { after })
       )

@@ -43,7 +43,7 @@ const consumer = (run: Run, { binding, inTransactions, isVersion10, name, type }
     const connection = await (isVersion10 ? Amqp10Connection : AmqpConnection).open(client)
     await connection.consume(name, inTransactions)
     const committing: Array<string> = []
-    for (const untilMs = world.nowMs + random.pick([50, 1000, 5000]); world.nowMs < untilMs; ) {
+    for (const untilMs = world.nowMs + random.pick([50, 1000, 5000]); world.nowMs < untilMs;) {
       const event = await connection.poll(untilMs - world.nowMs)
       if (event?.is === "committed") {
         settled.add(committing.shift() as string)

@@ -25,7 +25,7 @@ export const topicReader = (run: Run, partition: Partition, destination: string,
       receiver.subscribed()
     }
     const connection = new KafkaConnection(client, (await new KafkaConnection(client).leaderOf(partition)).nodeId)
-    for (let empty = 0; empty < 3; ) {
+    for (let empty = 0; empty < 3;) {
       const { errorCode, records } = await connection.fetch(partition, position)
       if (errorCode !== 0) throw new Disconnected(`Fetch: error ${errorCode}`)
       if (records.length === 0) empty++

@@ -64,7 +64,7 @@ const produce = (run: Run, bytesMax: number, isOver = () => false): Promise<void
       const partition = { topic, index }
       const leader = new KafkaConnection(client, (await admin.leaderOf(partition)).nodeId)
       return async () => {
-        for (let storedAtMs = world.nowMs; writtenBytes < bytesMax && world.nowMs - storedAtMs < refusedMsMax; ) {
+        for (let storedAtMs = world.nowMs; writtenBytes < bytesMax && world.nowMs - storedAtMs < refusedMsMax;) {
           const builder = new RecordBatchBuilder()
           builder.append(Date.now(), undefined, value)
           leader.produce(partition, builder.finish())

@@ -106,7 +106,7 @@ const readAll = async (client: KafkaClient, partition: Partition) => {
   const [recordsByOffset, committedOffsets] = [new Map<number, string>(), new Set<number>()]
   let stableOffset = endOffset
   for (const isCommitted of [false, true]) {
-    for (let position = startOffset; position < stableOffset; ) {
+    for (let position = startOffset; position < stableOffset;) {
       const fetched: Awaited<ReturnType<Connection["fetchCommitted"]>> = isCommitted
         ? await leader.fetchCommitted(partition, position)
         : { ...(await leader.fetch(partition, position)), stableOffset: endOffset, aborted: [] }

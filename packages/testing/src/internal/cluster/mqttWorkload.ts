@@ -32,7 +32,7 @@ const subscriber = (run: Run, name: string, qos: number, beginsMs: number): Rece
   const attempt = async (client: Client) => {
     const connection = await connect(client)
     if (!receiver.isSubscribed) connection.subscribe(["plain/#", "delayed/#"], qos)
-    for (const untilMs = world.nowMs + random.pick([50, 1000, 5000]); world.nowMs < untilMs; ) {
+    for (const untilMs = world.nowMs + random.pick([50, 1000, 5000]); world.nowMs < untilMs;) {
       const packet = await connection.poll(untilMs - world.nowMs)
       if (packet?.type === packetTypes.suback && packet.code < 0x80) receiver.subscribed()
       if (packet?.type === packetTypes.pubrel) {

@@ -164,7 +164,7 @@ class Residents implements Workload {
     connection.subscribe([topic, "wills"], 1)
     const sentById = new Map<number, Message>()
     let receiver: Receiver | undefined
-    for (let id = 1; ; ) {
+    for (let id = 1; ;) {
       const packet = await connection.poll(run.random.pick([20, 250, 600]))
       if (packet === undefined) {
         if (!run.isWriting) continue

@@ -39,7 +39,7 @@ class CommittedReader {
   async read(client: TransactionClient): Promise<void> {
     const { nodeId } = await new TransactionConnection(client).leaderOf(this.partition)
     const leader = new TransactionConnection(client, nodeId)
-    for (let idle = 0; idle < 3; ) {
+    for (let idle = 0; idle < 3;) {
       if (this.finalKeys === undefined && this.transactors.every(({ finalOffset }) => finalOffset !== undefined)) {
         this.finalKeys = new Set()
         this.position = 0

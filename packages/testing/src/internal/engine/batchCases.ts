@@ -85,7 +85,7 @@ export const batchCases = (startEngine: () => Promise<Restartable>): void => {
     }
     await engine.beforeAndAfterRestart("a", async (one) => {
       const found: Array<string> = []
-      for (let offset = 0; offset < one.committedOffset(); ) {
+      for (let offset = 0; offset < one.committedOffset();) {
         const { batches, nextOffset } = await run(one.read(offset, { bytesMax: 100_000 }))
         expect(nextOffset).toBeGreaterThan(offset)
         found.push(...batches.map((batch) => Buffer.from(batch).toString("hex")))

@@ -108,7 +108,7 @@ class Parser {
   constructor(text: string) {
     if (text.length > lengthMax) throw invalid(`it is longer than ${lengthMax} characters`)
     const { length } = text.trimEnd()
-    for (tokenPattern.lastIndex = 0; tokenPattern.lastIndex < length; ) {
+    for (tokenPattern.lastIndex = 0; tokenPattern.lastIndex < length;) {
       const at = tokenPattern.lastIndex
       const token = tokenPattern.exec(text)?.[1]
       if (token === undefined) throw invalid(`it cannot be read from character ${at + 1}`)

@@ -22,7 +22,7 @@ const sizeAt = (bytes: Buffer, at: number, headBytes: number): number => bytes.r
 export const splitDataSections = (body: Buffer): DataSections | undefined => {
   if (headBytesAt(body, 0) === 0) return undefined
   const [heads, joined] = [new ByteWriter(), new ByteWriter({ sizeBytes: body.length })]
-  for (let at = 0; at < body.length; ) {
+  for (let at = 0; at < body.length;) {
     const headBytes = headBytesAt(body, at)
     if (headBytes === 0) return undefined
     const end = at + headBytes + sizeAt(body, at, headBytes)
@@ -38,7 +38,7 @@ export const splitDataSections = (body: Buffer): DataSections | undefined => {
 export const encodeDataSections = ({ heads, joined }: DataSections): Buffer | undefined => {
   const body = new ByteWriter({ sizeBytes: heads.length + joined.length })
   let taken = 0
-  for (let at = 0; at < heads.length; ) {
+  for (let at = 0; at < heads.length;) {
     const headBytes = headBytesAt(heads, at)
     if (headBytes === 0) return undefined
     const end = taken + sizeAt(heads, at, headBytes)

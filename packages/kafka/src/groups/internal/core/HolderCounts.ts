@@ -48,7 +48,7 @@ export class HolderCounts {
   /** One holder's partitions have changed. Both lists are sorted. */
   replace(before: ReadonlyArray<PartitionKey>, after: ReadonlyArray<PartitionKey>): void {
     if (before === after) return
-    for (let old = 0, now = 0; old < before.length || now < after.length; ) {
+    for (let old = 0, now = 0; old < before.length || now < after.length;) {
       if (now === after.length || (old < before.length && before[old] < after[now])) this.remove(before[old++])
       else if (old === before.length || after[now] < before[old]) this.add(after[now++])
       else {

@@ -79,7 +79,7 @@ export class Holdings {
     const [left, right] = [this.keys, other.keys]
     const [keys, sinceEpochs] = [left.concat(right), this.sinceEpochs.concat(other.sinceEpochs)]
     // Once the left keys are used up, the remaining right ones are in their places.
-    for (let own = 0, others = 0; own < left.length; ) {
+    for (let own = 0, others = 0; own < left.length;) {
       const at = own + others
       if (others === right.length || left[own] < right[others]) {
         keys[at] = left[own]

@@ -49,7 +49,7 @@ export const sortedKeys = (keys: Iterable<PartitionKey>): Array<PartitionKey> =>
 /** The index of the first key that is not below this one. */
 export const positionAmong = (sorted: ReadonlyArray<PartitionKey>, key: PartitionKey): number => {
   let low = 0
-  for (let high = sorted.length; low < high; ) {
+  for (let high = sorted.length; low < high;) {
     const middle = (low + high) >>> 1
     if (sorted[middle] < key) low = middle + 1
     else high = middle
@@ -68,7 +68,7 @@ export const risingTest = (sorted: ReadonlyArray<PartitionKey>): ((key: Partitio
 
 /** The partition indexes of each topic. */
 export function* topicsOf(sorted: ReadonlyArray<PartitionKey>): Generator<[topicId: number, indexes: Array<number>]> {
-  for (let at = 0; at < sorted.length; ) {
+  for (let at = 0; at < sorted.length;) {
     const topicId = topicIdOfKey(sorted[at])
     const indexes = [indexOfKey(sorted[at++])]
     while (at < sorted.length && topicIdOfKey(sorted[at]) === topicId) indexes.push(indexOfKey(sorted[at++]))

@@ -130,7 +130,7 @@ function* balance(poolsByTopic: PoolsByTopic, seats: ReadonlyArray<Seat>, budget
   const subscribers = seats.filter(({ member }) => member.topics.length > 0)
   const all = new Pool(subscribers, budget)
   const pools = new Set(poolsByTopic.values()).add(all)
-  for (let hasMoved = subscribers.length > 0; hasMoved; ) {
+  for (let hasMoved = subscribers.length > 0; hasMoved;) {
     hasMoved = false
     for (const pool of pools) pool.reset()
     const waiting = subscribers

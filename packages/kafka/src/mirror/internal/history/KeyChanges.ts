@@ -32,7 +32,7 @@ const keyHashOf = ({ bytes, keyEnd, keyStart }: RecordCursor): number => {
 /** Visits the records of a batch from an offset on. Markers are not visited. */
 export const forEachChange = async (batch: Uint8Array, from: number, visit: (key: number, change: KeyChange) => void) => {
   if (batchIsControl(batch) || batchRecordCount(batch) === 0) return
-  for (const cursor = new RecordCursor(await decompressBatchAsync(batch)); cursor.next(); ) {
+  for (const cursor = new RecordCursor(await decompressBatchAsync(batch)); cursor.next();) {
     const { offset, valueEnd, valueStart } = cursor
     if (offset >= from) visit(keyHashOf(cursor), { offset, isTombstone: valueEnd < valueStart })
   }

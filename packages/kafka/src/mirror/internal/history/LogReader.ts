@@ -25,7 +25,7 @@ export type LogReader = (offset: number) => Promise<LogChunk>
 
 /** Yields the batches that reach into the offsets from `from` up to `until`, or up to the log's end if that comes first. */
 export async function* chunksOf(read: LogReader, from: number, until = Number.POSITIVE_INFINITY) {
-  for (let offset = from; offset < until; ) {
+  for (let offset = from; offset < until;) {
     const { batches, endOffset, nextOffset } = await read(offset)
     if (nextOffset <= offset && offset < endOffset) throw new Error(`nothing was returned for offset ${offset}`)
     yield batches.filter((batch) => batchBaseOffset(batch) < until)
@@ -43,7 +43,7 @@ export interface LocalLog {
 /** Returns the end of the last of the source's batches that the copy has too, or 0. Throws if one of them contradicts the copy. */
 export const commonEndOf = async (local: LocalLog, remote: ReadonlyArray<Uint8Array>): Promise<number> => {
   let commonEnd = 0
-  for (let rest = remote, from = local.startOffset; rest.length > 0; ) {
+  for (let rest = remote, from = local.startOffset; rest.length > 0;) {
     from = Math.max(from, batchBaseOffset(rest[0]))
     if (from >= local.endOffset) break
     const { batches, nextOffset } = await local.read(from)

@@ -20,7 +20,7 @@ export class PacedReads {
     { isUrgent, isWanted }: { readonly isUrgent: boolean; readonly isWanted: () => boolean }
   ): Promise<A> {
     const lane = isUrgent ? "urgent" : "usual"
-    for (let failures = 0; isWanted(); ) {
+    for (let failures = 0; isWanted();) {
       const waitMs = Math.max(this.nextAtMs[lane], this.pausedUntilMs) - performance.now()
       if (waitMs > 0) {
         await new Promise((resolve) => setTimeout(resolve, Math.min(Math.ceil(waitMs), sleepMsMax)))

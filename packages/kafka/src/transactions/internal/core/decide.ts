@@ -20,11 +20,7 @@ export type Command =
 
 /** Named as their error codes. */
 export type Refusal =
-  | "concurrentTransactions"
-  | "invalidProducerIdMapping"
-  | "invalidTxnState"
-  | "producerFenced"
-  | "transactionAbortable"
+  "concurrentTransactions" | "invalidProducerIdMapping" | "invalidTxnState" | "producerFenced" | "transactionAbortable"
 
 export interface Decision {
   /** Absent: nothing changes. */

@@ -60,7 +60,7 @@ class Search {
   scan({ from, place, to }: Range) {
     return Effect.gen(this, function* () {
       const before = this.readBytes
-      for (let next = from; next < to && !this.isOver; ) {
+      for (let next = from; next < to && !this.isOver;) {
         const bytesMax = to - next === 1 ? 1 : readBytes
         const { batches, nextOffset } = yield* this.request.broker.consumers.Read({ ...place, from: next, bytesMax, waitMs: 0 })
         let turnEnd = this.readBytes

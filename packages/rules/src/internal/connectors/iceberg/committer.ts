@@ -44,7 +44,7 @@ const gatherProposals = (access: TableAccess, partitionsOf: (topic: string) => n
       yield* hasWaiting.await
       const [{ proposal }] = waitingByPartition.values()
       const startMs = yield* Clock.currentTimeMillis
-      for (let [count, grewAtMs] = [0, startMs]; waitingByPartition.size < partitionsOf(proposal.name); ) {
+      for (let [count, grewAtMs] = [0, startMs]; waitingByPartition.size < partitionsOf(proposal.name);) {
         const nowMs = yield* Clock.currentTimeMillis
         if (waitingByPartition.size > count) [count, grewAtMs] = [waitingByPartition.size, nowMs]
         if (nowMs - grewAtMs >= gathering.quietMs || Math.abs(nowMs - startMs) >= gathering.msMax) break

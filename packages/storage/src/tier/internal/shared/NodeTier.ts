@@ -130,7 +130,7 @@ export class NodeTier implements SharedTier<ShardEngineService> {
   /** `pass` returns whether more is due at once. Each problem is logged when it begins. */
   private async repeat(loop: Loop, pauseMs: () => number, pass: (problems: Array<unknown>) => Promise<boolean>): Promise<void> {
     const { calls } = this.node
-    for (let isDue = false; ; ) {
+    for (let isDue = false; ;) {
       await calls.sleep(isDue ? 1 : pauseMs()).catch(() => {})
       if (calls.isStopped) return
       const problems: Array<unknown> = []

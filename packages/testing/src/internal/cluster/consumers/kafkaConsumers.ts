@@ -36,7 +36,7 @@ export const shareGroup = (run: Run): Workload => {
       const member = ["sharers", `member-${++memberCount}`, partition] as const
       await new ShareConnection(client, await connection.coordinatorOf("sharers")).join(...member)
       await connection.open(...member)
-      for (const untilMs = world.nowMs + random.pick([500, 6000]); world.nowMs < untilMs || !run.isWriting; ) {
+      for (const untilMs = world.nowMs + random.pick([500, 6000]); world.nowMs < untilMs || !run.isWriting;) {
         const offsets = await connection.acquire()
         hasStarted = true
         client.succeeded("share fetches")

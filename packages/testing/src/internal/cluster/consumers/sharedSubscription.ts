@@ -85,16 +85,16 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     })
     visit(run, `${topic}-visitor${index}`, async (stay) => {
       const connection = await join(stay, random.pick([0, 2, 300]))
-      for (const untilMs = world.nowMs + random.pick([100, 1500]); world.nowMs < untilMs; ) await work(stay, connection)
+      for (const untilMs = world.nowMs + random.pick([100, 1500]); world.nowMs < untilMs;) await work(stay, connection)
       // It leaves only with a full window, because a message of QoS 2 that is on its way to it would be lost.
-      for (const held: Array<() => void> = []; ; ) {
+      for (const held: Array<() => void> = []; ;) {
         while (held.length < receiveMaximum) {
           await work(stay, connection, run.isWriting ? held : undefined)
           if (held.length > 0 && qos === 1 && !run.isWriting) return
         }
         const isLeaving = random.chance(0.3)
         if (isLeaving) connection.unsubscribe(sharedFilter)
-        for (const untilMs = world.nowMs + random.pick([0, 400, stallMs]); world.nowMs < untilMs; )
+        for (const untilMs = world.nowMs + random.pick([0, 400, stallMs]); world.nowMs < untilMs;)
           await work(stay, connection, held)
         if (held.length > receiveMaximum) run.violation(`${stay.name} holds ${held.length} messages`)
         if (random.chance(0.5)) return
@@ -111,7 +111,7 @@ export const sharedSubscription = (run: Run, qos: 1 | 2): Workload => {
     const connection = await join(stay, random.pick([0, 2]), topic)
     const received = new Set<string>()
     let last: number | undefined
-    for (const untilMs = world.nowMs + 20_000; world.nowMs < untilMs; ) {
+    for (const untilMs = world.nowMs + 20_000; world.nowMs < untilMs;) {
       const packet = await connection.poll(1000)
       if (packet?.type === packetTypes.pubrel) connection.acknowledge(packetTypes.pubcomp, packet.id)
       if (packet?.type !== packetTypes.publish) continue

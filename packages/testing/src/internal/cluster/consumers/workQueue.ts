@@ -83,7 +83,7 @@ export const workQueue = (run: Run, mode: QueueMode): Workload => {
     if (mode === "exclusive") activate(consumer)
     const held: Array<{ readonly tag: number; readonly job: Job }> = []
     let stalledUntilMs = 0
-    for (const untilMs = world.nowMs + random.pick([300, 3000, 9000]); world.nowMs < untilMs || !run.isWriting; ) {
+    for (const untilMs = world.nowMs + random.pick([300, 3000, 9000]); world.nowMs < untilMs || !run.isWriting;) {
       const event = await connection.poll(250)
       if (event?.is === "delivery") {
         if (mode !== "competing") activate(consumer)
