@@ -1,7 +1,7 @@
 /**
  * Runs what must hold before a change is taken: set up, `npm test` (which includes the tidy rules), `npm run test:extended`, types and lint.
- * Tests of the simulator and a short check of the server also run on the newer releases of Node. The extended simulations run only on the
- * newest, where a seed takes the same course in less processor time.
+ * Tests of the simulator and a short check of the server also run on the other supported releases of Node. The extended simulations run only
+ * on the newest, where a seed takes the same course in less processor time.
  *
  * A run of Vitest leaves a core idle while it starts and while its last files end, so most suites run in two lanes side by side.
  * The scale and chaos suites have deadlines in real time. They run after both lanes, and they wait a lot. Lint, types and the simulations
@@ -120,17 +120,25 @@ const dependsOnNode = [
   "packages/network/test/TcpCarrier.test.ts",
   "test/conformance/restartCheck.test.ts"
 ]
-/** On the newest release, whole services run with the other simulations. */
-const filesByNode = { 24: [...dependsOnNode, "test/sim/Services.test.ts"], 26: dependsOnNode }
-const newestNode = process.platform === "linux" && process.arch === "x64" ? Object.keys(filesByNode).at(-1) : undefined
+const services = "test/sim/Services.test.ts"
+/** On the newest release, whole services run with the other simulations. Only on the oldest, one process accepts for all the others. */
+const filesByNode = {
+  20: [...dependsOnNode, services, "test/conformance/processes.test.ts"],
+  24: [...dependsOnNode, services],
+  26: dependsOnNode
+}
+const canChooseNode = process.platform === "linux" && process.arch === "x64"
+const otherNodes = Object.keys(filesByNode).filter((major) => !process.versions.node.startsWith(`${major}.`))
+/** It is undefined if this process already runs on the newest release. */
+const newestNode = canChooseNode ? otherNodes.find((major) => major === Object.keys(filesByNode).at(-1)) : undefined
 
-const testOnNewerNodes = async (options) => {
-  if (newestNode === undefined) {
-    process.stdout.write("did not run: the tests on newer releases of Node need Linux on x64\n")
+const testOnOtherNodes = async (options) => {
+  if (!canChooseNode) {
+    process.stdout.write("did not run: the tests on other releases of Node need Linux on x64\n")
     return
   }
-  for (const [node, files] of Object.entries(filesByNode)) {
-    await runTests(`tests on Node ${node}`, ["test", ...files, ...twoWorkers], { ...options, node })
+  for (const node of otherNodes) {
+    await runTests(`tests on Node ${node}`, ["test", ...filesByNode[node], ...twoWorkers], { ...options, node })
   }
 }
 
@@ -162,7 +170,7 @@ const firstLane = async () => {
 const secondLane = async () => {
   const options = { untilMinute: 62, isBuffered: true, env: { EFFECTMQ_TEST_PORTS: "27500-32000" } }
   // This comes first, because it installs the release that the simulations use.
-  await testOnNewerNodes(options)
+  await testOnOtherNodes(options)
   await runTests("extended tests of the rings", ["test:extended", ...otherRings, ...twoWorkers], options)
   await runTests("installation", ["test:extended", installation], options)
 }

@@ -1,5 +1,5 @@
 /**
- * Runs a command with a newer Node first on the PATH: `node .ci/onNode.mjs 24 npm test --ignore-scripts`.
+ * Runs a command with another release of Node first on the PATH: `node .ci/onNode.mjs 24 npm test --ignore-scripts`.
  * The versions are pinned in test/peers/platforms/peers.json. They come from npm, and are for Linux on x64.
  */
 import { spawnSync } from "node:child_process"

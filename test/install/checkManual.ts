@@ -17,7 +17,7 @@ export const toolsOfManual = [
   "@effect/platform-node@0.108.2",
   "@types/node@20.19.0",
   "vitest@3.2.7",
-  "amqplib@2.3.1",
+  "amqplib@2.4.6",
   "kafkajs@2.2.4"
 ]
 

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Builds services/operator/Dockerfile without a container engine or an image registry, for image.test.ts.
-# Needs root, buildah, debootstrap, and Debian's and npm's packages. The base is Debian with this machine's Node, in place of node:24-slim.
+# Needs root, buildah, debootstrap, and Debian's and npm's packages. The base is Debian with this machine's Node, in place of node:26-slim.
 set -eu
 cd "$(dirname "$0")/../../.."
 cache="${XDG_CACHE_HOME:-$HOME/.cache}/effectmq-peers/image"
@@ -11,7 +11,7 @@ if ! $buildah inspect --type image effectmq-base >/dev/null 2>&1; then
   root="$cache/base"
   rm -rf "$root"
   mkdir -p "$root"
-  debootstrap --variant=minbase bookworm "$root"
+  debootstrap --variant=minbase --include=libatomic1 bookworm "$root"
   rm -f "$root"/var/cache/apt/archives/*.deb
   node=$(readlink -f "$(command -v node)")
   mkdir -p "$root/usr/local/lib/node_modules"

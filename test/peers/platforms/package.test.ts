@@ -165,7 +165,7 @@ it("on arm64, a broker survives a kill", { timeout: 600_000 }, async () => {
   await pressCtrlC(project, await survivesKill(project, ...set("node.warmUp=false")))
 })
 
-it.each(["node-24", "node-26"])("on %s, a broker survives a kill, and the libraries run", async (name) => {
+it.each(["node-20", "node-24", "node-26"])("on %s, a broker survives a kill, and the libraries run", async (name) => {
   const project = new Installation(tarball, { command: [join(installed(name), "bin", "node")] })
   await pressCtrlC(project, await survivesKill(project))
   await usesLibraries(project)
