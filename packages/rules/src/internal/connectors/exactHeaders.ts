@@ -11,7 +11,7 @@ import type { ChannelModel } from "amqplib"
 
 interface FrameReader {
   /** The bytes that were received and not yet decoded. */
-  readonly rest: Buffer
+  readonly unparsed: { readonly bytes: Buffer }
   readonly frameMax: number
   maxFrameSize: number
   recvFrame(): false | { readonly size?: number; readonly fields?: object }
@@ -48,7 +48,8 @@ const readField = (reader: ByteReader): unknown => {
       const bytes = Buffer.from(reader.bytes(reader.uint32()))
       return letter === "S" && isUtf8(bytes) ? bytes.toString() : bytes
     }
-    case "l": {
+    case "l":
+    case "L": {
       const value = exactly(reader.bigint64())
       return typeof value === "number" ? value : { "!": "long", value }
     }
@@ -99,7 +100,7 @@ export const readExactHeaders = (model: ChannelModel): void => {
   const receive = connection.recvFrame.bind(connection)
   connection.maxFrameSize = Math.max(connection.frameMax, frameBytesMax)
   connection.recvFrame = () => {
-    const { rest } = connection
+    const rest = connection.unparsed.bytes
     // Without a whole frame, amqplib reads more bytes and calls this method again.
     const isWholeHeader =
       rest.length > frameHeadBytes && rest[0] === headerFrameType && rest.length > frameHeadBytes + rest.readUInt32BE(3)
