@@ -190,6 +190,16 @@ describe("JSON Schema", () => {
     )
   })
 
+  // re2js 2.14 changes each of these verdicts, and stored schemas must keep theirs.
+  it.each([
+    ["^[[:alnum:]\\s]+$", "abc def"],
+    ["^[^[:cntrl:]\\s]+$", "abc"],
+    ["^\\QC:\\share\\E$", "C:\\share"],
+    ["(?i)^\\S+$", "a\u00a0b"]
+  ])("keeps the meaning of RE2's own syntax in %s", (pattern, text) => {
+    expect(check({ pattern }, JSON.stringify(text))).not.toThrow()
+  })
+
   it("takes counts above 1,000, and bounds the work of lookaround", () => {
     expect(check({ pattern: "^.{1,2048}$" }, `"${"a".repeat(2048)}"`)).not.toThrow()
     expect(check({ pattern: "^.{1,2048}$" }, `"${"a".repeat(2049)}"`)).toThrow("must match pattern")
