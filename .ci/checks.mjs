@@ -169,7 +169,7 @@ const firstLane = async () => {
 }
 const secondLane = async () => {
   const options = { untilMinute: 62, isBuffered: true, env: { EFFECTMQ_TEST_PORTS: "27500-32000" } }
-  // This comes first, because it installs the release that the simulations use.
+  // This comes first, because it may install the release that the simulations use.
   await testOnOtherNodes(options)
   await runTests("extended tests of the rings", ["test:extended", ...otherRings, ...twoWorkers], options)
   await runTests("installation", ["test:extended", installation], options)
