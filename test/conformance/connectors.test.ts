@@ -10,6 +10,7 @@ import { join } from "node:path"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
 import { connect } from "amqplib"
 import { CompressionTypes } from "kafkajs"
+import { generate, parser } from "mqtt-packet"
 import rhea from "rhea"
 import { afterAll, afterEach, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { readExactHeaders } from "../../packages/rules/src/internal/connectors/exactHeaders.js"
@@ -319,6 +320,37 @@ it("a bridge and a shovel end a connection on which too large a message is annou
     const { problem } = await admin.status(`connectors/${name}`, ({ problem }) => problem !== undefined)
     expect(problem).toContain(`of ${bytes} bytes, and the limit is`)
   }
+})
+
+it("a bridge refuses a record that is too large only once it is encoded, and goes on", async () => {
+  const [sockets, received] = [[] as Array<Socket>, [] as Array<string>]
+  const version = { protocolVersion: 5 }
+  const server = createServer((socket) => {
+    const packets = parser(version).on("packet", (packet) => {
+      if (packet.cmd === "connect") {
+        socket.write(
+          generate({ cmd: "connack", sessionPresent: false, reasonCode: 0, properties: { maximumPacketSize: 1000 } }, version)
+        )
+      } else if (packet.cmd === "publish") {
+        received.push(String(packet.payload))
+        socket.write(generate({ cmd: "puback", messageId: packet.messageId ?? 0, reasonCode: 0 }, version))
+      }
+    })
+    sockets.push(socket.on("error", () => {}).on("data", (chunk: Buffer) => packets.parse(chunk)))
+  })
+  await once(server.listen(0, "127.0.0.1"), "listening")
+  onTestFinished(async () => {
+    await admin.call("DELETE", "connectors/narrow")
+    for (const socket of sockets) socket.destroy()
+    server.close()
+  })
+  const url = `mqtt://127.0.0.1:${(server.address() as AddressInfo).port}`
+  await admin.put("connectors/narrow", { type: "mqtt", url, filter: "narrow" })
+  const publisher = await clients.mqtt()
+  await publisher.publishAsync("narrow", "large", { qos: 1, properties: { userProperties: { ["€".repeat(400)]: "v" } } })
+  await publisher.publishAsync("narrow", "small", { qos: 1 })
+  await admin.status("connectors/narrow", ({ sent }) => sent === 1)
+  expect([received, sockets.length]).toEqual([["small"], 1])
 })
 
 it("a connector's secrets come from allowed files and variables, and no route, audit entry or log line shows one", async () => {

@@ -127,9 +127,13 @@ export const sub = Command.make(
         if (lost) process.stderr.write("effectmq: reconnected\n")
         lost = false
       })
-      // A number is the broker's own refusal; anything else is a network that may come back.
+      // Only the broker's own refusal ends the command. After other errors the network may come back.
       client.on("error", (error: Error & { readonly code?: unknown }) => {
-        if (typeof error.code === "number" && !mqttReason(error.code).isTemporary)
+        if (
+          typeof error.code === "number" &&
+          error.message.startsWith("Connection refused") &&
+          !mqttReason(error.code).isTemporary
+        )
           end(Effect.fail(failed(`the broker refused to reconnect: ${mqttReason(error.code).words}`)))
       })
       const grants = yield* Effect.tryPromise({ try: () => client.subscribeAsync([...options.topic], { qos }), catch: rejected })

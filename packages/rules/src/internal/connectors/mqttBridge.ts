@@ -74,6 +74,10 @@ const hasDisallowed = (topic: string, properties: IClientPublishOptions["propert
   return [topic, contentType, responseTopic, ...Object.entries(userProperties).flat(2)].some((text) => disallowed.test(text))
 }
 
+const tooLargeReason = "too large for the other broker"
+/** MQTT.js does not send a packet or a field that is too large once it is encoded. Its error has no code. */
+const tooLarge = /^Publish refused: .*(?:Maximum Packet Size|must not exceed)/
+
 /** The other broker's reason string can quote the message. */
 const objectionOf = ({ message }: Error, { properties, reasonCode }: Extract<Packet, { cmd: "puback" }>): Objection => {
   const summary = `the other broker refused it: ${message}`
@@ -186,8 +190,7 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
       const problem = topicNameError(topic, topicLimits)
       if (problem !== undefined) return new Refusal("the topic is not valid", `the topic is not valid: ${problem}`)
       const bytes = headers.reduce((sum, { name, value }) => sum + name.length + (value?.length ?? 0) + 5, value.length + 32)
-      if (bytes + Buffer.byteLength(topic) > (offers.maximumPacketSize ?? 2 ** 28))
-        return new Refusal("too large for the other broker")
+      if (bytes + Buffer.byteLength(topic) > (offers.maximumPacketSize ?? 2 ** 28)) return new Refusal(tooLargeReason)
       const retain = headerOf(record, headerName.retain) === "1" && offers.retainAvailable !== false
       const messageExpiryInterval = Math.min(
         Math.ceil((expiresAtMs + postponedMs(record.timestampMs) - agreedNowMs()) / 1000),
@@ -202,7 +205,7 @@ export const mqttBridge = (job: Job, options: OptionsOf<"mqtt">, { groupId, isHo
         client.publish(topic, value, { qos: 1, retain, ...(isVersion5 && { properties }) }, (error, packet) => {
           if (!error || packet?.cmd === "puback") unanswered.delete(record)
           if (!error) return resolve(undefined)
-          if (packet?.cmd !== "puback") return reject(error)
+          if (packet?.cmd !== "puback") return tooLarge.test(error.message) ? resolve(new Refusal(tooLargeReason)) : reject(error)
           resolve(objectionOf(error, packet))
         })
       })
