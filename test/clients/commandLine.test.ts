@@ -72,7 +72,7 @@ describe("against a broker", { timeout }, () => {
     await api("config/mqtt.retainAvailable", "PUT", { value: false })
     expect(await broker.run(["pub", "-t", "small", "-m", "1", "-r"])).toMatchObject({
       code: 1,
-      stderr: expect.stringContaining("retained messages are not supported (154)")
+      stderr: "effectmq: the broker does not take the message: retained messages are not supported (154)\n"
     })
   })
 

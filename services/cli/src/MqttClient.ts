@@ -140,6 +140,8 @@ export const connect = (
     }
     const client = yield* Effect.acquireRelease(
       Effect.sync(() => {
+        // The library calls `url.parse`. From Node 24 on, that would print a warning about which the user can do nothing.
+        Reflect.set(process, "noDeprecation", true)
         const made = mqttConnect(withPath, options)
         // Errors are told to whoever waits; without a listener one would end the process.
         made.on("error", () => {})

@@ -48,8 +48,16 @@ export const propertiesOf = (given: ReadonlyArray<string>) =>
     return Object.keys(properties).length === 0 ? undefined : properties
   })
 
+/** The library does not send a message that the broker has announced it would refuse. Its error has no code. */
+const reasonCodeByLimit = { "Maximum Packet Size": 149, "Retain Available": 154, "Maximum QoS": 155 }
+
+const notPublished = (error: unknown): CliFailure => {
+  const [, code] = Object.entries(reasonCodeByLimit).find(([limit]) => String(error).includes(limit)) ?? []
+  return code === undefined ? rejected(error) : failed(`the broker does not take the message: ${mqttReason(code).words}`)
+}
+
 const publish = (client: MqttClient, topic: string, payload: string | Buffer, options: IClientPublishOptions) =>
-  Effect.tryPromise({ try: () => client.publishAsync(topic, payload, options), catch: rejected })
+  Effect.tryPromise({ try: () => client.publishAsync(topic, payload, options), catch: notPublished })
 
 const notAuthorized = 135
 
