@@ -2,7 +2,7 @@
  * Installs the real systems that each folder pins in its `peers.json`, into a cache outside the tree.
  * The folder of an installation is named after a hash of its pins, so changed pins install anew.
  */
-import { spawnSync } from "node:child_process"
+import { execFileSync, spawnSync } from "node:child_process"
 import { createHash } from "node:crypto"
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { homedir } from "node:os"
@@ -12,6 +12,13 @@ import { fileURLToPath } from "node:url"
 const here = fileURLToPath(new URL(".", import.meta.url))
 const cache = join(process.env.XDG_CACHE_HOME || join(homedir(), ".cache"), "effectmq-peers")
 
+/** Wheels are built for one version of Python, so that version is part of the hash of pip's installations. */
+const pythonVersion = readFileSync(join(here, "../../.python-version"), "utf8").trim()
+
+/** The path of the tree's Python, for programs that run in another folder, where pyenv does not find `.python-version`. */
+export const pythonPath = () =>
+  execFileSync("python3", ["-c", "import sys; print(sys.executable)"], { cwd: here, encoding: "utf8" }).trim()
+
 export const suites = readdirSync(here).filter((name) => existsSync(join(here, name, "peers.json")))
 
 const pinsOf = (suite) => JSON.parse(readFileSync(join(here, suite, "peers.json"), "utf8"))
@@ -19,7 +26,8 @@ const pinsOf = (suite) => JSON.parse(readFileSync(join(here, suite, "peers.json"
 const peersOf = (suite) =>
   Object.entries(pinsOf(suite)).map(([name, given]) => {
     const pins = typeof given === "string" ? pinsOf(given)[name] : given
-    const folder = join(cache, `${name}-${createHash("sha256").update(JSON.stringify(pins)).digest("hex").slice(0, 12)}`)
+    const identity = JSON.stringify(pins) + (pins.pip ? pythonVersion : "")
+    const folder = join(cache, `${name}-${createHash("sha256").update(identity).digest("hex").slice(0, 12)}`)
     return { name, pins, suite, folder, stamp: join(folder, ".installed") }
   })
 

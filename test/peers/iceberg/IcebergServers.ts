@@ -14,7 +14,7 @@ import { AwsSigner } from "@effectmq/storage/objectStores/AwsSigner"
 import { element } from "../../../packages/storage/src/objectStores/internal/s3/Answer.js"
 import { encodePath, signed } from "../../../packages/storage/src/objectStores/internal/s3/Signature.js"
 import { freePort } from "../../support/BrokerProcess.js"
-import { installed } from "../installs.mjs"
+import { installed, pythonPath } from "../installs.mjs"
 import { startPeer } from "../PeerProcess.js"
 import { minioKeys, startMinio } from "../s3/MinioServer.js"
 
@@ -28,7 +28,7 @@ export type CommitFault = (forward: () => Promise<Response>) => Promise<Response
 
 export const icebergPython = async (program: string, cwd?: string): Promise<string> => {
   const env = { ...process.env, PYTHONPATH: join(installed("iceberg-python"), "python") }
-  return (await promisify(execFile)("python3", ["-c", program], { cwd, env, maxBuffer: 2 ** 28 })).stdout.trim()
+  return (await promisify(execFile)(pythonPath(), ["-c", program], { cwd, env, maxBuffer: 2 ** 28 })).stdout.trim()
 }
 
 export const startCatalog = async (s3Endpoint = "http://127.0.0.1:1") => {
