@@ -8,7 +8,7 @@ import pyarrow.parquet
 
 base = sys.argv[1]
 tables = {
-    "duckdb": duckdb.execute("select * from read_parquet(?)", [base + ".parquet"]).fetch_arrow_table(),
+    "duckdb": duckdb.read_parquet(base + ".parquet").to_arrow_table(),
     "parquet": pyarrow.parquet.read_table(base + ".parquet"),
     "arrow": pyarrow.ipc.open_stream(base + ".arrow").read_all(),
 }

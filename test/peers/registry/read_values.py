@@ -45,7 +45,7 @@ def rows(table):
 
 def read(base):
     return {
-        "duckdb": rows(duckdb.execute("select * from read_parquet(?)", [base + ".parquet"]).fetch_arrow_table()),
+        "duckdb": rows(duckdb.read_parquet(base + ".parquet").to_arrow_table()),
         "pyarrow": rows(pyarrow.parquet.read_table(base + ".parquet")),
         "arrow": rows(pyarrow.ipc.open_stream(base + ".arrow").read_all()),
     }
