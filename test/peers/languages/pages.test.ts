@@ -1,6 +1,7 @@
 /**
  * Runs the programs of the manual's pages for Java, Python and Go. Each one crashes in its handler, and the broker is killed.
  * The next run must receive that message and its own, and acknowledge both.
+ * `peers.json` lists HiveMQ's client before RabbitMQ's, because Maven otherwise mixes their Netty 4.1 and 4.2.
  */
 import { type ChildProcess, execFile, spawn } from "node:child_process"
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
