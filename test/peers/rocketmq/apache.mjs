@@ -10,12 +10,17 @@ import { installed } from "../installs.mjs"
 
 const opened = ["java.lang", "java.nio", "sun.nio.ch", "jdk.internal.ref", "jdk.internal.misc"]
 
+/** The starter of RocketMQ brings Spring 5, which cannot read the class files of Java 25. */
+const release = "--release=17"
+
 export const javaArguments = (peer, program, home) => {
   const source = fileURLToPath(new URL(`java/${program.split(".").at(-1)}.java`, import.meta.url))
   const jars = join(installed(peer), "jars", "*")
-  const classes = join(installed(peer), `classes-${createHash("sha256").update(readFileSync(source)).digest("hex").slice(0, 12)}`)
+  const hash = createHash("sha256").update(release).update(readFileSync(source)).digest("hex")
+  const classes = join(installed(peer), `classes-${hash.slice(0, 12)}`)
   if (!existsSync(classes)) {
     execFileSync("javac", [
+      release,
       "-J-XX:TieredStopAtLevel=1",
       "-encoding",
       "UTF-8",
