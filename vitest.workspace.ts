@@ -104,14 +104,9 @@ const isInTier = (path: string): boolean => {
 
 /**
  * Most code of a test run is hot only for seconds, and V8 would spend a quarter of the processor time on optimising it and on helper threads.
- * With these flags it optimises later, inlines less, and collects garbage on the main thread.
+ * With these flags it inlines less, and collects garbage on the main thread.
  */
-const frugalFlags = [
-  // Later releases of V8 do not have this flag.
-  ...(process.versions.node.startsWith("20.") ? ["--interrupt-budget=400000"] : []),
-  "--max-inlined-bytecode-size-cumulative=100",
-  "--single-threaded-gc"
-]
+const frugalFlags = ["--max-inlined-bytecode-size-cumulative=100", "--single-threaded-gc"]
 
 /** For the brokers that tests start. The flags slow the main thread down, so the suites that run alone and the full size do without them. */
 const shortLivedFlags = [...frugalFlags, "--min-semi-space-size=16", "--initial-old-space-size=128"]
@@ -123,7 +118,10 @@ const workerFlags = [
   ...(isFull ? [] : [...frugalFlags, "--initial-old-space-size=512"])
 ]
 
-const project = ({ name, folders, testMs, alone = false, hasFile = () => true }: Group) => ({
+/** The default is more than the cores of a small machine, because most tests wait for sockets and timers. */
+const workers = Number(process.env.TEST_WORKERS ?? 3)
+
+const project = ({ name, folders, testMs, alone = false, hasFile = () => true }: Group, index: number) => ({
   plugins: isCompiled ? [compiledFiles] : [],
   resolve: { conditions },
   ssr: { resolve: { conditions, externalConditions: ["node"] } },
@@ -145,7 +143,10 @@ const project = ({ name, folders, testMs, alone = false, hasFile = () => true }:
     env: isFull || alone ? {} : { TEST_NODE_FLAGS: shortLivedFlags.join(" "), TEST_SHARES_MACHINE: "1" },
     environment: "node" as const,
     pool: "forks" as const,
-    poolOptions: { forks: { singleFork: alone, isolate: false } },
+    isolate: false,
+    execArgv: workerFlags,
+    maxWorkers: alone ? 1 : workers,
+    sequence: { groupOrder: index },
     testTimeout: testMs,
     hookTimeout: testMs,
     // The default of one second is too short for a busy machine.
@@ -159,10 +160,6 @@ export default defineConfig({
   test: {
     passWithNoTests: true,
     reporters: ["default", `${root}.ci/FileTimes.mjs`],
-    pool: "forks",
-    // More than there are cores on a small machine: most tests wait for sockets and timers. No fewer at any time: the pool fails
-    // where it ends an idle process while it replaces all of them.
-    poolOptions: { forks: { minForks: 3, maxForks: 3, isolate: false, execArgv: workerFlags } },
     projects: (isChosen ? [behaviour, ...load, chaos, peers].flatMap(apart) : groups).map(project)
   }
 })

@@ -18,8 +18,8 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const folder = join(root, "services", "cli", "dist", "bundle")
 const inputsPath = join(folder, "inputs.json")
 
-/** What storage, `ws`, `msgpackr` and `pg` use only where it is there. */
-const optional = ["better-sqlite3", "msgpackr-extract", "bufferutil", "utf-8-validate", "pg-native"]
+/** The packages that `ws` and `pg` use only if they are installed. */
+const optional = ["bufferutil", "utf-8-validate", "pg-native"]
 
 /** What CommonJS packages inside the bundle expect. */
 const forCommonJs = [
@@ -27,17 +27,6 @@ const forCommonJs = [
   "const require = requireFrom(import.meta.url);",
   'const bundleFolder = require("node:url").fileURLToPath(new globalThis.URL(".", import.meta.url));'
 ].join(" ")
-
-/** The package does not install better-sqlite3, so the SQLite driver gets a module that can also use a prebuilt library. */
-const driverOverAnyLibrary = {
-  name: "sqlite-library",
-  setup: (build) =>
-    build.onResolve({ filter: /^better-sqlite3$/ }, ({ importer }) =>
-      importer.includes("sql-sqlite-node")
-        ? { path: join(root, "packages/storage/dist/sqlite/internal/BundledDatabase.js") }
-        : undefined
-    )
-}
 
 /** These modules load large libraries synchronously on first use. The libraries of each module go into a CommonJS file of their own. */
 const libraryLoaders = [
@@ -65,54 +54,6 @@ const onlyPrometheusRegistry = {
     }))
 }
 
-/** `@effect/cli` loads three parsers at every start, for a kind of option that the command line does not have. */
-const withoutOptionParsers = {
-  name: "without-option-parsers",
-  setup: (build) => {
-    build.onResolve({ filter: /^(ini|toml|yaml)$/ }, ({ importer, path }) =>
-      importer.includes(join("/@effect/cli/")) ? { path, namespace: "option-parser" } : undefined
-    )
-    build.onLoad({ filter: /./, namespace: "option-parser" }, ({ path }) => ({
-      contents: `export const parse = () => { throw new Error("the bundle has no ${path} parser for options") }`
-    }))
-  }
-}
-
-/**
- * Copies of Effect 3 share their default services through a global. The test broker runs beside the project's copy, and if their versions
- * differ, each fiber that uses such a service logs a warning. The bundle passes no effects to the project, so it gets its own global.
- */
-const ownEffectGlobals = (name) => ({
-  name: "own-effect-globals",
-  setup: (build) =>
-    build.onLoad({ filter: /effect[\\/]dist[\\/]esm[\\/]GlobalValue\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, "utf8").replace("`effect/GlobalValue`", `"${name}/GlobalValue"`)
-    }))
-})
-
-/** Effect reads a stack trace when it loads, to learn whether calls keep their frames. For that, V8 would index all lines of the command's script. */
-const withoutStackProbe = {
-  name: "without-stack-probe",
-  setup: (build) =>
-    build.onLoad({ filter: /effect[\\/]dist[\\/]esm[\\/]Utils\.js$/ }, ({ path }) => ({
-      contents: readFileSync(path, "utf8").replace(/^const isNotOptimizedAway = .*$/m, "const isNotOptimizedAway = true;")
-    }))
-}
-
-/**
- * In Effect 3.22, a concurrent `Effect.all`, `Effect.forEach` or `Layer.mergeAll` never ends if it is interrupted before its first part has
- * started: it drops the parts, and still waits for one of them.
- */
-const endsEmptiedConcurrency = {
-  name: "ends-emptied-concurrency",
-  setup: (build) =>
-    build.onLoad({ filter: /effect[\\/]dist[\\/]esm[\\/]internal[\\/]fiberRuntime\.js$/ }, ({ path }) => {
-      const [source, start] = [readFileSync(path, "utf8"), "for (let i = 0; i < fibersCount; i++) {"]
-      if (!source.includes(start)) throw new Error(`${path} has changed: check whether it still needs this correction`)
-      return { contents: source.replace(start, `if (target === 0) return resume(core.succeed(core.exitVoid));\n${start}`) }
-    })
-}
-
 const bundleLibrariesOf = (build, loader) => {
   const names = Array.from(readFileSync(join(root, loader), "utf8").matchAll(/load\(("[^"]+")\)/g), ([, name]) => name)
   const contents = `module.exports = { ${names.map((name) => `${name}: () => require(${name})`).join(", ")} }`
@@ -121,7 +62,7 @@ const bundleLibrariesOf = (build, loader) => {
     outfile: join(folder, libraryFileOf(loader)),
     bundle: true,
     platform: "node",
-    target: "node20",
+    target: "node26",
     absWorkingDir: root,
     metafile: true,
     legalComments: "none",
@@ -182,12 +123,12 @@ export const commonOptions = () => ({
   splitting: true,
   format: "esm",
   platform: "node",
-  target: "node20",
+  target: "node26",
   metafile: true,
   legalComments: "none",
   logLevel: "warning",
   external: [...Object.keys(machineCode()), ...optional],
-  plugins: [loadsFromOwnFile, driverOverAnyLibrary],
+  plugins: [loadsFromOwnFile],
   define: { __dirname: "bundleFolder" }
 })
 
@@ -249,7 +190,7 @@ const bundleEmbeddedBroker = (build, options) => {
   for (const [name, source] of Object.entries(brokerEntries)) cpSync(join(root, source), join(folder, name))
   const stdin = { contents: 'provideBroker(import("./services/server/dist/Broker.js"))', resolveDir: root }
   return Object.entries({ embeddedBroker: [], embeddedMqtt: [onlyMqttInMemory] }).map(async ([name, own]) => {
-    const plugins = [...own, ownEffectGlobals(`effectmq/${name}`), patternsFromLoader, ...options.plugins]
+    const plugins = [...own, patternsFromLoader, ...options.plugins]
     const script = await bundleScript(build, { ...options, stdin, plugins }, ["loadPatternLibraries", "provideBroker"])
     writeFileSync(join(folder, `${name}.cjs`), `module.exports = ${script.bytes}`)
     return script
@@ -288,9 +229,7 @@ export const bundle = async () => {
   rmSync(inputsPath, { force: true })
   const { build } = createRequire(import.meta.url)("esbuild")
   const options = commonOptions()
-  options.plugins.push(withoutOptionParsers, onlyPrometheusRegistry, withoutStackProbe, endsEmptiedConcurrency)
-  const embedded = { ...options, plugins: [...options.plugins] }
-  options.plugins.push(ownEffectGlobals("effectmq"))
+  options.plugins.push(onlyPrometheusRegistry)
   const { metafile } = await build({
     ...options,
     plugins: [...options.plugins, lateModules],
@@ -310,7 +249,7 @@ export const bundle = async () => {
   const made = new Set(Object.keys(metafile.outputs).map((path) => basename(path)))
   for (const name of readdirSync(folder)) if (!made.has(name)) rmSync(join(folder, name))
   const command = await bundleCommand(build, options)
-  const brokers = await Promise.all(bundleEmbeddedBroker(build, embedded))
+  const brokers = await Promise.all(bundleEmbeddedBroker(build, options))
   const libraries = await Promise.all(libraryLoaders.map((loader) => bundleLibrariesOf(build, loader)))
   const inputs = Object.keys(
     Object.assign({}, metafile.inputs, ...[...command, ...brokers, ...libraries].map((one) => one.metafile.inputs))

@@ -1,7 +1,7 @@
 /**
- * Installs a clone's npm packages, and the binary of better-sqlite3 where it is needed.
+ * Installs a clone's npm packages, and compiles its sources.
  */
-import { execFile, spawn, spawnSync } from "node:child_process"
+import { spawn, spawnSync } from "node:child_process"
 import { createHash } from "node:crypto"
 import { once } from "node:events"
 import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs"
@@ -13,7 +13,6 @@ import { writeForwarders } from "./releasedPaths.mjs"
 export const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const modules = join(root, "node_modules")
 const stampPath = join(modules, ".effectmq-setup")
-const sqlite = join(modules, "better-sqlite3")
 
 export const say = (text) => process.stderr.write(`setup: ${text}\n`)
 
@@ -57,8 +56,7 @@ const dependenciesHash = () => {
 
 export const installPackages = () => {
   const stamp = existsSync(stampPath) ? readFileSync(stampPath, "utf8") : ""
-  // A plain `npm install` removes the SQLite driver where it cannot build it, and the bundle needs its code.
-  if (stamp === dependenciesHash() && existsSync(sqlite)) return
+  if (stamp === dependenciesHash()) return
   say("installing npm packages, which takes a minute the first time")
   // Not `npm ci`: it fails where optional packages of other platforms cannot be had. Nothing is saved: versions of npm differ in
   // what they write to a lock file, and who starts a broker wants a clean tree.
@@ -70,33 +68,4 @@ export const installPackages = () => {
     process.exit(1)
   }
   writeFileSync(stampPath, dependenciesHash())
-}
-
-const succeeds = (script) => run(process.execPath, ["-e", script], { stdio: "ignore" }).status === 0
-
-const sqliteLoads = () => succeeds('require("better-sqlite3")(":memory:")')
-
-export const hasPrebuiltSqlite = () =>
-  ["@photostructure/sqlite", "node:sqlite"].some((name) => succeeds(`new (require("${name}").DatabaseSync)(":memory:")`))
-
-/** Downloads the binary of better-sqlite3, or compiles it. A failure is remembered, so that it does not delay every start. */
-export const buildSqlite = async () => {
-  const failurePath = join(modules, `.better-sqlite3-${process.version}.log`)
-  if (existsSync(failurePath) || sqliteLoads()) return
-  run(process.execPath, [join(modules, "prebuild-install", "bin.js")], { cwd: sqlite, stdio: "ignore", timeout: 15_000 })
-  if (sqliteLoads()) return
-  say("compiling SQLite, which takes a minute or two, once")
-  // node-gyp downloads Node's headers unless it is shown those beside the program.
-  const prefix = dirname(dirname(process.execPath))
-  const headers = existsSync(join(prefix, "include", "node", "node.h")) ? { npm_config_nodedir: prefix } : {}
-  // -O1 compiles much faster, and the stores wait for the disk, not for SQLite.
-  const env = { JOBS: "2", CFLAGS: "-O1", ...headers, ...process.env }
-  const error = await new Promise((resolve) =>
-    execFile(...npm("run", "build-release"), { cwd: sqlite, env, timeout: 600_000 }, resolve)
-  )
-  if (sqliteLoads() || error?.signal === "SIGINT") return
-  // The error's message includes the compiler's output.
-  writeFileSync(failurePath, `${error ?? "the compiled binary does not load"}`)
-  say("better-sqlite3 did not compile. It needs g++, make, python3 and Node's headers.")
-  say(`the reason is in ${failurePath}; delete that file to try again`)
 }

@@ -2,31 +2,16 @@
  * Makes a clone ready: installs npm packages when the lock file says so, compiles and bundles what changed, and with `--test-tools`
  * installs the Debian packages some tests use. Quiet and quick when there is nothing to do.
  *
- * `npm start` and `npm test` run it first. The Debian packages, SQLite and the build do not depend on each other, so they overlap.
+ * `npm start` and `npm test` run it first. The Debian packages and the build do not depend on each other, so they overlap.
  */
+import "./packaged/requireNode.mjs"
 import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { bundle } from "./bundle.mjs"
 import { buildDashboard } from "./dashboard.mjs"
-import {
-  buildSqlite,
-  compile,
-  hasPrebuiltSqlite,
-  installPackages,
-  isWindows,
-  linkFolder,
-  root,
-  say,
-  start
-} from "./dependencies.mjs"
+import { compile, installPackages, isWindows, linkFolder, root, say, start } from "./dependencies.mjs"
 import { publicLibraries } from "./manifests.mjs"
 import { writeWindowsCommand } from "./windowsCommand.mjs"
-
-const major = Number(process.versions.node.split(".")[0])
-if (major < 20) {
-  say(`Node 20 or newer is needed; this is ${process.version}`)
-  process.exit(1)
-}
 
 /**
  * In a clone, `node_modules/effectmq` is the workspace of the command line. These links give it the libraries, as the installed package has them,
@@ -63,6 +48,4 @@ installPackages()
 // `checks.mjs` checks the sources on the core that the build leaves idle.
 if (process.connected) process.send("installed")
 if (isWindows) writeWindowsCommand(root)
-// The tests at full size run on every SQLite library.
-const needsBetterSqlite = process.env.EFFECTMQ_TEST_FULL === "1" || !hasPrebuiltSqlite()
-await Promise.all([needsBetterSqlite && buildSqlite(), build(), testTools])
+await Promise.all([build(), testTools])

@@ -114,7 +114,7 @@ class ListShard implements Shard {
 }
 
 export const layer = (batchBytesMax = 1024 * 1024): Layer.Layer<ShardEngine> =>
-  Layer.scoped(
+  Layer.effect(
     ShardEngine,
     Effect.gen(function* () {
       const shards = new Map<string, ListShard>()

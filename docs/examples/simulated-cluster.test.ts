@@ -3,7 +3,7 @@ import * as Interceptor from "effectmq/messaging/Interceptor"
 import * as Presets from "effectmq/server/Presets"
 import { simulateCluster } from "effectmq/testing/ClusterSimulation"
 import { scenarios } from "effectmq/testing/Scenario"
-import * as fc from "effect/FastCheck"
+import * as fc from "fast-check"
 import { expect, it } from "vitest"
 
 let seen = 0
@@ -15,7 +15,7 @@ const counter = Interceptor.layer({
 })
 
 it("loses nothing under faults", { timeout: 600_000 }, async () => {
-  const property = fc.asyncProperty(scenarios, async (scenario) => {
+  const property = fc.property(scenarios, async (scenario) => {
     const { violations } = await simulateCluster(Presets.simulated({ interceptors: [counter] }), scenario)
     expect(violations).toEqual([])
   })

@@ -6,10 +6,10 @@
 import * as Schema from "effect/Schema"
 
 const name = (what: string, lengthMax: number, pattern: RegExp) =>
-  Schema.String.pipe(
-    Schema.minLength(1),
-    Schema.maxLength(lengthMax),
-    Schema.pattern(pattern, { message: () => `${what}: 1 to ${lengthMax} characters that match ${pattern.source}` })
+  Schema.String.check(
+    Schema.isMinLength(1),
+    Schema.isMaxLength(lengthMax),
+    Schema.isPattern(pattern, { message: `${what}: 1 to ${lengthMax} characters that match ${pattern.source}` })
   )
 
 /** The namespace of every other name. AMQP's vhost is a tenant. */
@@ -24,7 +24,7 @@ export const TopicName = name("topic", 249, /^[A-Za-z0-9._-]+$/).pipe(Schema.bra
 export type TopicName = typeof TopicName.Type
 
 /** Number of a node in its cluster, from 1. */
-export const NodeId = Schema.Int.pipe(Schema.between(1, 2147483647), Schema.brand("NodeId"))
+export const NodeId = Schema.Int.check(Schema.isBetween({ minimum: 1, maximum: 2147483647 })).pipe(Schema.brand("NodeId"))
 export type NodeId = typeof NodeId.Type
 
 /** Name of a user who is in the list of users: no colon, because a client may say `<tenant>:<user>`. */

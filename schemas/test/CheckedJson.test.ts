@@ -29,7 +29,7 @@ const unions = {
   RetainedHeader
 }
 const withoutKinds = { DirectoryRequests, DirectoryGrants, GroupLinkHello, RelayOpening, SharedChoices, CarriedReaders }
-const schemas = { ...unions, ...withoutKinds } as unknown as Record<string, Schema.Schema<unknown>>
+const schemas = { ...unions, ...withoutKinds } as unknown as Record<string, Schema.Codec<unknown>>
 
 const samples = ["journal", "queue", "peer"].flatMap((name) =>
   readFileSync(new URL(`../golden/${name}-messages-1.txt`, import.meta.url), "utf8")
@@ -37,7 +37,7 @@ const samples = ["journal", "queue", "peer"].flatMap((name) =>
     .split("\n")
     .map((line) => {
       const [schema, json] = line.split("\t") as [string, string]
-      return { schema: schemas[schema] as Schema.Schema<unknown>, json }
+      return { schema: schemas[schema] as Schema.Codec<unknown>, json }
     })
 )
 
@@ -96,7 +96,7 @@ it("has predicates that accept exactly what the schemas accept, but for later ki
 
 it("passes on a kind of a later release, but not a known kind with a wrong field", () => {
   for (const name of Object.keys(unions)) {
-    expect(parseChecked(schemas[name] as Schema.Schema<unknown>, '{"is":"later"}')).toEqual({ is: "later" })
+    expect(parseChecked(schemas[name] as Schema.Codec<unknown>, '{"is":"later"}')).toEqual({ is: "later" })
   }
   expect(parseChecked(RemoteOwnerMessage, '{"is":"call","id":1,"call":{"of":"later"}}')).toMatchObject({ call: { of: "later" } })
   expect(() => parseChecked(OwnerMessage, '{"is":"follow","after":{"epoch":1,"index":"7"}}')).toThrow(
@@ -106,7 +106,7 @@ it("passes on a kind of a later release, but not a known kind with a wrong field
 })
 
 it("decodes a long list without copying it, and refuses a wrong element", () => {
-  const decode = Schema.decodeUnknownSync(quicklyChecked(Schema.Array(Schema.Tuple(Schema.String, Schema.Number))))
+  const decode = Schema.decodeUnknownSync(quicklyChecked(Schema.Array(Schema.Tuple([Schema.String, Schema.Number]))))
   const list = [["a", 1.5]]
   expect(decode(list)).toBe(list)
   for (const wrong of [[["a"]], [["a", "b"]], [["a", 1, 2]], [null], {}]) expect(() => decode(wrong)).toThrow("Expected")

@@ -3,7 +3,7 @@
  * each later level the defaults that it changes. A value in that file is never edited: the file only gains keys and levels.
  */
 import { readFileSync } from "node:fs"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { changes, laterLevels, oldestLevel } from "../src/config/Compatibility.js"
 import { sourceToString } from "../src/config/ConfigError.js"
@@ -19,7 +19,7 @@ const frozen: Readonly<Record<string, object>> = JSON.parse(
 
 const levels = [oldestLevel, ...laterLevels.map(({ level }) => level)]
 
-const at = (level: number, ...flags: ReadonlyArray<string>) => withDefaultsAt(Either.getOrThrow(resolve({ flags })), level)
+const at = (level: number, ...flags: ReadonlyArray<string>) => withDefaultsAt(Result.getOrThrow(resolve({ flags })), level)
 
 const advice =
   "A changed default needs a new level, with an entry in config/Compatibility.ts and in defaultsByLevel.json. " +
@@ -48,7 +48,7 @@ it("a configured value stays, even if it is the newest default", () => {
 })
 
 it("a value that a composition has replaced in code stays", () => {
-  const given = { ...Either.getOrThrow(resolve({})), settings: settingsWith({ "mqtt.delayed.bytesMax": 5 }) }
+  const given = { ...Result.getOrThrow(resolve({})), settings: settingsWith({ "mqtt.delayed.bytesMax": 5 }) }
   expect(withDefaultsAt(given, 1).settings).toMatchObject({ "mqtt.delayed.bytesMax": 5, "mqtt.countMemoryOverhead": false })
 })
 

@@ -1,4 +1,4 @@
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { atStartGroups, atStartReason } from "../src/config/AtStart.js"
 import { contradictions } from "../src/config/Contradictions.js"
@@ -6,7 +6,7 @@ import { type Clashes, judgeChange, overlay, type StoredValue } from "../src/con
 import { isLive, LiveCell, liveOf, sameData } from "../src/config/Live.js"
 import { keyNames, type Resolved, resolve } from "../src/config/Settings.js"
 
-const started = (...flags: ReadonlyArray<string>): Resolved => Either.getOrThrow(resolve({ flags }))
+const started = (...flags: ReadonlyArray<string>): Resolved => Result.getOrThrow(resolve({ flags }))
 
 const stored = (values: Readonly<Record<string, StoredValue>>) => Object.entries(values)
 
@@ -75,18 +75,18 @@ describe("judgeChange", () => {
     judgeChange(started("mqtt.session.expirySecondsMax=100", "mqtt.delayed.secondsMax=50"), stored(values), clashes, name, value)
 
   it("gives the value to keep", () => {
-    expect(change("mqtt.maximumQos", 1)).toEqual(Either.right(1))
-    expect(change("mqtt.maximumQos", "1")).toEqual(Either.right(1))
+    expect(change("mqtt.maximumQos", 1)).toEqual(Result.succeed(1))
+    expect(change("mqtt.maximumQos", "1")).toEqual(Result.succeed(1))
     expect(change("mqtt.automaticSubscriptions", [{ filter: "a" }])).toEqual(
-      Either.right('[{"filter":"a","qos":0,"noLocal":false,"retainAsPublished":false,"retainHandling":0}]')
+      Result.succeed('[{"filter":"a","qos":0,"noLocal":false,"retainAsPublished":false,"retainHandling":0}]')
     )
-    expect(change("mqtt.maximumQos", undefined)).toEqual(Either.right(undefined))
+    expect(change("mqtt.maximumQos", undefined)).toEqual(Result.succeed(undefined))
   })
 
   const refusal = (...[name, value, values, clashes]: Parameters<typeof change>): string => {
     const verdict = change(name, value, values, clashes)
-    if (Either.isRight(verdict)) throw new Error("it is not refused")
-    return verdict.left._tag === "ConfigError" ? verdict.left.message : verdict.left._tag
+    if (Result.isSuccess(verdict)) throw new Error("it is not refused")
+    return verdict.failure._tag === "ConfigError" ? verdict.failure.message : verdict.failure._tag
   }
 
   it("names key, value and what was expected", () => {
@@ -102,7 +102,7 @@ describe("judgeChange", () => {
       "mqtt.delayed.secondsMax = 200"
     )
     const broken = { "mqtt.delayed.secondsMax": 200, "a.newer.key": 1 }
-    expect(Either.isRight(change("mqtt.maximumQos", 1, broken, longerThanSessions))).toBe(true)
+    expect(Result.isSuccess(change("mqtt.maximumQos", 1, broken, longerThanSessions))).toBe(true)
   })
 })
 

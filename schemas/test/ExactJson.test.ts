@@ -26,9 +26,9 @@ it("writes every number with the value that it was read with, wherever it stands
     { numRuns: 1000 }
   ))
 
-it("writes every number as it was spelled, if it was read verbatim", () => {
+it("writes every number as it was spelled, if it was read verbatim", async () => {
   const short = fc.stringMatching(/^-?(0|[1-9]\d{0,3})(\.[01]{1,9})?([eE][+-]?\d{1,2})?$/)
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.oneof(short, tokens), { minLength: 1, maxLength: 3 }), (numbers) => {
       for (const text of [numbers[0], `{"a":"1.0 ","b":[${numbers}]}`]) expect(stringifyExact(parseVerbatim(text))).toBe(text)
     }),

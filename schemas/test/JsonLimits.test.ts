@@ -8,7 +8,7 @@ const depthOf = (value: unknown): number => 1 + Math.max(partsOf(value) ? 0 : -1
 const countOf = (value: unknown): number =>
   partsOf(value)?.reduce<number>((sum, part) => sum + countOf(part), partsOf(value)?.length || 1) ?? 0
 
-it("counts values and levels exactly, whatever the strings contain", () => {
+it("counts values and levels exactly, whatever the strings contain", async () => {
   const property = fc.property(fc.array(fc.jsonValue()), (value) => {
     const text = JSON.stringify([...value, '\\"[{,', "\\"])
     const [valuesMax, depthMax] = [countOf(JSON.parse(text)), depthOf(JSON.parse(text))]
@@ -16,7 +16,7 @@ it("counts values and levels exactly, whatever the strings contain", () => {
     expect(exceededJsonLimit(text, { valuesMax: valuesMax - 1, depthMax })).toMatch(/values/)
     expect(exceededJsonLimit(text, { valuesMax, depthMax: depthMax - 1 })).toMatch(/nested/)
   })
-  fc.assert(property, { seed: 1 })
+  await fc.assert(property, { seed: 1 })
 })
 
 it("counts the members of a wide object tenfold", () => {

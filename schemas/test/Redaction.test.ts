@@ -1,6 +1,6 @@
 import { generateKeyPairSync, randomBytes } from "node:crypto"
 import { inspect } from "node:util"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { resolve, type SettingsInput } from "../src/config/Settings.js"
 import { redactText } from "../src/internal/Redaction.js"
@@ -31,7 +31,7 @@ it.each<readonly [string, SettingsInput, string]>([
   ["a token that is given twice", file({ "admin.token": "sesame", admin: { token: "sesame" } }), "sesame"],
   ["a flag without an equals sign", { flags: ["admin.token:sesame"] }, "sesame"]
 ])("refuses %s without repeating it", (_, input, secret) => {
-  const error = Either.getOrThrow(Either.flip(resolve(input)))
+  const error = Result.getOrThrow(Result.flip(resolve(input)))
   expect([error.message, error.stack, inspect(error.problems, { depth: 9 })].join()).not.toContain(secret)
 })
 
@@ -44,5 +44,5 @@ it.each(["", "RSA ", "EC ", "ENCRYPTED ", "OPENSSH "])("redacts a %sprivate key,
 
 it("takes the names of files as they are", () => {
   const names = ["/run/secrets/master.key", `/keys/${"0".repeat(64)}`, "hvs.token"]
-  for (const name of names) expect(Either.isRight(resolve(file({ "encryption.keyFile": name })))).toBe(true)
+  for (const name of names) expect(Result.isSuccess(resolve(file({ "encryption.keyFile": name })))).toBe(true)
 })

@@ -1,5 +1,5 @@
-import * as Either from "effect/Either"
-import fc from "fast-check"
+import * as Result from "effect/Result"
+import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { ConfigError } from "../src/config/ConfigError.js"
 import type { SettingsInput } from "../src/config/Settings.js"
@@ -7,15 +7,15 @@ import { environmentNameOf, keyNames, mask, resolve } from "../src/config/Settin
 
 const settingsOf = (input: SettingsInput) => {
   const result = resolve(input)
-  if (Either.isLeft(result)) throw result.left
-  return result.right
+  if (Result.isFailure(result)) throw result.failure
+  return result.success
 }
 
 const problemsOf = (input: SettingsInput) => {
   const result = resolve(input)
-  if (Either.isRight(result)) throw new Error("expected problems")
-  expect(result.left).toBeInstanceOf(ConfigError)
-  return result.left
+  if (Result.isSuccess(result)) throw new Error("expected problems")
+  expect(result.failure).toBeInstanceOf(ConfigError)
+  return result.failure
 }
 
 describe("precedence", () => {
@@ -154,11 +154,11 @@ describe("errors", () => {
     expect(problemsOf({ flags: ["cluster.secret=15 characters.."] }).message).toBe(
       `cluster.secret = "${mask}" (flag --set cluster.secret): expected at least 16 random characters, such as from openssl rand -hex 16`
     )
-    expect(Either.isRight(resolve({ flags: ["cluster.secret=16 characters..."] }))).toBe(true)
+    expect(Result.isSuccess(resolve({ flags: ["cluster.secret=16 characters..."] }))).toBe(true)
     const beyond = { flags: ["cluster.rpc.host=0.0.0.0"] }
     expect(problemsOf(beyond).message).toContain("cluster.secret to be set")
     expect(problemsOf({ flags: ["cluster.rpc.host=127.example.com"] }).message).toContain("cluster.secret to be set")
-    expect(Either.isRight(resolve({ flags: [...beyond.flags, "cluster.secret=16 characters..."] }))).toBe(true)
+    expect(Result.isSuccess(resolve({ flags: [...beyond.flags, "cluster.secret=16 characters..."] }))).toBe(true)
   })
 
   it("refuse a key twice, a file that is no mapping, and values that contradict each other", () => {
@@ -171,12 +171,12 @@ describe("errors", () => {
     expect(problemsOf({ flags: ["mqtt.proxy.mode=optional"] }).message).toContain("mqtt.proxy.trustedAddresses")
     expect(problemsOf({ flags: ["auth.certificateUsers=true"] }).message).toContain("mqtt.tls.clientCertificate")
     const byAmqp = ["auth.certificateUsers=true", "amqp.tls.clientCertificate=required", "amqp.tls.caFile=a.pem"]
-    expect(Either.isRight(resolve({ flags: byAmqp }))).toBe(true)
+    expect(Result.isSuccess(resolve({ flags: byAmqp }))).toBe(true)
   })
 
-  it("never throws, whatever is in the file, the environment and the flags", () => {
+  it("never throws, whatever is in the file, the environment and the flags", async () => {
     const name = fc.oneof(fc.constantFrom(...keyNames), fc.string())
-    fc.assert(
+    await fc.assert(
       fc.property(fc.dictionary(name, fc.jsonValue()), fc.array(fc.tuple(name, fc.string())), (content, flags) => {
         const environment = Object.fromEntries(flags.map(([key, value]) => [environmentNameOf(key), value]))
         resolve({ file: { path: "c", content }, environment, flags: flags.map(([key, value]) => `${key}=${value}`) })

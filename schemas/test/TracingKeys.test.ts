@@ -1,4 +1,4 @@
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { resolve } from "../src/config/Settings.js"
 
@@ -18,10 +18,10 @@ it.each([
   [{ OTEL_EXPORTER_OTLP_ENDPOINT: "collector:4317" }, undefined, 0.001],
   [{ EFFECTMQ_TRACING_URL: "http://own/", OTEL_SDK_DISABLED: "true" }, "http://own/", 0.001]
 ])("the variables %j", (more, wantedUrl, ratio) => {
-  const { settings } = Either.getOrThrow(resolve({ environment: { ...base, ...more } }))
+  const { settings } = Result.getOrThrow(resolve({ environment: { ...base, ...more } }))
   expect([settings["tracing.url"], settings["tracing.sampleRatio"]]).toEqual([wantedUrl, ratio])
 })
 
 it.each(["file:///spans", "http://user:secret@collector/", "collector"])("tracing.url=%s is refused", (value) => {
-  expect(Either.isLeft(resolve({ flags: [`tracing.url=${value}`] }))).toBe(true)
+  expect(Result.isFailure(resolve({ flags: [`tracing.url=${value}`] }))).toBe(true)
 })

@@ -1,7 +1,7 @@
 /**
  * Durations and sizes with units, alone and as values of settings.
  */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { keyNamed, keyNames, resolve } from "../src/config/Settings.js"
 import { formatDuration, formatSize, parseDuration, parseSize } from "../src/Units.js"
@@ -38,7 +38,7 @@ describe("units", () => {
 
 describe("settings with units", () => {
   it("are converted to the unit of their key, from a file, a variable or a flag", () => {
-    const { settings } = Either.getOrThrow(
+    const { settings } = Result.getOrThrow(
       resolve({
         file: { path: "a.yaml", content: { "storage.segmentBytes": "64MiB", "audit.retentionDays": "2w" } },
         environment: { EFFECTMQ_KAFKA_TOPIC_RETENTION_SECONDS: "30d" },
@@ -61,7 +61,7 @@ describe("settings with units", () => {
     "kafka.idleSeconds=8d",
     "storage.segmentBytes=1G",
     "node.id=1s"
-  ])("refuse %s", (flag) => expect(Either.isLeft(resolve({ flags: [flag] }))).toBe(true))
+  ])("refuse %s", (flag) => expect(Result.isFailure(resolve({ flags: [flag] }))).toBe(true))
 
   it("include every key that is named after a size or a duration", () => {
     const measured = keyNames.filter((name) => /(Ms|Seconds|Minutes|Days|[bB]ytes)(Max|PerSecond)?$|\.secondsMax$/.test(name))

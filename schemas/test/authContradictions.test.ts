@@ -1,14 +1,14 @@
 /** Settings of identity providers that would be unsafe or do nothing are refused. */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { resolve } from "../src/config/Settings.js"
 
 const token = ["auth.token.issuer=https://id.example.com", "auth.token.audience=broker"]
 
 const refusedKeys = (flags: ReadonlyArray<string>) =>
-  Either.match(resolve({ environment: {}, flags }), {
-    onRight: () => [],
-    onLeft: ({ problems }) => problems.map(({ key }) => key)
+  Result.match(resolve({ environment: {}, flags }), {
+    onSuccess: () => [],
+    onFailure: ({ problems }) => problems.map(({ key }) => key)
   })
 
 it.each([

@@ -1,6 +1,6 @@
 /** What nodes say to each other about metadata is frozen: golden/metadata-rpcs-*.jsonl are written once and never edited. */
 import { readFileSync } from "node:fs"
-import type * as Rpc from "@effect/rpc/Rpc"
+import type * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import { describe, expect, it } from "vitest"
 import * as Errors from "../src/errors/MetadataError.js"
@@ -31,7 +31,7 @@ const member = { nodeId: 4, address: "four:7400" }
 const unavailable = new Errors.MetadataUnavailable({ reason: "no-leader", message: "m" })
 
 /** Request, answer, failure; in the order of the lines. */
-const samples: ReadonlyArray<readonly [what: string, schema: Schema.Schema.AnyNoContext, value: unknown]> = [
+const samples: ReadonlyArray<readonly [what: string, schema: Schema.Codec<any, any>, value: unknown]> = [
   ["Submit", Rpcs.Submit.payloadSchema, { term: 3, commands: [{ line: "{}", basisVersion: 7, attempt: 1 }], waitMsMax: 5000 }],
   [
     "Submit answers",

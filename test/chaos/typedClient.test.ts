@@ -23,7 +23,7 @@ it("delivers every record and every job that it has confirmed", async () => {
     const { arrived, send } = yield* startWorkload
     let [rounds, isOver] = [0, false]
     const round = Effect.map(Effect.delay(send, "100 millis"), () => rounds++)
-    const sender = yield* Effect.fork(Effect.repeat(round, { until: () => isOver }))
+    const sender = yield* Effect.forkChild(Effect.repeat(round, { until: () => isOver }))
     const progress = Effect.suspend(() => {
       const goal = rounds + 10
       return Effect.raceFirst(
@@ -33,11 +33,11 @@ it("delivers every record and every job that it has confirmed", async () => {
     })
     yield* progress
     for (const node of nodes.slice(0, 2)) {
-      yield* Effect.zipRight(
+      yield* Effect.andThen(
         Effect.promise(() => node.kill9()),
         progress
       )
-      yield* Effect.zipRight(
+      yield* Effect.andThen(
         Effect.promise(() => node.start()),
         progress
       )

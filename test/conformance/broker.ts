@@ -17,7 +17,7 @@ import * as Server from "@effectmq/server/Server"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
@@ -110,7 +110,7 @@ export const startInProcess = async (settings: Settings, onLog?: (line: string) 
     ...settings
   }
   const flags = Object.entries(all).map(([key, value]) => `${key}=${value}`)
-  const resolved = Either.getOrThrowWith(resolve({ flags, environment: {} }), (error) => new Error(error.message))
+  const resolved = Result.getOrThrowWith(resolve({ flags, environment: {} }), (error) => new Error(error.message))
   const scope = Effect.runSync(Scope.make())
   const stop = async () => {
     await Effect.runPromise(Scope.close(scope, Exit.void))

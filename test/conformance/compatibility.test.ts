@@ -2,6 +2,8 @@
  * A data directory of an earlier release keeps its behaviour until the operator raises the compatibility level.
  * test/chaos/rollingUpgrade.test.ts checks the level with the real releases.
  */
+import * as References from "effect/References"
+import * as Latch from "effect/Latch"
 import { once } from "node:events"
 import { mkdtempSync, rmSync } from "node:fs"
 import { createServer } from "node:http"
@@ -19,8 +21,6 @@ import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/me
 import * as Presets from "@effectmq/server/Presets"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import { Kafka, logLevel } from "kafkajs"
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
@@ -28,7 +28,8 @@ import { adminOf, producerAt, reaches, webhookServer } from "../support/Pipeline
 import { startInProcess } from "./broker.js"
 import { clientsOf, confirmed } from "./PipelineClients.js"
 
-const quietly = <A, E>(effect: Effect.Effect<A, E>) => Effect.runPromise(Logger.withMinimumLogLevel(effect, LogLevel.Error))
+const quietly = <A, E>(effect: Effect.Effect<A, E>) =>
+  Effect.runPromise(Effect.provideService(effect, References.MinimumLogLevel, "Error"))
 
 const emptyDirectory = () => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-compatibility-"))
@@ -250,7 +251,7 @@ it("a tombstone stays a record with empty fields for rules and webhooks until le
 
 it("a webhook has a request in flight for each partition until level 6", async () => {
   const partitions = 70
-  const mayAnswer = Effect.unsafeMakeLatch()
+  const mayAnswer = Latch.makeUnsafe()
   const { broker, clients, raise } = await start("0.7.0")
   const { host, taken } = await webhookServer(undefined, () => Effect.runPromise(mayAnswer.await))
   const admin = adminOf({ adminUrl: `http://127.0.0.1:${broker.adminPort}` })
@@ -260,16 +261,16 @@ it("a webhook has a request in flight for each partition until level 6", async (
   const messages = Array.from({ length: partitions }, (_, partition) => ({ partition, value: "v" }))
   await producer.send({ topic: "wide", messages })
   await reaches(taken, partitions)
-  mayAnswer.unsafeOpen()
+  mayAnswer.openUnsafe()
   await admin.countersReach("connectors/wide", { sent: partitions })
 
-  mayAnswer.unsafeClose()
+  mayAnswer.closeUnsafe()
   expect(await raise(6)).toBe(200)
   await producer.send({ topic: "wide", messages })
   await reaches(taken, partitions + 64)
   await admin.countersReach("connectors/wide", { lag: partitions })
   expect(taken).toHaveLength(partitions + 64)
-  mayAnswer.unsafeOpen()
+  mayAnswer.openUnsafe()
   await admin.countersReach("connectors/wide", { sent: 2 * partitions })
 })
 

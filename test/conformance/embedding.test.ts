@@ -361,7 +361,7 @@ it("LocalMessages gives a Stream that can be interrupted while it waits", async 
     Layer.provide(Presets.inMemory({ ...free, "mqtt.ws.enabled": false }))
   )
   const program = Effect.gen(function* () {
-    const waiting = yield* Effect.fork(Stream.runDrain(yield* LocalMessages.subscribe("silent")))
+    const waiting = yield* Effect.forkChild(Stream.runDrain(yield* LocalMessages.subscribe("silent")))
     const messages = yield* LocalMessages.subscribe("a/+")
     yield* LocalMessages.publish("a/1", "not JSON")
     yield* Fiber.interrupt(waiting)
@@ -372,7 +372,7 @@ it("LocalMessages gives a Stream that can be interrupted while it waits", async 
 })
 
 it("Presets.passwords takes an Effect with services, and asks it about certificates", async () => {
-  const Secret = Context.GenericTag<string>("Secret")
+  const Secret = Context.Service<string>("Secret")
   const layer = Presets.passwords((user, password, { certificateCommonName }) =>
     user === "broken"
       ? Effect.fail("down")

@@ -37,7 +37,7 @@ it("a subscription gets the messages of other nodes, and fails when its shard gr
     const topics = yield* Queue.unbounded<string>()
     const messages = yield* onceActive(LocalMessages.subscribe("lamps/+"))
     yield* publish("lamps/live", false)
-    const failure = yield* Effect.fork(Effect.flip(Stream.runForEach(messages, ({ topic }) => Queue.offer(topics, topic))))
+    const failure = yield* Effect.forkChild(Effect.flip(Stream.runForEach(messages, ({ topic }) => Queue.offer(topics, topic))))
     expect([...(yield* Queue.takeN(topics, retained.length))].sort()).toEqual(retained)
     expect(yield* Queue.take(topics)).toBe("lamps/live")
 

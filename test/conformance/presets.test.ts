@@ -1,6 +1,7 @@
 /**
  * The presets of docs/composing.md with real clients, and what must not compile. test/install/examples.test.ts runs the examples themselves.
  */
+import * as References from "effect/References"
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -18,8 +19,6 @@ import { type ConfirmChannel, connect } from "amqplib"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import { expect, expectTypeOf, it, onTestFinished } from "vitest"
 import { everything } from "../../services/server/test/composing.parts.js"
 import { byAmqp, byEveryProtocol, byKafka, byMqtt, type Ports } from "../support/EveryProtocol.js"
@@ -39,9 +38,10 @@ const free = {
     ])
   )
 }
-const quietly = <A, E>(effect: Effect.Effect<A, E>) => Effect.runPromise(Logger.withMinimumLogLevel(effect, LogLevel.Error))
+const quietly = <A, E>(effect: Effect.Effect<A, E>) =>
+  Effect.runPromise(Effect.provideService(effect, References.MinimumLogLevel, "Error"))
 
-type Storage = Layer.Layer<Layer.Layer.Success<ReturnType<typeof Presets.inMemory>>, unknown>
+type Storage = Layer.Layer<Layer.Success<ReturnType<typeof Presets.inMemory>>, unknown>
 
 const serving = <A>(storage: Storage, use: (ports: Ports) => Promise<A>) =>
   Effect.flatMap(Presets.listeners, (listeners) => {

@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 import { routesOpenToTenants } from "../../services/server/test/routesOpenToTenants.js"
 import { callerRoutes, messageRoutes, tenantRoutes } from "./admission/routeTable.js"
 
-it.scopedLive("only the listed routes are open to the administrator of a tenant", () =>
+it.live("only the listed routes are open to the administrator of a tenant", () =>
   Effect.map(routesOpenToTenants, (open) => {
     const listed = [...callerRoutes, ...tenantRoutes, ...messageRoutes]
     expect(open).toContain("GET /users")

@@ -1,6 +1,7 @@
 /**
  * Bound schemas as publishers of every protocol meet them, typed topics, and exports.
  */
+import * as References from "effect/References"
 import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import * as SchemaRegistry from "@effectmq/registry/SchemaRegistry"
@@ -8,8 +9,6 @@ import * as TypedTopic from "@effectmq/registry/TypedTopic"
 import { jsonSchemaOf, strictJsonSchemaOf } from "@effectmq/schemas/record/jsonSchemaOf"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
@@ -194,7 +193,7 @@ describe("a binding", () => {
 })
 
 describe("a typed topic", () => {
-  const run = <A, E>(effect: Effect.Effect<A, E, Effect.Effect.Context<typeof firstOrder>>) =>
+  const run = <A, E>(effect: Effect.Effect<A, E, Effect.Services<typeof firstOrder>>) =>
     Effect.runPromise(Effect.provide(effect, broker.context))
 
   it("runs the manual's example, and holds other publishers to its type", async () => {
@@ -213,18 +212,22 @@ describe("a typed topic", () => {
     run(
       Effect.gen(function* () {
         const before = yield* TypedTopic.open("events", Schema.Literal("created"))
-        const after = yield* TypedTopic.open("events", Schema.Literal("created", "shipped"))
+        const after = yield* TypedTopic.open("events", Schema.Literals(["created", "shipped"]))
         yield* Effect.forEach(["created", "shipped", "created"] as const, after.publish)
         const handled: Array<string> = []
         const work = (topic: TypedTopic.TypedTopic<string>) =>
           Stream.tap(topic.subscribe("a"), ({ ack, value }) =>
-            Effect.zipRight(
+            Effect.andThen(
               ack,
               Effect.sync(() => handled.push(value))
             )
           )
-        const old = yield* Effect.fork(
-          Logger.withMinimumLogLevel(Stream.runDrain(work(before as TypedTopic.TypedTopic<string>)), LogLevel.None)
+        const old = yield* Effect.forkChild(
+          Effect.provideService(
+            Stream.runDrain(work(before as TypedTopic.TypedTopic<string>)),
+            References.MinimumLogLevel,
+            "None"
+          )
         )
         yield* Effect.promise(() => until(() => handled.length > 0, "the first record is handled"))
         yield* Fiber.interrupt(old)
@@ -234,13 +237,13 @@ describe("a typed topic", () => {
     ))
 
   const Text = Schema.String
-  const values: Record<string, readonly [Schema.Schema.AnyNoContext, unknown]> = {
-    "a decimal multiple": [Schema.Number.pipe(Schema.multipleOf(0.01)), 19.99],
-    "a pattern that ignores case": [Text.pipe(Schema.pattern(/^[a-z]+$/i)), "Berlin"],
-    "a pattern of several lines": [Text.pipe(Schema.pattern(/^b$/m)), "a\nb"],
-    "a lookahead": [Text.pipe(Schema.pattern(/^(?=.*\d)\w+$/)), "a1"],
-    "a space beyond ASCII": [Text.pipe(Schema.pattern(/^a\sb$/)), "a\u00a0b"],
-    "a pattern that counts code units": [Text.pipe(Schema.pattern(/^.{2}$/)), "\u{1F44D}"],
+  const values: Record<string, readonly [Schema.Codec<any, any>, unknown]> = {
+    "a decimal multiple": [Schema.Number.check(Schema.isMultipleOf(0.01)), 19.99],
+    "a pattern that ignores case": [Text.check(Schema.isPattern(/^[a-z]+$/i)), "Berlin"],
+    "a pattern of several lines": [Text.check(Schema.isPattern(/^b$/m)), "a\nb"],
+    "a lookahead": [Text.check(Schema.isPattern(/^(?=.*\d)\w+$/)), "a1"],
+    "a space beyond ASCII": [Text.check(Schema.isPattern(/^a\sb$/)), "a\u00a0b"],
+    "a pattern that counts code units": [Text.check(Schema.isPattern(/^.{2}$/)), "\u{1F44D}"],
     "a length in code units": [Text.pipe(Schema.length(2)), "\u{1F44D}"],
     "a ULID in lower case": [Schema.Array(Schema.ULID), ["01h4pgggjvn2dkp2k1h7eh996v"]],
     "a UUID in upper case": [Schema.UUID, "123E4567-E89B-12D3-A456-426614174000"],
@@ -262,8 +265,8 @@ describe("a typed topic", () => {
   it("keeps the keywords that mean the same in JSON Schema", () => {
     const Account = Schema.Struct({
       id: Schema.UUID,
-      mail: Text.pipe(Schema.pattern(/^[^@]+@[^@]+$/), Schema.maxLength(9)),
-      even: Schema.Int.pipe(Schema.multipleOf(2))
+      mail: Text.check(Schema.isPattern(/^[^@]+@[^@]+$/), Schema.isMaxLength(9)),
+      even: Schema.Int.check(Schema.isMultipleOf(2))
     })
     expect(JSON.parse(jsonSchemaOf(Account))).toMatchObject({
       properties: { mail: { pattern: "^[^@]+@[^@]+$", maxLength: 9 }, even: { multipleOf: 2 } },
@@ -272,7 +275,7 @@ describe("a typed topic", () => {
   })
 
   it("still opens where its subject has the stricter form and may not be widened", async () => {
-    const Name = Text.pipe(Schema.minLength(4))
+    const Name = Text.check(Schema.isMinLength(4))
     const { id } = await run(
       SchemaRegistry.register("default", "names-value", { type: "JSON", schema: strictJsonSchemaOf(Name) })
     )
@@ -281,7 +284,7 @@ describe("a typed topic", () => {
   })
 
   it("refuses a Schema and a value that JSON cannot represent", async () => {
-    expect(await run(Effect.flip(TypedTopic.open("dates", Schema.DateFromSelf)))).toMatchObject({ reason: "InvalidSchema" })
+    expect(await run(Effect.flip(TypedTopic.open("dates", Schema.Date)))).toMatchObject({ reason: "InvalidSchema" })
     const topic = await run(TypedTopic.open("ratios", Schema.NullOr(Schema.Number)))
     expect((await run(Effect.flip(topic.publish(Number.NaN)))).message).toContain("JSON cannot represent NaN")
   })

@@ -39,7 +39,7 @@ it("a checkpoint keeps very many short tails in one file only while storage.shar
   }).pipe(
     Effect.provide(Storage.layer(live, new SharedStores(1))),
     Effect.provideService(Machine, { ...Machine.defaultValue(), disk: Layer.succeed(Disk, disk) }),
-    Effect.provide(Logger.remove(Logger.defaultLogger)),
+    Effect.provide(Logger.layer([])),
     Effect.runPromise
   )
 })

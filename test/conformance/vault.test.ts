@@ -39,7 +39,7 @@ const wrapAt = (url: string, caFile?: string): Promise<string> =>
   VaultMasterKey.make({ url, key: "k", token: "t", caFile, timeoutMs: 50_000 })
     .wrap(Buffer.of(1))
     .pipe(
-      Effect.catchAll(({ message }) => Effect.succeed(message)),
+      Effect.catch(({ message }) => Effect.succeed(message)),
       Effect.runPromise
     )
 

@@ -76,7 +76,7 @@ const lostMembers = (inner: object, outer: object): ReadonlyArray<string> =>
   Object.keys(inner).filter((member) => Reflect.get(outer, member) === undefined)
 
 const overStore = (make: Effect.Effect<ShardEngineService, unknown, ObjectStore | Scope>) =>
-  started(Layer.provide(Layer.scoped(ShardEngine, make), Layer.effect(ObjectStore, MemoryObjectStore.make)))
+  started(Layer.provide(Layer.effect(ShardEngine, make), Layer.effect(ObjectStore, MemoryObjectStore.make)))
 
 const unusedKeyring = { share: () => Effect.succeed(Effect.void), register: () => Effect.void } as unknown as KeyringService
 

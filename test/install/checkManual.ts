@@ -37,24 +37,24 @@ import { Effect, Layer } from "effect"
 import { expectTypeOf } from "vitest"
 
 type Whole = ReturnType<typeof Server.layer | typeof Server.node | typeof Services.broker | typeof TestBroker.layer>
-expectTypeOf<Layer.Layer.Context<Whole>>().toBeNever()
-expectTypeOf<Layer.Layer.Error<Whole>>().not.toBeAny()
-expectTypeOf<Layer.Layer.Success<Whole>>().not.toBeAny()
-type Needs = Effect.Effect.Context<ReturnType<typeof TypedTopic.open | typeof Client.topic>>
-expectTypeOf<Exclude<Needs, Layer.Layer.Success<ReturnType<typeof TestBroker.layer>>>>().toBeNever()
+expectTypeOf<Layer.Services<Whole>>().toBeNever()
+expectTypeOf<Layer.Error<Whole>>().not.toBeAny()
+expectTypeOf<Layer.Success<Whole>>().not.toBeAny()
+type Needs = Effect.Services<ReturnType<typeof TypedTopic.open | typeof Client.topic>>
+expectTypeOf<Exclude<Needs, Layer.Success<ReturnType<typeof TestBroker.layer>>>>().toBeNever()
 
 declare const authorizer: Layer.Layer<Authorizer, never, Authorizer | "rules">
 declare const first: Layer.Layer<never, never, "first">
 declare const second: Layer.Layer<never, Error, "second">
 const plain = Interceptor.layer({ name: "plain", intercept: () => {} })
 const server = Presets.server({ authenticator: Presets.passwords(() => true), authorizer, interceptors: [first, second, plain] })
-expectTypeOf<Effect.Effect.Context<typeof server>>().toEqualTypeOf<"rules" | "first" | "second">()
+expectTypeOf<Effect.Services<typeof server>>().toEqualTypeOf<"rules" | "first" | "second">()
 const logins = AuthenticatorChain.layer({ providers: [TokenProvider, LdapProvider] })
-expectTypeOf<Extract<Layer.Layer.Context<typeof logins>, TokenProvider | LdapProvider>>().toEqualTypeOf<TokenProvider | LdapProvider>()
+expectTypeOf<Extract<Layer.Services<typeof logins>, TokenProvider | LdapProvider>>().toEqualTypeOf<TokenProvider | LdapProvider>()
 const usual = Presets.server({} as Presets.ServerOptions)
-expectTypeOf<Effect.Effect.Context<typeof usual>>().toBeNever()
+expectTypeOf<Effect.Services<typeof usual>>().toBeNever()
 const inline = Presets.server({ interceptors: [Layer.effectDiscard(Effect.void), Layer.provide(first, plain)] })
-expectTypeOf<Effect.Effect.Context<typeof inline>>().toEqualTypeOf<"first">()
+expectTypeOf<Effect.Services<typeof inline>>().toEqualTypeOf<"first">()
 // @ts-expect-error: there is no such option
 Presets.server({ authentication: authorizer })
 `

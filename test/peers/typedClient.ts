@@ -24,7 +24,7 @@ export const checkQueuesAndEndpoints = (amqp: string) =>
     yield* queue.offer("far away", { delay: "49 days" })
     yield* queue.offer("delayed", { delay: "700 millis" })
     yield* queue.offerBatch(["plain", "flaky", "hopeless"])
-    yield* Effect.forkScoped(queue.work(handle, { retry: Schedule.intersect(Schedule.spaced("50 millis"), Schedule.recurs(2)) }))
+    yield* Effect.forkScoped(queue.work(handle, { retry: Schedule.max([Schedule.spaced("50 millis"), Schedule.recurs(2)]) }))
     yield* Effect.forkScoped(
       queue.workDeadLetters(({ attempt, reason }) => Effect.sync(() => deadLetters.push(`${attempt} ${reason}`)))
     )

@@ -11,7 +11,7 @@ import type { Composition } from "@effectmq/testing/SimulatedMachine"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import { expect, it } from "vitest"
 import { server } from "./server.example.js"
@@ -32,7 +32,7 @@ const withoutReserve: Composition = (machine, node) => {
 const withBallastOnly: Composition = (machine, { address, founders, nodeId }) => {
   const flags = [`node.id=${nodeId}`, `node.host=host-${nodeId}`, "data.dir=/simulated", "storage.reserveBytes=0"]
   flags.push(`cluster.nodes=${founders.map((one) => `${one.nodeId}@${one.address}`)}`, `cluster.rpc.advertised=${address}`)
-  const settings = ServerSettings.make(Either.getOrThrow(resolve({ flags })))
+  const settings = ServerSettings.make(Result.getOrThrow(resolve({ flags })))
   return Layer.provide(Server.node(settings), Layer.succeed(Machine, machine))
 }
 

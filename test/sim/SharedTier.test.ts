@@ -179,7 +179,7 @@ simulated(
     const saved = Effect.runSync(inner.get(lost)).bytes
     const damaged = Effect.runSync(inner.get(flipped)).bytes
     damaged[100] ^= 1
-    Effect.runSync(Effect.zipRight(inner.deleteMany([lost]), inner.put(flipped, damaged)))
+    Effect.runSync(Effect.andThen(inner.deleteMany([lost]), inner.put(flipped, damaged)))
     cluster.requests.length = 0
     await cluster.settle()
     expect(cluster.requests.length).toBe(0)

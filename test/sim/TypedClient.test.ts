@@ -30,11 +30,11 @@ const shipping: Application = ({ faultsHaveEnded, kafkaBrokers, registryUrl, tab
     }
   })
   const dispatcher = Effect.flatMap(Effect.all([orders, parcels]), ([topic, queue]) =>
-    Stream.runForEach(topic.subscribe("dispatch"), ({ ack, value }) => Effect.zipRight(queue.offer(value), ack))
+    Stream.runForEach(topic.subscribe("dispatch"), ({ ack, value }) => Effect.andThen(queue.offer(value), ack))
   )
   const worker = Effect.flatMap(parcels, (queue) => queue.work(({ id }) => Effect.promise(() => shipped.set(id, true))))
 
-  const incompatible = Effect.map(Effect.flip(Effect.zipRight(orders, Client.topic("orders", Schema.Int))), (error) =>
+  const incompatible = Effect.map(Effect.flip(Effect.andThen(orders, Client.topic("orders", Schema.Int))), (error) =>
     expect(error._tag).toBe("SchemaRejected")
   )
 

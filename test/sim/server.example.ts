@@ -3,7 +3,7 @@ import { Machine } from "@effectmq/server/Machine"
 import * as Server from "@effectmq/server/Server"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import type { Composition } from "@effectmq/testing/SimulatedMachine"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 
 /** The server as it ships. Parts of your own are the second argument of `Server.node`. */
@@ -13,6 +13,6 @@ export const server: Composition = (machine, { address, founders, nodeId, roles 
     flags.push(`cluster.nodes=${founders.map((one) => `${one.nodeId}@${one.address}`)}`, `cluster.rpc.advertised=${address}`)
     flags.push(`node.roles=${roles}`, `cluster.join=${roles.includes("meta") && founders.every((one) => one.nodeId !== nodeId)}`)
   }
-  const settings = ServerSettings.make(Either.getOrThrow(resolve({ flags })))
+  const settings = ServerSettings.make(Result.getOrThrow(resolve({ flags })))
   return Layer.provide(Server.node(settings), Layer.succeed(Machine, machine))
 }

@@ -34,7 +34,7 @@ export const startSender = async () => {
   const settings = { "kafka.tcp.port": 0, "amqp.tcp.port": 0, "amqp.http.port": 0, "log.level": "debug" }
   const broker = await startInProcess(settings, (line) => lines.push(line))
   const admin = adminOf({ adminUrl: `http://127.0.0.1:${broker.adminPort}` })
-  const { tallies } = Context.unsafeGet(broker.context, NodeRules)
+  const { tallies } = Context.getUnsafe(broker.context, NodeRules)
   /** Creates a topic with these records, and a connector of the same name that sends them. */
   const connect = async (name: string, options: object, messages: ReadonlyArray<object>) => {
     await admin.put(`topics/${name}`, { partitions: 1 })

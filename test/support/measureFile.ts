@@ -16,5 +16,6 @@ const processorSeconds = (): number => {
 
 if (process.platform === "linux") {
   const before = processorSeconds()
-  afterAll((file) => void Object.assign(file.meta, { processorSeconds: processorSeconds() - before }))
+  // biome-ignore lint/correctness/noEmptyPattern: Vitest reads the fixtures of a hook from this pattern.
+  afterAll(({}, file) => void Object.assign(file.meta, { processorSeconds: processorSeconds() - before }))
 }

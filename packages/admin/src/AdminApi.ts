@@ -1,10 +1,10 @@
 /**
  * Everything below `/api/v1`, one resource per file.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import type * as HttpApp from "@effect/platform/HttpApp"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import type * as Removed from "@effectmq/runtime/Removed"
+import * as HttpRouter from "./http/Router.js"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Spans } from "@effectmq/metrics/Spans"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
@@ -17,7 +17,7 @@ import type { RecentErrors } from "@effectmq/security/RecentErrors"
 import type { Tenancy } from "@effectmq/security/Tenancy"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import * as AclResource from "./access/AclResource.js"
 import { AdminCaller } from "./callers/AdminCaller.js"
@@ -153,24 +153,24 @@ const copiesMetadata = (url: string): boolean => /^\/api\/v1\/(backup|cluster\/e
  * Whatever is read here is what the cluster last acknowledged, on whichever node it is asked. Where no majority confirms that, a
  * change fails at once and a read is answered with what this node knew last, and says so.
  */
-const confirmed = <E, R>(app: HttpApp.Default<E, R>) =>
+const confirmed = <E, R>(app: Removed.HttpApp<E, R>) =>
   Effect.gen(function* () {
     const request = yield* HttpServerRequest.HttpServerRequest
     // Whoever watches is told of the next change anyhow.
     const { isWatching = false } = yield* AdminCaller
     if (isWatching || (ownWords.some((path) => request.url.startsWith(path)) && !copiesMetadata(request.url))) return yield* app
     const metadata = yield* Metadata
-    const synced = yield* Effect.either(metadata.sync)
-    if (Either.isRight(synced)) return yield* markedWhileRestoring(request.url, app)
-    if (request.method !== "GET") return yield* Effect.fail(ofMetadata(synced.left))
-    return HttpServerResponse.setHeader(yield* app, staleHeader, synced.left.message)
+    const synced = yield* Effect.result(metadata.sync)
+    if (Result.isSuccess(synced)) return yield* markedWhileRestoring(request.url, app)
+    if (request.method !== "GET") return yield* Effect.fail(ofMetadata(synced.failure))
+    return HttpServerResponse.setHeader(yield* app, staleHeader, synced.failure.message)
   })
 
 // A client id or topic in a path is as long as its name may be; the router's own bound is 100 characters.
 const appOf = (api: Api) => confirmed(HttpRouter.withRouterConfig(allowed(api), { maxParamLength: headerBytesMax }))
 
 type Request = HttpServerRequest.HttpServerRequest
-type Needs = Exclude<Effect.Effect.Context<ReturnType<typeof appOf>>, Request | Watches.Watches | RoutingResource.ClusterLook>
+type Needs = Exclude<Effect.Services<ReturnType<typeof appOf>>, Request | Watches.Watches | RoutingResource.ClusterLook>
 
 /** What a path answers, as a whole. */
 const look =
@@ -191,7 +191,7 @@ const look =
     )
   }
 
-const mounted = Layer.scopedDiscard(
+const mounted = Layer.effectDiscard(
   Effect.gen(function* () {
     const server = yield* AdminServer
     const { gate } = server
@@ -204,9 +204,7 @@ const mounted = Layer.scopedDiscard(
     const { live } = yield* ServerSettings
     const watches: Watches.WatchesService = yield* Watches.make(lookAt, () => live.current["admin.watchedPathsMax"])
     const context = given.pipe(Context.add(Watches.Watches, watches), Context.add(RoutingResource.ClusterLook, lookAt))
-    const own = Effect.mapInputContext(whole(appOf(served)), (request: Context.Context<Request>) =>
-      Context.merge(context, request)
-    )
+    const own = Effect.updateContext(whole(appOf(served)), (request: Context.Context<Request>) => Context.merge(context, request))
     const api = yield* OtherNodes.make(own, resources, served.routes, live.current["admin.importBytesMax"])
     // The HTTP server is older than the exporter.
     yield* server.mount(Effect.provideService(withSpans(api, Object.keys(served.routes)), Spans, yield* Spans))
@@ -217,14 +215,11 @@ const mounted = Layer.scopedDiscard(
   })
 ).pipe(Layer.provide(Layer.mergeAll(HistoryResource.layer, ClientTraces.layer, BackupParticipant.layer)))
 
-type MountError = Layer.Layer.Error<typeof mounted>
+type MountError = Layer.Error<typeof mounted>
 
 /** Answers `/api/v1` while it lives, with the resources of the protocols that `Protocols.layer` has started. */
-export const layerStrict: Layer.Layer<
-  never,
-  MountError,
-  Layer.Layer.Context<typeof mounted> | Authenticator | Authorizer | Bans
-> = mounted
+export const layerStrict: Layer.Layer<never, MountError, Layer.Services<typeof mounted> | Authenticator | Authorizer | Bans> =
+  mounted
 
 type FallsBack = Tenancy | RecentErrors | RecentChanges
 
@@ -232,7 +227,7 @@ type FallsBack = Tenancy | RecentErrors | RecentChanges
  * @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `RecentErrors` or `RecentChanges`. Without an
  * `Authenticator`, an `Authorizer` or `Bans`, the routes that need them answer with an error.
  */
-export const layer: Layer.Layer<never, MountError, Exclude<Layer.Layer.Context<typeof mounted>, FallsBack>> = Layer.provide(
+export const layer: Layer.Layer<never, MountError, Exclude<Layer.Services<typeof mounted>, FallsBack>> = Layer.provide(
   mounted,
   OptionalParts.layerFallback()
 )

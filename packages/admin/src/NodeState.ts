@@ -36,7 +36,7 @@ export interface NodeStateService {
   readonly certificates?: Array<Effect.Effect<void, { readonly message: string }>>
 }
 
-export class NodeState extends Context.Tag("@effectmq/server/NodeState")<NodeState, NodeStateService>() {}
+export class NodeState extends Context.Service<NodeState, NodeStateService>()("@effectmq/server/NodeState") {}
 
 const sinceNow = (): (() => number) => {
   const startedMs = performance.now()

@@ -2,7 +2,7 @@
  * All that a node knows of a protocol: where it listens, how settings become its options, and what the admin API shows of it. Each
  * protocol's package exports one; `Protocols.layer` starts a list of them.
  */
-import type * as HttpRouter from "@effect/platform/HttpRouter"
+import type * as HttpRouter from "./http/Router.js"
 import type { Content, Destination } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
@@ -25,7 +25,7 @@ import type { PasswordHash } from "@effectmq/security/PasswordHash"
 import type { RecentErrors } from "@effectmq/security/RecentErrors"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
 import type { RuleTrial } from "./access/AclTrial.js"
@@ -45,7 +45,7 @@ export interface Protocol<A, E, R, Listen extends AnyFurtherListenOptions = AnyF
   /** What a client is given to reach a listener at `host:port`; absent: that address. */
   url?(kind: string, address: string, settings: Settings): string
   /** `open`: nobody has configured any authentication, so nothing may listen beyond this machine. */
-  listeners(atStart: Resolved, open: boolean): Either.Either<ReadonlyArray<Listen>, OpenBeyondLoopback>
+  listeners(atStart: Resolved, open: boolean): Result.Result<ReadonlyArray<Listen>, OpenBeyondLoopback>
   /** What may change while they listen. */
   limits(settings: Settings): ListenerLimits
   /** The memory budget that its own limits need. */
@@ -99,7 +99,7 @@ export interface ProtocolAdmin {
   /** The rules and connectors that would read a message, for `/routing/try`. It publishes and counts nothing. */
   readers?(tenant: string, arrival: Arrival): Effect.Effect<ReadonlyArray<ReaderTrial>>
   /** The stored topic that its clients mean by a name, for `/routing/try`. Left: why the name is invalid. */
-  storedTopic?(name: string): Either.Either<StoredTopic, string>
+  storedTopic?(name: string): Result.Result<StoredTopic, string>
 }
 
 export interface StoredTopic {
@@ -115,7 +115,7 @@ export interface RecordCodecs {
   yieldingDecoder?(topic: Topic): (value: Buffer, headers: ReadonlyArray<RecordHeader>) => Effect.Effect<DecodedValue | undefined>
   /** As `yieldingDecoder`, for keys. It is undefined if the topic's keys have no schema. */
   keyDecoder?(topic: Topic): ((key: Buffer) => Effect.Effect<DecodedValue | undefined>) | undefined
-  encode(topic: Topic, subject: string, json: Buffer): Either.Either<Buffer, string>
+  encode(topic: Topic, subject: string, json: Buffer): Result.Result<Buffer, string>
 }
 
 /** A message at a place where rules and connectors read. */
@@ -166,10 +166,9 @@ export interface Homes {
 }
 
 /** Those that run on this node, by name. */
-export class ServedProtocols extends Context.Tag("@effectmq/admin/ServedProtocols")<
-  ServedProtocols,
-  ReadonlyMap<string, ProtocolAdmin>
->() {}
+export class ServedProtocols extends Context.Service<ServedProtocols, ReadonlyMap<string, ProtocolAdmin>>()(
+  "@effectmq/admin/ServedProtocols"
+) {}
 
 /** The same protocol with a part that is for it alone. */
 export const provide = <A, E, R, Out, E2, R2>(

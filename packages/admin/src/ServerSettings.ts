@@ -25,7 +25,7 @@ export interface ServerSettingsService {
   readonly live: Live<Settings>
 }
 
-export class ServerSettings extends Context.Tag("@effectmq/server/ServerSettings")<ServerSettings, ServerSettingsService>() {}
+export class ServerSettings extends Context.Service<ServerSettings, ServerSettingsService>()("@effectmq/server/ServerSettings") {}
 
 export const make = (atStart: Resolved): ServerSettingsService => {
   const overlaid = new LiveCell<Overlaid>({ resolved: withDefaultsAt(atStart, initialLevel), ignored: [] })

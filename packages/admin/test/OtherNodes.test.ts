@@ -1,16 +1,16 @@
+import * as Latch from "effect/Latch"
 import { emptyImage } from "@effectmq/metadata/core/Image"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
-import * as TestClock from "effect/TestClock"
-import * as TestContext from "effect/TestContext"
+import * as TestClock from "effect/testing/TestClock"
 import { expect, it } from "vitest"
 import { requestOf } from "../src/forwarding/internal/forwardedHttp.js"
 import * as OtherNodes from "../src/forwarding/OtherNodes.js"
@@ -24,7 +24,7 @@ const transportOf = (nodeId: number) =>
 
 const untilTimerAt = (atMs: number) =>
   Effect.repeat(
-    Effect.zipRight(
+    Effect.andThen(
       Effect.promise(() => new Promise(setImmediate)),
       TestClock.sleeps()
     ),
@@ -44,11 +44,11 @@ it("waits longer than ten seconds for an object of a node that gives signs of li
         Effect.provideService(NodeTransport, transport),
         Effect.provideService(Metadata, metadata)
       )
-    const isFound = yield* Effect.makeLatch()
+    const isFound = yield* Latch.make()
     yield* apiOf(owning, Effect.as(isFound.await, HttpServerResponse.text("{}")))
     const api = yield* apiOf(asking, Effect.succeed(HttpServerResponse.text("{}", { status: 404 })))
     const request = requestOf("GET", "/api/v1/things/one", "")
-    const answer = yield* Effect.fork(Effect.provideService(api, HttpServerRequest.HttpServerRequest, request))
+    const answer = yield* Effect.forkChild(Effect.provideService(api, HttpServerRequest.HttpServerRequest, request))
     // The owner says every three seconds that its answer is pending, and is then asked again.
     for (let atMs = 3000; atMs <= 12_000; atMs += 3000) {
       yield* Effect.raceFirst(untilTimerAt(atMs), Fiber.join(answer))
@@ -56,4 +56,4 @@ it("waits longer than ten seconds for an object of a node that gives signs of li
     }
     yield* isFound.open
     expect((yield* Fiber.join(answer)).status).toBe(200)
-  }).pipe(Effect.scoped, Effect.provide(TestContext.TestContext), Effect.runPromise))
+  }).pipe(Effect.scoped, Effect.provide(TestClock.layer()), Effect.runPromise))

@@ -6,10 +6,10 @@ import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { resolve } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { ServedProtocols } from "../src/Protocol.js"
 import * as ServerSettings from "../src/ServerSettings.js"
 import * as TenantRemoval from "../src/access/TenantRemoval.js"
@@ -63,7 +63,7 @@ const started = Effect.gen(function* () {
     Layer.succeed(Metadata, metadata),
     Layer.succeed(Messaging, messaging),
     Layer.succeed(ServedProtocols, new Map()),
-    Layer.succeed(ServerSettings.ServerSettings, ServerSettings.make(Either.getOrThrow(resolve({ flags: [] }))))
+    Layer.succeed(ServerSettings.ServerSettings, ServerSettings.make(Result.getOrThrow(resolve({ flags: [] }))))
   )
   yield* Layer.build(Layer.provide(TenantRemoval.layer, parts))
   const changeGroups = Effect.sync(() => {
@@ -74,7 +74,7 @@ const started = Effect.gen(function* () {
   return { changeGroups, kept, leader, metadata, shop, shopElsewhere }
 })
 
-it.scoped("clears messages that arrive within a minute after a change of the groups", () =>
+it.effect("clears messages that arrive within a minute after a change of the groups", () =>
   Effect.gen(function* () {
     const { changeGroups, kept, shop } = yield* started
     yield* changeGroups
@@ -86,7 +86,7 @@ it.scoped("clears messages that arrive within a minute after a change of the gro
   })
 )
 
-it.scoped("keeps the messages of a tenant that was created again, although this node has not heard of it yet", () =>
+it.effect("keeps the messages of a tenant that was created again, although this node has not heard of it yet", () =>
   Effect.gen(function* () {
     const { changeGroups, leader, metadata, shop } = yield* started
     yield* changeGroups
@@ -97,7 +97,7 @@ it.scoped("keeps the messages of a tenant that was created again, although this 
   })
 )
 
-it.scoped.each([
+it.effect.each([
   ["is cleared if the tenant is still absent", false],
   ["stays if the tenant was created again", true]
 ] as const)("a message that arrives during the clearing %s", ([, isCreated]) =>

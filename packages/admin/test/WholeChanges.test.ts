@@ -1,7 +1,7 @@
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
-import { RouteNotFound } from "@effect/platform/HttpServerError"
-import { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import { RouteNotFound } from "effect/http/HttpServerError"
+import { HttpServerRequest } from "effect/http/HttpServerRequest"
 import { it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { expect } from "vitest"
@@ -11,7 +11,7 @@ import * as WholeChanges from "../src/http/WholeChanges.js"
 setFlagsFromString("--expose-gc")
 const collectGarbage = runInNewContext("gc") as () => void
 
-it.scopedLive("does not keep the error of a failed change, which refers to its request", () =>
+it.live("does not keep the error of a failed change, which refers to its request", () =>
   Effect.gen(function* () {
     const whole = yield* WholeChanges.make
     const failing = Effect.flatMap(HttpServerRequest, (request) => new RouteNotFound({ request }))

@@ -8,7 +8,7 @@ import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { BackupParticipant, layer, pauseMsMax } from "../src/backup/internal/BackupParticipant.js"
 import { type Capture, checkCapture } from "../src/backup/internal/checkCapture.js"
 

@@ -1,7 +1,7 @@
 import { once } from "node:events"
 import { createServer } from "node:http"
 import { type AddressInfo, connect } from "node:net"
-import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import type { HttpServerRequest } from "effect/http/HttpServerRequest"
 import { expect, it, onTestFinished } from "vitest"
 import { disconnect } from "../src/callers/AdminGuard.js"
 

@@ -1,4 +1,5 @@
-import * as HttpApp from "@effect/platform/HttpApp"
+import { NumberText } from "@effectmq/schemas/internal/fields"
+import * as HttpApp from "effect/http/HttpEffect"
 import { operator } from "@effectmq/schemas/admin/Route"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -9,7 +10,7 @@ import { handle, routesOf } from "../src/http/handle.js"
 const Size = Schema.Struct({ size: Schema.Number })
 const table = {
   "PUT /boxes/:name": operator("Resizes a box", {
-    query: Schema.Struct({ factor: Schema.NumberFromString }),
+    query: Schema.Struct({ factor: NumberText }),
     body: Size,
     answer: Size
   }),

@@ -1,6 +1,6 @@
 /** The deletion of large tenants and roles. */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Table } from "@effectmq/metadata/core/Table"
 import * as Definitions from "@effectmq/metadata/Definitions"

@@ -1,7 +1,7 @@
 /**
  * A long watched answer is compared and sent in slices, and is never decoded as a whole.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { expect, it, onTestFinished, vi } from "vitest"

@@ -1,8 +1,8 @@
 /**
  * Answers that grow with the number of objects let the event loop turn while they are built.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { implicitGroup } from "@effectmq/metadata/core/Groups"
 import { emptyImage, type Image } from "@effectmq/metadata/core/Image"

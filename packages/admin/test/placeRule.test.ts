@@ -3,7 +3,7 @@
  */
 import { compareRules } from "@effectmq/metadata/core/RuleList"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { placeRule } from "../src/access/internal/placeRule.js"
 
@@ -32,7 +32,7 @@ describe("a rule that moves", () => {
             [{ before: neighbour }, at],
             [{ after: neighbour }, at + 1]
           ] as const) {
-            const { position, shifted } = Either.getOrThrow(placeRule(rules, moved.id, beside))
+            const { position, shifted } = Result.getOrThrow(placeRule(rules, moved.id, beside))
             let now = rules
             for (const step of [...shifted, { ...moved, position }]) {
               now = now.map((rule) => (rule.id === step.id ? step : rule))
@@ -49,7 +49,7 @@ describe("a rule that moves", () => {
 
   it("is refused without a neighbour, or if too many rules would have to make room", () => {
     const rules = rulesAt(Array.from({ length: 1100 }, (_, at) => at))
-    const refusalOf = (beside: object) => Either.getOrThrow(Either.flip(placeRule(rules, "r0", beside))).message
+    const refusalOf = (beside: object) => Result.getOrThrow(Result.flip(placeRule(rules, "r0", beside))).message
     expect(refusalOf({})).toBe("expected either before or after")
     expect(refusalOf({ before: "r0" })).toBe("there is no other rule r0")
     expect(refusalOf({ after: "r1" })).toContain("more than 1000 rules")

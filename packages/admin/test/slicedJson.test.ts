@@ -1,6 +1,6 @@
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import { expect, it } from "vitest"
 import { type Fragment, handOver, type LazyFragment } from "../src/watches/internal/Portion.js"
@@ -36,8 +36,8 @@ it.each([
   `{[${long},1]:1}`,
   `{"a":[${long},1][${long},1]}`
 ])("refuses text that is not JSON (%#)", async (wrong) => {
-  expect(await Effect.runPromise(Effect.either(parseInSlices(wrong, limits, JSON.parse)))).toEqual(
-    Either.left("is not valid JSON")
+  expect(await Effect.runPromise(Effect.result(parseInSlices(wrong, limits, JSON.parse)))).toEqual(
+    Result.fail("is not valid JSON")
   )
 })
 

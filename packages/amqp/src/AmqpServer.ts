@@ -4,6 +4,7 @@
  * `AmqpServer.layerStrict(options)` opens the virtual hosts that have durable queues, then listens. When its scope ends every client is told
  * (connection.close, 320) and exclusive queues are gone.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { listenForClients } from "@effectmq/cluster/listenForClients"
 import { tenantOfHost } from "@effectmq/schemas/VirtualHostName"
@@ -38,7 +39,6 @@ import { RecentErrors } from "@effectmq/security/RecentErrors"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import type * as HostHomes from "./cluster/HostHomes.js"
 import type { AmqpClient } from "./server/AmqpClient.js"
 import { registerMeters } from "./metrics/AmqpMeters.js"
@@ -88,7 +88,7 @@ export interface AmqpServerService {
   readonly meters?: MetersService
 }
 
-export class AmqpServer extends Context.Tag("@effectmq/amqp/AmqpServer")<AmqpServer, AmqpServerService>() {}
+export class AmqpServer extends Context.Service<AmqpServer, AmqpServerService>()("@effectmq/amqp/AmqpServer") {}
 
 /** How often heartbeats are looked at. */
 const tickMs = 1000
@@ -100,7 +100,7 @@ export const layerStrict = (
   AmqpServer,
   ListenError,
   Messaging | Definitions | Queues | Metadata | Controller | LoginNeeds | Audit | RecentErrors | Alarms | Network | Meters
-> => Layer.scoped(AmqpServer, make(options))
+> => Layer.effect(AmqpServer, make(options))
 
 /**
  * @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms`, `Audit` or `RecentErrors`.
@@ -112,7 +112,7 @@ export const layer = (
   AmqpServer,
   ListenError,
   Messaging | Definitions | Queues | Authenticator | Authorizer | Bans | Network | Meters
-> => Layer.provide(Layer.scoped(AmqpServer, make(options)), OptionalParts.layerFallback())
+> => Layer.provide(Layer.effect(AmqpServer, make(options)), OptionalParts.layerFallback())
 
 const make = (given: AmqpServerOptions) =>
   Effect.gen(function* () {
@@ -122,8 +122,8 @@ const make = (given: AmqpServerOptions) =>
     const network = yield* Network
     const definitions = yield* Definitions
     const alarms = yield* Alarms
-    const runtime = yield* Effect.runtime<never>()
-    const runFork = Runtime.runFork(runtime)
+    const runtime = yield* Effect.context<never>()
+    const runFork = Effect.runForkWith(runtime)
     const nowMs = agreedNowMs
     const counters = new AmqpCounters()
     const connections = new Set<ServedConnection>()
@@ -266,7 +266,7 @@ const make = (given: AmqpServerOptions) =>
       tenantsToReview.clear()
       for (const [, { peers }] of hosts.mirrors()) peers?.clientCounts?.review()
       return visitInSteps("amqp.server", connections, (connection) => connection.tick(nowMs()))
-    }).pipe(Effect.zipRight(Effect.sleep(tickMs)), Effect.forever, Effect.forkScoped)
+    }).pipe(Effect.andThen(Effect.sleep(tickMs)), Effect.forever, Effect.forkScoped)
 
     yield* relay?.accept("amqp", (output, word) => new AmqpConnection(output, context, connections, word as RelayedClient)) ??
       Effect.void
@@ -288,10 +288,10 @@ const make = (given: AmqpServerOptions) =>
       const bound = yield* listenForClients(network, listener, accept, "AMQP")
       if (bound !== undefined) listeners.push(bound)
     }
-    const stop = yield* Effect.once(
+    const stop = yield* Removed.once(
       Effect.suspend(() => {
         changes.isStopping = true
-        return Effect.zipRight(stopClients(connections), hosts.stopMirrors)
+        return Effect.andThen(stopClients(connections), hosts.stopMirrors)
       })
     )
     groups?.beforeStop?.(stop)

@@ -85,7 +85,7 @@ export interface DefinitionsService {
   ): () => void
 }
 
-export class Definitions extends Context.Tag("@effectmq/amqp/Definitions")<Definitions, DefinitionsService>() {}
+export class Definitions extends Context.Service<Definitions, DefinitionsService>()("@effectmq/amqp/Definitions") {}
 
 /** undefined: there is no such tenant. */
 export const countOf = (definitions: DefinitionsService, tenant: string): number | undefined =>

@@ -1,6 +1,8 @@
 /**
  * `Definitions` in the cluster's metadata: every node sees the same exchanges, queues, bindings and policies, in the same order.
  */
+import * as Removed from "@effectmq/runtime/Removed"
+import * as Latch from "effect/Latch"
 import { clusterHas } from "@effectmq/schemas/Features"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
@@ -16,7 +18,6 @@ import { Controller } from "@effectmq/metadata/Controller"
 import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
-import { partition } from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { type FieldTable, isInteger } from "./codec/FieldTable.js"
@@ -150,7 +151,7 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
   const metadata = yield* Metadata
   const controller = yield* Controller
   /** Tenants in which a deletion takes several commands. Later changes wait, or its last command could undo them. */
-  const deleting = new Map<string, Effect.Latch>()
+  const deleting = new Map<string, Latch.Latch>()
   /** A restore looks up each definition that it has just read. The lookup is needless while the table is the same. */
   let justRead: { readonly table: Image["amqpByKey"]; readonly tenant: string; readonly definition: Definition } | undefined
   function* read(image: Image, tenant: string): Generator<Definition> {
@@ -207,17 +208,17 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
         const condition = unusedExchange === undefined ? {} : { emptiedPrefix: bindingKeyPrefix(unusedExchange) }
         if (second === undefined) yield* change({ put, deleted: first, ...condition })
         else {
-          const latch = Effect.unsafeMakeLatch()
+          const latch = Latch.makeUnsafe()
           deleting.set(tenant, latch)
           const all = Effect.gen(function* () {
             yield* change({ deleted: first })
             const afterFirst = expected.map((one) => (first.includes(one.key) ? { ...one, id: amqpIdOf(undefined) } : one))
             yield* change({ deleted: second, expected: afterFirst })
             for (const deleted of portions)
-              yield* Effect.zipRight(nextTurnOf("amqp.metadata-definitions"), change({ deleted, expected: afterFirst }))
+              yield* Effect.andThen(nextTurnOf("amqp.metadata-definitions"), change({ deleted, expected: afterFirst }))
             if (put.length > 0) yield* change({ put, expected: afterFirst })
           })
-          yield* Effect.ensuring(all, Effect.sync(() => deleting.delete(tenant)).pipe(Effect.zipRight(latch.open)))
+          yield* Effect.ensuring(all, Effect.sync(() => deleting.delete(tenant)).pipe(Effect.andThen(latch.open)))
         }
         for (const change of puts) yield* warnOfReplicas(metadata.image(), tenant, change)
       }),
@@ -237,7 +238,10 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
           }
         }
         for (const tenant of tenants.removed.keys()) changesByTenant.set(tenant, [])
-        const [updated, replaced] = partition(amqp.changed, ([, { after, before }]) => amqpIdOf(after) !== amqpIdOf(before))
+        const [replaced, updated] = Removed.partition(
+          amqp.changed,
+          ([, { after, before }]) => amqpIdOf(after) !== amqpIdOf(before)
+        )
         const versions = (entries: typeof updated, version: "before" | "after") =>
           entries.map(([key, change]) => [key, change[version]] as const)
         add("deleted", amqp.removed)
@@ -251,7 +255,7 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
 })
 
 /** Each shard group changes them through its own `Controller`, which refuses once the group has moved away. */
-export const layer: Layer.Layer<Definitions, never, Metadata | Controller> = Layer.scoped(
+export const layer: Layer.Layer<Definitions, never, Metadata | Controller> = Layer.effect(
   Definitions,
   Effect.flatMap(make, (ofNode) =>
     perGroup(

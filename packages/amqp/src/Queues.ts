@@ -20,7 +20,6 @@ import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import { AmqpError } from "./codec/ReplyCode.js"
 import type { Policy, QueueDefinition } from "./hosts/Definitions.js"
 import { wasHostDeleted } from "./internal/wasHostDeleted.js"
@@ -53,7 +52,7 @@ export interface QueuesService {
   openAtOnce?(tenant: string, declaration: QueueDeclaration, host: QueueHost): Queue | undefined
 }
 
-export class Queues extends Context.Tag("@effectmq/amqp/Queues")<Queues, QueuesService>() {}
+export class Queues extends Context.Service<Queues, QueuesService>()("@effectmq/amqp/Queues") {}
 
 const declaration: QueuesService["declaration"] = (definition, policy) => declarationOf(definition, policy?.definition)
 
@@ -94,7 +93,7 @@ const ofGroup = (
     const { ownership } = group
     const engines = yield* ShardEngines
     const engine = yield* engines.engine(options.engine ?? "file")
-    const runFork = Runtime.runFork(yield* Effect.runtime())
+    const runFork = Effect.runForkWith(yield* Effect.context())
     const run = (effect: Effect.Effect<void>) => void runFork(effect)
     const streams = yield* StreamTopics.make(engines, run)
     const pressure = (yield* areMoving) ? ofNode.branch() : ofNode
@@ -134,7 +133,7 @@ const ofGroup = (
   })
 
 export const layer = (options: QueuesOptions = {}): Layer.Layer<Queues, StorageError, ShardEngines> =>
-  Layer.scoped(
+  Layer.effect(
     Queues,
     Effect.flatMap(ShardEngines, (engines) => {
       const pressure = new WritePressure()

@@ -99,7 +99,7 @@ const start = async () => {
     holdNextWrite: (timesOut = false) =>
       new Promise<() => Promise<void>>((held) => {
         intercept = (...given) =>
-          Effect.async((resume) => {
+          Effect.callback((resume) => {
             intercept = undefined
             held(() => Effect.runPromise(definitions.submit(...given)).then(() => resume(Effect.void)))
             if (timesOut) resume(Effect.fail(new DefinitionsError({ message: "no answer in time" })))

@@ -44,7 +44,7 @@ it.each(["recorded", "implicit"])(
         connect: ({ nodeId }: NodeTarget) => Effect.sync(() => connected(nodeId))
       } as unknown as NodeTransportService
       const queues = yield* GroupQueues.make({ groupId: 2, epoch: 0 } as ActiveGroup, metadata, transport, () => {})
-      const reached = Effect.async<number | "nothing">((resume) => {
+      const reached = Effect.callback<number | "nothing">((resume) => {
         connected = (group) => resume(Effect.succeed(group))
         queues.link(3).ports.connect(
           () => expect.unreachable(),

@@ -1,6 +1,7 @@
 /**
  * Changes of a binding whose queue was stored by another node, and is still being opened on this one, has failed to open, or waits for its name.
  */
+import * as Latch from "effect/Latch"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,14 +27,11 @@ const startEmpty = async () => {
   )
   onTestFinished(() => runtime.dispose())
   const [definitions, queues] = await runtime.runPromise(Effect.all([Definitions, Queues.Queues]))
-  const mayOpen = Effect.unsafeMakeLatch()
+  const mayOpen = Latch.makeUnsafe()
   let isBroken = false
-  const failIfBroken = Effect.suspend(() => (isBroken ? Effect.dieMessage("the disk is broken") : Effect.void))
+  const failIfBroken = Effect.suspend(() => (isBroken ? Effect.die(new Error("the disk is broken")) : Effect.void))
   const logged: Array<string> = []
-  const logger = Logger.replace(
-    Logger.defaultLogger,
-    Logger.make(({ message }) => void logged.push(String(message)))
-  )
+  const logger = Logger.layer([Logger.make(({ message }) => void logged.push(String(message)))])
   const openedNames: Array<string> = []
   const hosts = new VirtualHosts({
     definitions,
@@ -45,7 +43,7 @@ const startEmpty = async () => {
       ...queues,
       open: (...given) => {
         openedNames.push(given[1].name)
-        return mayOpen.whenOpen(Effect.zipRight(failIfBroken, queues.open(...given)))
+        return mayOpen.whenOpen(Effect.andThen(failIfBroken, queues.open(...given)))
       }
     }
   })
@@ -58,14 +56,14 @@ const startEmpty = async () => {
     for (const key of ["old", "kept"]) await write("put", { kind: "binding", binding: bindingOf(key) })
   }
   const finishOpening = () => {
-    mayOpen.unsafeOpen()
+    mayOpen.openUnsafe()
     return vi.waitUntil(() => host.topology.queue("jobs"), { interval: 1 })
   }
   const declare = () => new Promise((resolve) => host.declareQueue(jobs, undefined, {}, resolve))
   /** The queue fails to open, and so does the attempt of a declaration. The next attempt succeeds. */
   const failOpening = async () => {
     isBroken = true
-    mayOpen.unsafeOpen()
+    mayOpen.openUnsafe()
     expect(String(await declare())).toContain("cannot be opened")
     isBroken = false
   }

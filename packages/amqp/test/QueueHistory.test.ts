@@ -1,7 +1,7 @@
 /**
  * The history of queues gives back what was sampled, within its limits.
  */
-import * as fc from "effect/FastCheck"
+import * as fc from "fast-check"
 import { expect, it } from "vitest"
 import { QueueHistory } from "../src/admin/internal/QueueHistory.js"
 

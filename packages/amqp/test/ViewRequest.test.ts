@@ -19,7 +19,7 @@ it.each([99, 100, 10_100, 20_101])("reads each of %i names once, and a later pag
   const call = ((_: string, path: string) => Effect.sync(() => pageOf(path))) as AdminCall
   const list = ((path: string) => Stream.suspend(() => Stream.fromIterable(pageOf(path)))) as AdminList
   const named = new Host("/", "default", call, list).named("/queues")
-  const items = await Effect.runPromise(named as Effect.Effect<Effect.Effect.Success<typeof named>>)
+  const items = await Effect.runPromise(named as Effect.Effect<Effect.Success<typeof named>>)
   expect(pageCount).toBe(1)
   expect([...(await Effect.runPromise(Stream.runCollect(items)))]).toEqual(all)
 })

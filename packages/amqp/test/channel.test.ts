@@ -8,8 +8,8 @@ import { Confirms } from "../src/amqp091/Confirms.js"
 import { type Holder, Unacked } from "../src/amqp091/Unacked.js"
 
 describe("confirms", () => {
-  it("tell each message once, as it was settled, however they come", () => {
-    fc.assert(
+  it("tell each message once, as it was settled, however they come", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 60 }), fc.infiniteStream(fc.nat()), (count, random) => {
         const draw = (max: number) => (random.next().value as number) % max
         const open = new Set<number>()
@@ -65,10 +65,10 @@ describe("deliveries that wait for an acknowledgement", () => {
     expect([unacked.size, unacked.consumed]).toEqual([0, 0])
   })
 
-  it("are found by their tags, one by one and all up to one", () => {
+  it("are found by their tags, one by one and all up to one", async () => {
     const holder = { queue: {}, isConsumer: true } as unknown as Holder
     const step = fc.record({ take: fc.nat(200), multiple: fc.boolean(), gap: fc.nat(3), adds: fc.nat(30) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 40 }), (steps) => {
         const unacked = new Unacked()
         let model: Array<number> = []

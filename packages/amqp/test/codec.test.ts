@@ -104,9 +104,9 @@ describe("methods", () => {
     expect(Object.fromEntries(ours)).toEqual(Object.fromEntries(expected))
   })
 
-  it.each(Object.keys(methods) as Array<MethodName>)("%s is read as it was written", (name) => {
+  it.each(Object.keys(methods) as Array<MethodName>)("%s is read as it was written", async (name) => {
     const fields = Object.fromEntries(Object.entries(methods[name].fields).map(([field, type]) => [field, valueOf(type)]))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record(fields), (values) => {
         const bytes = written((writer) => writeMethod(writer, name, values as never))
         const method = readMethod(new ByteReader(bytes))
@@ -118,8 +118,8 @@ describe("methods", () => {
     )
   })
 
-  it("end in an error of ours, whatever the bytes", () => {
-    fc.assert(
+  it("end in an error of ours, whatever the bytes", async () => {
+    await fc.assert(
       fc.property(fc.constantFrom(...Object.values(methods)), fc.uint8Array({ maxLength: 60 }), ({ classId, methodId }, rest) => {
         try {
           readMethod(new ByteReader(Buffer.from([0, classId, 0, methodId, ...rest])))
@@ -161,8 +161,8 @@ describe("field tables", () => {
     )
   })
 
-  it("are read as they were written, and are equal to themselves", () => {
-    fc.assert(
+  it("are read as they were written, and are equal to themselves", async () => {
+    await fc.assert(
       fc.property(anyField.table, (table) => {
         const read = readTable(new ByteReader(written((writer) => writeTable(writer, table))))
         expect(read).toEqual(table)
@@ -209,9 +209,9 @@ describe("content headers", () => {
     }
   })
 
-  it("are read as they were written, and scanned as they are read", () => {
+  it("are read as they were written, and scanned as they are read", async () => {
     const scanned = new ScannedHeader()
-    fc.assert(
+    await fc.assert(
       fc.property(anyProperties, (properties) => {
         const bytes = writeProperties(properties)
         expect(readProperties(bytes)).toEqual(properties)
@@ -238,7 +238,7 @@ describe("content headers", () => {
 })
 
 describe("the fast paths", () => {
-  it("of basic.publish and basic.deliver are the general ones", () => {
+  it("of basic.publish and basic.deliver are the general ones", async () => {
     const publish = fc.record({
       ticket: fc.nat(9),
       exchange: shortText,
@@ -248,7 +248,7 @@ describe("the fast paths", () => {
     })
     const reader = new PublishReader()
     const deliver = new DeliverWriter(258, "tag")
-    fc.assert(
+    await fc.assert(
       fc.property(publish, fc.nat(Number.MAX_SAFE_INTEGER), fc.boolean(), (fields, deliveryTag, redelivered) => {
         const { exchange, immediate, mandatory, routingKey } = fields
         const bytes = written((writer) => writeMethod(writer, "basic.publish", fields))
@@ -289,9 +289,9 @@ describe("the fast paths", () => {
 })
 
 describe("frames", () => {
-  it("are found however the bytes are cut", () => {
+  it("are found however the bytes are cut", async () => {
     const frames = fc.array(fc.tuple(fc.nat(9), fc.nat(65535), fc.uint8Array({ maxLength: 50 })), { maxLength: 10 })
-    fc.assert(
+    await fc.assert(
       fc.property(frames, fc.array(fc.nat(60)), (given, cuts) => {
         const bytes = written((writer) => {
           for (const [type, channel, payload] of given) {

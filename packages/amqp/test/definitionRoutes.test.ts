@@ -1,7 +1,7 @@
 /**
  * An export of definitions, whose lists are read one after the other while clients change them.
  */
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import type { AdminCall, AdminList } from "@effectmq/admin/protocols/AdminView"
 import type { Caller } from "@effectmq/schemas/admin/SignIn"
 import type { Settings } from "@effectmq/schemas/config/Settings"

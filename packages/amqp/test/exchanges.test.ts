@@ -43,8 +43,8 @@ const finds = (pattern: ReadonlyArray<string>, words: ReadonlyArray<string>): bo
 const words = (text: string) => (text === "" ? [] : text.split("."))
 
 describe("exchanges", () => {
-  it("of type topic find what the words say, also after bindings went", () => {
-    fc.assert(
+  it("of type topic find what the words say, also after bindings went", async () => {
+    await fc.assert(
       fc.property(fc.uniqueArray(pattern, { maxLength: 8 }), fc.nat(8), key, (patterns, gone, key) => {
         const matcher = new TopicMatcher()
         const bindings = patterns.map((pattern) => binding(pattern, pattern))
@@ -125,12 +125,12 @@ describe("policies of operators", () => {
 })
 
 describe("virtual hosts", () => {
-  it("have a tenant each, and back", () => {
+  it("have a tenant each, and back", async () => {
     const host = fc.oneof(
       fc.string({ unit: "binary", minLength: 1, maxLength: 20 }),
       fc.constantFrom("/", "default", "a_2F", "_64efault", "a/b")
     )
-    fc.assert(
+    await fc.assert(
       fc.property(host, host, (one, other) => {
         const tenant = tenantOfHost(one, "default")
         expect(tenant).toMatch(/^[A-Za-z0-9._-]+$/)

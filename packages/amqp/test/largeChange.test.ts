@@ -48,7 +48,7 @@ const start = async () => {
   const beforeNextCommand = (writes: () => Promise<void>) => void overtaking.push(writes)
   const submit: typeof controller.submit = (command) => {
     const writes = overtaking.shift()
-    return writes === undefined ? controller.submit(command) : Effect.zipRight(Effect.promise(writes), controller.submit(command))
+    return writes === undefined ? controller.submit(command) : Effect.andThen(Effect.promise(writes), controller.submit(command))
   }
   const ports = Layer.merge(Layer.succeed(Metadata, { ...metadata, onChange }), Layer.succeed(Controller, { submit }))
   const node = ManagedRuntime.make(Layer.provide(MetadataDefinitions.layer, ports))

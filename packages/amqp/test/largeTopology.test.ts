@@ -1,8 +1,8 @@
 /**
  * Work on a virtual host that takes several turns of the event loop, while the virtual host changes.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { Wire } from "@effectmq/queues/Wire"
@@ -344,7 +344,7 @@ it.each([checkPolicyTargets, checkPolicyRetention])(
         Effect.provide(MetadataStore.layerMemory())
       ) as Effect.Effect<void, unknown>
     )
-    for (; checked.unsafePoll() === null; turn++) await new Promise(setImmediate)
+    for (; checked.pollUnsafe() === undefined; turn++) await new Promise(setImmediate)
     await Effect.runPromise(checked)
     expect(visitedInTurns.size).toBeGreaterThan(1)
     expect(visitedInTurns.size).toBeLessThan(10)

@@ -1,8 +1,8 @@
 /**
  * The lists of the management API do a bounded amount of work in each turn of the event loop.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { AdminCaller, administrator } from "@effectmq/admin/callers/AdminCaller"
 import type { AdminCall, AdminList } from "@effectmq/admin/protocols/AdminView"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"

@@ -1,6 +1,7 @@
 /**
  * A start with so many stored queues that they are opened on demand.
  */
+import * as Latch from "effect/Latch"
 import { apply } from "@effectmq/metadata/core/apply"
 import { emptyImage } from "@effectmq/metadata/core/Image"
 import type { Queue } from "@effectmq/queues/Queue"
@@ -81,7 +82,7 @@ it("opens the others in the background, with all their messages, and removes one
 
 it("the background slows down while the queues that it has opened wait for their first messages", async () => {
   const { engine, openCount, queues, time, until } = await restarted()
-  const readsMayEnd = Effect.unsafeMakeLatch()
+  const readsMayEnd = Latch.makeUnsafe()
   for (const id of await run(engine.list)) {
     const shard = await run(engine.open(id, plainOptions))
     const read = shard.read.bind(shard)

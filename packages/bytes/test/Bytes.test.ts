@@ -24,8 +24,8 @@ describe("crc32c", () => {
     expect(crc32cNative(bytes)).toBe(expected)
   })
 
-  it("is the same by both ways, of a range, and in pieces", () => {
-    fc.assert(
+  it("is the same by both ways, of a range, and in pieces", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 700 }), fc.nat(700), fc.nat(700), (bytes, a, b) => {
         const start = Math.min(a, b, bytes.length)
         const end = Math.min(Math.max(a, b), bytes.length)
@@ -43,9 +43,9 @@ describe("copies", () => {
   const sources = [Buffer.allocUnsafe(300), new Uint8Array(300), Buffer.alloc(400_000)]
   for (const source of sources) for (let i = 0; i < source.length; i++) source[i] = i % 253
 
-  it("are the range, whichever source came before", () => {
+  it("are the range, whichever source came before", async () => {
     const range = fc.record({ source: fc.constantFrom(...sources), a: fc.nat(300), b: fc.nat(300), at: fc.nat(10) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(range), (ranges) => {
         for (const { source, a, b, at } of ranges) {
           const [start, end] = [Math.min(a, b), Math.max(a, b)]
@@ -59,9 +59,9 @@ describe("copies", () => {
     )
   })
 
-  it("of texts are UTF-8, as long as was said", () => {
+  it("of texts are UTF-8, as long as was said", async () => {
     const text = fc.oneof(fc.string({ maxLength: 60 }), fc.string({ unit: "binary", maxLength: 60 }))
-    fc.assert(
+    await fc.assert(
       fc.property(text, (text) => {
         const expected = Buffer.from(text)
         const target = Buffer.alloc(expected.length + 8, 0xff)
@@ -93,8 +93,8 @@ describe("writer and reader", () => {
     fc.constantFrom(Number.MAX_SAFE_INTEGER, Number.MIN_SAFE_INTEGER, 2 ** 31, -(2 ** 31), -(2 ** 31) - 1)
   )
 
-  it("brings numbers back and refuses to read them cut short", () => {
-    fc.assert(
+  it("brings numbers back and refuses to read them cut short", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 0, max: 0xffffffff }), fc.integer(), safe, (unsigned, signed, long) => {
         roundTrip(
           unsigned,
@@ -178,8 +178,8 @@ describe("writer and reader", () => {
     expect(hex((w) => w.unsignedVarint(300))).toBe("ac02")
   })
 
-  it("brings text and bytes back", () => {
-    fc.assert(
+  it("brings text and bytes back", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 80 }), fc.uint8Array({ maxLength: 80 }), (text, bytes) => {
         const writer = new ByteWriter({ sizeBytes: 4 })
         const count = writer.utf8(text)

@@ -83,7 +83,7 @@ describe("msgpack", () => {
     expect(valueOf(bytesOf({ a: undefined, b: [undefined] }))).toEqual({ b: [null] })
   })
 
-  it("reads back what was written", () => {
+  it("reads back what was written", async () => {
     const { value } = fc.letrec((tie) => ({
       value: fc.oneof(
         { depthSize: "small" },
@@ -100,7 +100,7 @@ describe("msgpack", () => {
         )
       )
     }))
-    fc.assert(
+    await fc.assert(
       fc.property(value, (one) => {
         expect(valueOf(bytesOf(one))).toEqual(one)
       })
@@ -127,8 +127,8 @@ describe("msgpack", () => {
     expect(() => readMsgpack(new ByteReader(Buffer.concat([Buffer.alloc(100_000, 0x91), Buffer.from([1])])))).toThrow("nested")
   })
 
-  it("random bytes are a value or refused, and nothing else", () => {
-    fc.assert(
+  it("random bytes are a value or refused, and nothing else", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 64 }), (bytes) => {
         try {
           readMsgpack(new ByteReader(bytes))

@@ -2,7 +2,7 @@
  * The errors of the client.
  */
 import * as Data from "effect/Data"
-import type { ParseError } from "effect/ParseResult"
+import type { SchemaError as ParseError } from "effect/Schema"
 
 interface Details {
   readonly message: string

@@ -2,7 +2,7 @@
  * Where the client connects, and how it authenticates.
  */
 import type { ConnectionOptions } from "node:tls"
-import type { DurationInput } from "effect/Duration"
+import type { Input as DurationInput } from "effect/Duration"
 import type { Effect } from "effect/Effect"
 import type { Redacted } from "effect/Redacted"
 import type { ClientError, SchemaRejected } from "./ClientError.js"

@@ -1,10 +1,10 @@
 /**
  * Typed request and reply. Requests wait in an AMQP queue, which the servers of the endpoint share.
  */
-import type { DurationInput } from "effect/Duration"
+import type { Input as DurationInput } from "effect/Duration"
 import type { Effect } from "effect/Effect"
-import type { ParseError } from "effect/ParseResult"
-import type { Schema } from "effect/Schema"
+import type { SchemaError as ParseError } from "effect/Schema"
+import type { Codec as Schema } from "effect/Schema"
 import type { ClientError, RequestFailed } from "./ClientError.js"
 import type { HandlerOptions } from "./WorkQueue.js"
 

@@ -1,9 +1,9 @@
 /**
  * A stored topic whose records a `Schema` describes. It is a Kafka topic with JSON values.
  */
-import type { DurationInput } from "effect/Duration"
+import type { Input as DurationInput } from "effect/Duration"
 import type { Effect } from "effect/Effect"
-import type { ParseError } from "effect/ParseResult"
+import type { SchemaError as ParseError } from "effect/Schema"
 import type { Stream } from "effect/Stream"
 import type { ExternalSpan } from "effect/Tracer"
 import type { ClientError, InvalidRecord } from "./ClientError.js"

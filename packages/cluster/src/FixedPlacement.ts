@@ -21,7 +21,7 @@ const servingClaimMs = 750
 
 /** Waits until the node is one of several. */
 export const whenShared = (metadata: MetadataService): Effect.Effect<void> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     if (sharesPartitions(metadata.image())) return resume(Effect.void)
     const stop = metadata.onChange(({ after }) => {
       if (!sharesPartitions(after)) return

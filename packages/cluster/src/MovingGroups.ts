@@ -5,6 +5,7 @@
  *
  * Provide `layer` below the protocols, and put `started` above them: groups are activated once all controllers are registered.
  */
+import * as Semaphore from "effect/Semaphore"
 import { clusterHas } from "@effectmq/schemas/Features"
 import { acceptOwner } from "@effectmq/journal/acceptOwner"
 import { DiskPace } from "@effectmq/journal/internal/DiskPace"
@@ -34,7 +35,6 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
 import { ClusterContext } from "./ClusterContext.js"
 import { isSettled } from "./core/Layout.js"
@@ -97,10 +97,10 @@ const make = (options: MovingGroupsOptions) =>
     const engines = yield* ShardEngines
     const logEngine = yield* engines.engine("file")
     const { relay, transport } = yield* ClusterContext
-    const runtime = yield* Effect.runtime<never>()
+    const runtime = yield* Effect.context<never>()
     const services = yield* Effect.context<Metadata | Controller | ShardEngines>()
     const run = <A, E>(effect: Effect.Effect<A, E>): Promise<A> =>
-      Runtime.runPromiseExit(runtime)(effect).then((exit) =>
+      Effect.runPromiseExitWith(runtime)(effect).then((exit) =>
         exit._tag === "Success" ? exit.value : Promise.reject(Cause.squash(exit.cause))
       )
 
@@ -113,7 +113,7 @@ const make = (options: MovingGroupsOptions) =>
     const isBroker = () => metadata.image().nodesById.get(String(nodeId))?.roles.includes("broker") !== false
     const isStarved = yield* watchStarvation(metadata, nodeId, () => phase === "running")
     const pace = new DiskPace((message) => void run(Effect.logWarning(message)))
-    const turns = new Map<number, Effect.Semaphore>()
+    const turns = new Map<number, Semaphore.Semaphore>()
     const balancer = yield* makeBalancer(nodeId, transport, options.balance)
     const host: TenureHost = {
       nodeId,
@@ -122,11 +122,11 @@ const make = (options: MovingGroupsOptions) =>
       closingWrites: { count: 0 },
       stopTimeoutMs: options.stopTimeoutMs ?? 45_000,
       turnOf: (groupId) =>
-        turns.get(groupId) ?? (turns.set(groupId, Effect.unsafeMakeSemaphore(1)).get(groupId) as Effect.Semaphore),
+        turns.get(groupId) ?? (turns.set(groupId, Semaphore.makeUnsafe(1)).get(groupId) as Semaphore.Semaphore),
       metadata,
       controller: yield* Controller,
       meters: groupMeters(yield* Meters),
-      links: new GroupLinks(nodeId, metadata, transport, Runtime.runFork(runtime)),
+      links: new GroupLinks(nodeId, metadata, transport, Effect.runForkWith(runtime)),
       ownership: yield* makeOwnershipHost(metadata),
       stores,
       registrations,
@@ -265,7 +265,7 @@ const make = (options: MovingGroupsOptions) =>
     const takePart = Effect.gen(function* () {
       // Old metadata could name this node as the owner of a group that has left it.
       yield* persist(metadata.sync)
-      yield* Effect.fork(announceReturn(nodeId, isReady))
+      yield* Effect.forkChild(announceReturn(nodeId, isReady))
       const hasShards = (yield* persist(namespace(logEngine, nodeId, nodeId).list)).length > 0
       yield* until((image) => image.nodesById.has(String(nodeId)) && (hasShards || replicas === 1 || sharesPartitions(image)))
       const hasData = hasShards || !canJoin(metadata.image())
@@ -372,8 +372,8 @@ const make = (options: MovingGroupsOptions) =>
 export const layer = (
   options: MovingGroupsOptions
 ): Layer.Layer<ShardGroups, StorageError, Metadata | Controller | ShardEngines | Meters> =>
-  Layer.scoped(ShardGroups, make(options))
+  Layer.effect(ShardGroups, make(options))
 
-export const started: Layer.Layer<never, never, ShardGroups> = Layer.scopedDiscard(
+export const started: Layer.Layer<never, never, ShardGroups> = Layer.effectDiscard(
   Effect.flatMap(ShardGroups, ({ start }) => start)
 )

@@ -88,11 +88,11 @@ const make = Effect.gen(function* () {
     ...controller,
     submit: (command) =>
       command._tag === "CreateTopic"
-        ? Effect.zipRight(whenFree(nameKey(command.tenant, command.name)), controller.submit(command))
+        ? Effect.andThen(whenFree(nameKey(command.tenant, command.name)), controller.submit(command))
         : controller.submit(command)
   }
   return service
 })
 
 /** Takes the place of the `Controller` below it. */
-export const layer: Layer.Layer<Controller, never, Metadata | Controller | ClusterControl> = Layer.scoped(Controller, make)
+export const layer: Layer.Layer<Controller, never, Metadata | Controller | ClusterControl> = Layer.effect(Controller, make)

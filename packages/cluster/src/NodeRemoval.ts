@@ -12,7 +12,7 @@ import { losesData, repeatRemovalAdvice } from "@effectmq/schemas/admin/ShardGro
 import { InvalidMembership, type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Schedule from "effect/Schedule"
 import { isSameSet } from "./core/Layout.js"
 import { reconcile } from "./core/reconcile.js"
@@ -96,15 +96,15 @@ const drainAndRemove = (nodeId: number) =>
   Effect.gen(function* () {
     const [control, metadata] = yield* Effect.all([ClusterControl, Metadata])
     const wasDraining = metadata.image().locationsByNode.get(String(nodeId))?.isDraining === true
-    const drained = yield* Effect.either(drain(nodeId))
-    if (Either.isLeft(drained)) {
-      if (drained.left._tag === "MetadataUnavailable") return yield* drained.left
+    const drained = yield* Effect.result(drain(nodeId))
+    if (Result.isFailure(drained)) {
+      if (drained.failure._tag === "MetadataUnavailable") return yield* drained.failure
       const needing = groupsThatNeed(metadata.image(), nodeId)
       if (needing.length === 0) return yield* control.removeNode(nodeId)
-      return yield* refusal(nodeId, `the shard groups ${idsOf(needing)} need it and cannot be moved (${drained.left.message})`)
+      return yield* refusal(nodeId, `the shard groups ${idsOf(needing)} need it and cannot be moved (${drained.failure.message})`)
     }
     // A refused removal leaves the node in service.
-    yield* Effect.tapError(Effect.zipRight(awaitMoves(nodeId), control.removeNode(nodeId)), ({ _tag }) =>
+    yield* Effect.tapError(Effect.andThen(awaitMoves(nodeId), control.removeNode(nodeId)), ({ _tag }) =>
       _tag === "InvalidMembership" && !wasDraining ? Effect.ignore(drain(nodeId, false)) : Effect.void
     )
   })
@@ -117,7 +117,7 @@ export const removeNode = (
     const [control, metadata] = yield* Effect.all([ClusterControl, Metadata])
     if (policy === "accept") return yield* control.removeNode(nodeId)
     // An election is waited out.
-    const schedule = Schedule.upTo(Schedule.spaced(pollMs), electionMsMax)
+    const schedule = Schedule.upTo(Schedule.spaced(pollMs), { duration: electionMsMax })
     yield* Effect.retry(metadata.sync, { schedule, while: () => metadata.fault() === undefined })
     if (yield* isRunning(nodeId)) return yield* drainAndRemove(nodeId)
     const loss = lossOf(metadata.image(), nodeId, [])

@@ -81,7 +81,7 @@ export const requireOwnership = (
   consistency: Consistency,
   { isShared = false }: { readonly isShared?: boolean | undefined } = {}
 ): Effect.Effect<void, StorageError> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const done: Confirmed = (error) => resume(error === undefined ? Effect.void : Effect.fail(error))
     if (!needsProof(ownership, consistency)) done(undefined)
     else if (isShared) ownership.confirmByMetadata(done)

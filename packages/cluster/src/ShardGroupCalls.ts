@@ -29,7 +29,7 @@ export const shardGroupCalls = <Local, Remote>(
     const metadata = yield* Metadata
     const { transport } = yield* ClusterContext
     if (transport === undefined) return () => options.local
-    const peers = yield* Effect.provideService(Effect.zipRight(options.serve, options.peers), NodeTransport, transport)
+    const peers = yield* Effect.provideService(Effect.andThen(options.serve, options.peers), NodeTransport, transport)
     // Calls to a node that hangs end when it is fenced.
     const stop = metadata.onChange(({ after, before }) => {
       if (after.nodesById !== before.nodesById)

@@ -2,6 +2,7 @@
  * Joins the engines whose store all nodes use (s3, hdfs) with the metadata, which say who has which partition. Engines start before the
  * metadata do, so that a node has recovered its disk before others count on it; `layer` gives them the metadata once they are there.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { clusterHas } from "@effectmq/schemas/Features"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { groupOf } from "@effectmq/metadata/core/Groups"
@@ -36,7 +37,7 @@ export class SharedStores implements Sharing {
   /** The engine as this node sees it. */
   add(engine: EngineLayer | undefined): EngineLayer | undefined {
     return engine?.pipe(
-      Layer.map((context) => {
+      Removed.mapLayer((context) => {
         const store = Context.get(context, ShardEngine)
         const ofNode = this.viewOf(store, this.nodeId)
         this.engines.push({ store, ofNode })
@@ -77,22 +78,22 @@ export class SharedStores implements Sharing {
     return image !== undefined && hasChange(image, "shared-objects") && clusterHas(image, "shared-objects")
   }
 
-  readonly layer = Layer.scopedDiscard(
-    Effect.gen(this, function* () {
+  readonly layer = Layer.effectDiscard(
+    Effect.gen({ self: this }, function* () {
       this.started = yield* Metadata
     })
   )
 
   /** For a node whose group never moves: other groups follow their partitions as they are activated. */
-  readonly following = Layer.scopedDiscard(
-    Effect.gen(this, function* () {
+  readonly following = Layer.effectDiscard(
+    Effect.gen({ self: this }, function* () {
       if (!(yield* areMoving)) for (const { ofNode } of this.engines) yield* followOwners(ofNode, this.nodeId)
     })
   )
 
   /** Removes the partitions of deleted topics that their owners have left in the stores. */
-  readonly finishingDeletions = Layer.scopedDiscard(
-    Effect.gen(this, function* () {
+  readonly finishingDeletions = Layer.effectDiscard(
+    Effect.gen({ self: this }, function* () {
       const stores = this.engines.map(({ store }) => store)
       if (stores.length > 0) yield* Effect.forkScoped(Effect.interruptible(finishDeletions(stores, this.nodeId)))
     })

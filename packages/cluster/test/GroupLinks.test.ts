@@ -19,7 +19,7 @@ it.each([
     handler.onFrame(Buffer.from("data"))
   })
   const serve = transport.accept("c", () => ({ onFrame, onClose: () => {} }))
-  Effect.runSync(Effect.scoped(Effect.zipRight(serve, greet)))
+  Effect.runSync(Effect.scoped(Effect.andThen(serve, greet)))
   expect(close.mock.calls).toEqual(reason === undefined ? [] : [[expect.stringContaining(reason)]])
   expect(onFrame).toHaveBeenCalledTimes(reason === undefined ? 1 : 0)
 })

@@ -32,7 +32,7 @@ const twoNodes = Effect.gen(function* () {
     effect.pipe(Effect.provide(NameReuse.layer), Effect.provideService(ClusterControl, { ...control, imageVersionOf }))
   const createsOnceCaughtUp = Effect.gen(function* () {
     const { timesAsked } = other
-    const creation = yield* Effect.fork(submit("CreateTopic", "orders"))
+    const creation = yield* Effect.forkChild(submit("CreateTopic", "orders"))
     yield* Effect.promise(() => expect.poll(() => other.timesAsked, { timeout: 10_000 }).toBeGreaterThan(timesAsked + 2))
     expect(metadata.image().topicsByName.has("default/orders")).toBe(false)
     other.isBehind = false

@@ -21,7 +21,7 @@ const services = Layer.provideMerge(
   Layer.merge(MetadataStore.layerMemory(), ShardEngines.layer({}))
 )
 
-it.scopedLive("a mirrored topic takes only the writes that are marked as copies", () =>
+it.live("a mirrored topic takes only the writes that are marked as copies", () =>
   Effect.gen(function* () {
     const name = "orders"
     yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name, engine: "memory" })

@@ -24,7 +24,7 @@ import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import * as PartitionGuard from "../src/internal/PartitionGuard.js"
 import { forksMax, openingsMax } from "../src/internal/StoredHistory.js"
@@ -42,7 +42,7 @@ const imageWith = Effect.fnUntraced(function* (changes: Partial<Topic> = {}) {
 const ordersId = { tenant: "default", topic: "orders", partition: 0 }
 
 const append = (shard: Shard) =>
-  Effect.async<StorageError | undefined>((resume) => {
+  Effect.callback<StorageError | undefined>((resume) => {
     const builder = new RecordBatchBuilder()
     builder.append(0, undefined, Buffer.from("x"))
     shard.append(builder.finish(), (error) => resume(Effect.succeed(error)))
@@ -96,7 +96,7 @@ const changed = (image: Image, changes: Partial<Topic>): Image => ({
 
 const metadata = MetadataStore.layerMemory()
 
-it.scopedLive("a restart neither forks nor stores anything", () =>
+it.live("a restart neither forks nor stores anything", () =>
   Effect.gen(function* () {
     const [image, disk] = [yield* imageWith(), yield* newDisk]
     yield* (yield* disk.start(image, 3)).expose(3)
@@ -105,7 +105,7 @@ it.scopedLive("a restart neither forks nor stores anything", () =>
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("each restore and each recovery forks once, where the log ended, with an id of its own", () =>
+it.live("each restore and each recovery forks once, where the log ended, with an id of its own", () =>
   Effect.gen(function* () {
     const image = yield* imageWith()
     const [disk, twin] = [yield* newDisk, yield* newDisk]
@@ -119,7 +119,7 @@ it.scopedLive("each restore and each recovery forks once, where the log ended, w
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("a log forks when it has lost unsynced records that were exposed", () =>
+it.live("a log forks when it has lost unsynced records that were exposed", () =>
   Effect.gen(function* () {
     const [image, disk] = [yield* imageWith({ durability: "os" }), yield* newDisk]
     yield* (yield* disk.start(image, 3)).expose(2)
@@ -130,7 +130,7 @@ it.scopedLive("a log forks when it has lost unsynced records that were exposed",
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("a partition forks when it begins empty in another group, and keeps its forks when it is moved", () =>
+it.live("a partition forks when it begins empty in another group, and keeps its forks when it is moved", () =>
   Effect.gen(function* () {
     const image = yield* imageWith({ leaderEpochs: [4] })
     const [disk, other] = [yield* newDisk, yield* newDisk]
@@ -155,28 +155,26 @@ const reduced = (image: Image, groupId: number, replicas: ReadonlyArray<number>)
       .set("2", { ...node, nodeId: 2, version: "0.7.1" }),
     groupsById: image.groupsById.set(`${groupId}`, { ...implicitGroup(1), groupId, revision: 1, replicas })
   }
-  const { events } = Either.getOrThrow(decide(before, { _tag: "UnregisterNode", commandId: "removal", atMs: 1, nodeId: 1 }))
+  const { events } = Result.getOrThrow(decide(before, { _tag: "UnregisterNode", commandId: "removal", atMs: 1, nodeId: 1 }))
   return events.reduce((after: Image, event) => apply(after, event, image.version + 1), before)
 }
 
-it.scopedLive(
-  "a partition forks once if its group continues from a minority of its replicas, but not if it moves there later",
-  () =>
-    Effect.gen(function* () {
-      const [image, disk, other] = [yield* imageWith(), yield* newDisk, yield* newDisk]
-      const unaffected = yield* disk.start(image, 3)
-      const carried = yield* unaffected.carried.save(orders(image), 0)
-      for (const whole of [reduced(image, 7, [1, 2]), reduced(image, 8, [1, 2, 3])])
-        expect((yield* disk.start(whole)).forks()).toEqual([])
-      const lossy = reduced(image, 7, [1, 2, 3])
-      expect(offsetsOf(yield* disk.start(lossy, 1))).toEqual([3])
-      expect(offsetsOf(yield* disk.start(lossy))).toEqual([3])
-      yield* (yield* other.start(lossy, 3)).carried.load(orders(image), 0, carried)
-      expect((yield* other.start(lossy)).forks()).toEqual([])
-    }).pipe(Effect.provide(metadata))
+it.live("a partition forks once if its group continues from a minority of its replicas, but not if it moves there later", () =>
+  Effect.gen(function* () {
+    const [image, disk, other] = [yield* imageWith(), yield* newDisk, yield* newDisk]
+    const unaffected = yield* disk.start(image, 3)
+    const carried = yield* unaffected.carried.save(orders(image), 0)
+    for (const whole of [reduced(image, 7, [1, 2]), reduced(image, 8, [1, 2, 3])])
+      expect((yield* disk.start(whole)).forks()).toEqual([])
+    const lossy = reduced(image, 7, [1, 2, 3])
+    expect(offsetsOf(yield* disk.start(lossy, 1))).toEqual([3])
+    expect(offsetsOf(yield* disk.start(lossy))).toEqual([3])
+    yield* (yield* other.start(lossy, 3)).carried.load(orders(image), 0, carried)
+    expect((yield* other.start(lossy)).forks()).toEqual([])
+  }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("at the limit, the oldest fork that remains covers the offsets of the dropped one", () =>
+it.live("at the limit, the oldest fork that remains covers the offsets of the dropped one", () =>
   Effect.gen(function* () {
     const [image, disk] = [yield* imageWith(), yield* newDisk]
     yield* disk.start(image, 1)
@@ -187,7 +185,7 @@ it.scopedLive("at the limit, the oldest fork that remains covers the offsets of 
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("a partition in a shared store forks if it is empty after a restore, and keeps its forks through a takeover", () =>
+it.live("a partition in a shared store forks if it is empty after a restore, and keeps its forks through a takeover", () =>
   Effect.gen(function* () {
     const [image, bucket] = [yield* imageWith({ engine: "s3" }), yield* MemoryObjectStore.make]
     const [disk, other] = [yield* diskWith(bucket), yield* diskWith(bucket)]
@@ -202,14 +200,14 @@ it.scopedLive("a partition in a shared store forks if it is empty after a restor
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("a takeover alone does not fork an empty partition", () =>
+it.live("a takeover alone does not fork an empty partition", () =>
   Effect.gen(function* () {
     const disk = yield* diskWith(yield* MemoryObjectStore.make)
     expect((yield* disk.start(yield* imageWith({ engine: "s3", leaderEpochs: [1] }))).forks()).toEqual([])
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("forks follow a partition into a shared store and out of it", () =>
+it.live("forks follow a partition into a shared store and out of it", () =>
   Effect.gen(function* () {
     const [image, bucket] = [restored(yield* imageWith()), yield* MemoryObjectStore.make]
     const [disk, other] = [yield* diskWith(bucket), yield* diskWith(bucket)]
@@ -226,7 +224,7 @@ it.scopedLive("forks follow a partition into a shared store and out of it", () =
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("on a full disk, a partition opens for reading, and takes records once its fork is stored", () =>
+it.live("on a full disk, a partition opens for reading, and takes records once its fork is stored", () =>
   Effect.gen(function* () {
     const [image, disk] = [yield* imageWith(), yield* newDisk]
     yield* disk.start(image, 3)
@@ -243,7 +241,7 @@ it.scopedLive("on a full disk, a partition opens for reading, and takes records 
 
 const openedAt = (history: Required<PartitionHistory>) => history.openings().map(({ offset }) => offset)
 
-it.scopedLive("once a reader asks for it, each opening is recorded with a new id, also through a restore", () =>
+it.live("once a reader asks for it, each opening is recorded with a new id, also through a restore", () =>
   Effect.gen(function* () {
     const [image, disk] = [yield* imageWith(), yield* newDisk]
     yield* disk.start(image, 2)
@@ -260,7 +258,7 @@ it.scopedLive("once a reader asks for it, each opening is recorded with a new id
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("no openings are kept while an older node could open the partition unnoticed", () =>
+it.live("no openings are kept while an older node could open the partition unnoticed", () =>
   Effect.gen(function* () {
     const [image, disk] = [yield* imageWith(), yield* newDisk]
     yield* (yield* disk.start(image, 1)).recordOpenings()
@@ -270,7 +268,7 @@ it.scopedLive("no openings are kept while an older node could open the partition
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("a private fork is durable, and takes the wanted id only once", () =>
+it.live("a private fork is durable, and takes the wanted id only once", () =>
   Effect.gen(function* () {
     const [image, disk] = [yield* imageWith(), yield* newDisk]
     const history = yield* disk.start(image, 3)
@@ -280,7 +278,7 @@ it.scopedLive("a private fork is durable, and takes the wanted id only once", ()
   }).pipe(Effect.provide(metadata))
 )
 
-it.scopedLive("on a full disk, a partition takes no records until its opening is stored", () =>
+it.live("on a full disk, a partition takes no records until its opening is stored", () =>
   Effect.gen(function* () {
     const [image, disk] = [yield* imageWith(), yield* newDisk]
     yield* (yield* disk.start(image, 1)).recordOpenings()

@@ -1,3 +1,5 @@
+import * as Removed from "@effectmq/runtime/Removed"
+import * as Latch from "effect/Latch"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it, vi } from "vitest"
@@ -8,20 +10,20 @@ it.each([
   [[], 0]
 ])("the time limit of a stop ends a handover only if the group has no volatile shards (%j)", (shards, transfers) =>
   Effect.gen(function* () {
-    const [isClosing, isClosed] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+    const [isClosing, isClosed] = [yield* Latch.make(), yield* Latch.make()]
     const sendVolatile = vi.fn(async () => {})
     const tenure = {
       replica: { options: { logEngine: { fenced: () => undefined }, volatileEngines: [{ list: Effect.succeed(shards) }] } },
-      deactivate: () => Effect.zipRight(isClosing.open, isClosed.await),
+      deactivate: () => Effect.andThen(isClosing.open, isClosed.await),
       openForDeparture: Effect.succeed,
       passedTo: () => ({}),
       propose: () => Effect.void
     }
     const handOver = Reflect.get(Tenure.prototype, "handOver") as (...given: ReadonlyArray<unknown>) => Effect.Effect<void>
-    const moving = yield* Effect.fork(handOver.call(tenure, { sendVolatile }, {}, { to: 2 }))
+    const moving = yield* Effect.forkChild(handOver.call(tenure, { sendVolatile }, {}, { to: 2 }))
     yield* isClosing.await
-    yield* Effect.zipRight(Fiber.interruptFork(moving), Effect.yieldNow())
-    yield* Effect.zipRight(isClosed.open, Fiber.await(moving))
+    yield* Effect.andThen(Removed.interruptFork(moving), Effect.yieldNow)
+    yield* Effect.andThen(isClosed.open, Fiber.await(moving))
     expect(sendVolatile).toHaveBeenCalledTimes(transfers)
   }).pipe(Effect.runPromise)
 )

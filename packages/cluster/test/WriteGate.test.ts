@@ -14,7 +14,7 @@ it("a partition that was handed to another group takes no append until it is giv
       engine.open({ tenant: "default", topic: "t", partition }, { durability: "os", cleanup: "delete" })
     const [moved, other] = [yield* open(0), yield* open(1)]
     const append = (shard: typeof moved) =>
-      Effect.async<string | number>((resume) => {
+      Effect.callback<string | number>((resume) => {
         const builder = new RecordBatchBuilder()
         builder.append(1, "key", Buffer.from("value"))
         shard.append(builder.finish(), (error, offset) => resume(Effect.succeed(error?.reason ?? offset)))

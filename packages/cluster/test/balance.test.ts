@@ -4,7 +4,7 @@ import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { offsetsTopic, slotCount } from "@effectmq/metadata/core/Placement"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { AutomaticBalance, samplesPinned, samplesToBegin } from "../src/core/AutomaticBalance.js"
 import { balance, ownerLoads } from "../src/core/balance.js"
@@ -16,7 +16,7 @@ import { after, clusterOf, stamp, withTenant } from "./images.js"
 const megabyte = 1_000_000
 
 const withTopic = (image: Image, name: string, partitions: number): Image =>
-  after(image, ...Either.getOrThrow(decide(image, { _tag: "CreateTopic", ...stamp, tenant: "default", name, partitions })).events)
+  after(image, ...Result.getOrThrow(decide(image, { _tag: "CreateTopic", ...stamp, tenant: "default", name, partitions })).events)
 
 const nodes = (count: number) => withTenant(clusterOf(3, ...Array.from({ length: count }, () => ({}))))
 

@@ -26,7 +26,7 @@ it.live.each([
     )
     const builder = new RecordBatchBuilder()
     builder.append(Date.now(), "d:1", Buffer.from("payload"), [{ name: headerName.topic, value: topic }])
-    yield* Effect.async<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
+    yield* Effect.callback<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
 
     yield* claimStored(1)
     expect(hostGroupOf((yield* Metadata).image(), "default")).toBe(groupId)

@@ -1,6 +1,7 @@
 /**
  * A shard group that closes: the pauses between its controllers, and the wait for their last writes.
  */
+import * as Semaphore from "effect/Semaphore"
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -70,14 +71,14 @@ const serve = async (...finalizers: ReadonlyArray<() => void>) => {
       context: Context.empty()
     })),
     active: [],
-    turnOf: () => Effect.unsafeMakeSemaphore(1),
+    turnOf: () => Semaphore.makeUnsafe(1),
     turnToClose: Effect.void,
     closingWrites: { count: 0 },
     meterOf: () => ({ add: () => {} })
   } as unknown as ActivationHost
   const activation = new Activation(1, 1, host, async () => true)
   const serving = Effect.runFork(activation.run([]))
-  await vi.waitFor(() => expect([serving.unsafePoll(), activation.isServing]).toEqual([null, true]), { interval: 1 })
+  await vi.waitFor(() => expect([serving.pollUnsafe(), activation.isServing]).toEqual([null, true]), { interval: 1 })
   return { activation, host, close: () => Effect.runPromise(Fiber.interrupt(serving)) }
 }
 
@@ -128,7 +129,7 @@ it("a node that stops waits for a group that writes for longer than ten seconds"
   const controller = Effect.gen(function* () {
     const engine = yield* (yield* ShardEngines.ShardEngines).engine("file")
     const shard = yield* engine.open({ tenant: "default", topic: "t", partition: 0 }, { durability: "os", cleanup: "delete" })
-    const store = Effect.async<unknown>((resume) => void shard.append(batch(), (error) => resume(Effect.succeed(error))))
+    const store = Effect.callback<unknown>((resume) => void shard.append(batch(), (error) => resume(Effect.succeed(error))))
     yield* Effect.addFinalizer(() =>
       Effect.gen(function* () {
         const clock = stopClock()
@@ -145,7 +146,7 @@ it("a node that stops waits for a group that writes for longer than ten seconds"
     )
   })
   await MovingGroups.started.pipe(
-    Layer.provide(Layer.scopedDiscard(register(() => controller))),
+    Layer.provide(Layer.effectDiscard(register(() => controller))),
     Layer.provide(MovingGroups.layer({ nodeId: 1, host: "a", replicas: 1, groups: 1 })),
     Layer.provide(ShardEngines.layer({ file: { directory } })),
     Layer.provide(

@@ -4,14 +4,14 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { EngineSpace } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { freeDeletedTopics } from "../src/freeDeletedTopics.js"
 
 const submit = Effect.fnUntraced(function* (_tag: "CreateTopic" | "DeleteTopic", name: string) {
   yield* (yield* Controller).submit({ _tag, ...(yield* stamp), tenant: "default", name })
 })
 
-it.scoped("a full disk trims only the topics that were deleted and have no successor", () =>
+it.effect("a full disk trims only the topics that were deleted and have no successor", () =>
   Effect.gen(function* () {
     const stored = new Set(["deleted", "renewed", "kept", "unknown"])
     let isExhausted = false

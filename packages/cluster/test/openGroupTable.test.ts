@@ -1,3 +1,4 @@
+import * as Removed from "@effectmq/runtime/Removed"
 import { expect, it } from "@effect/vitest"
 import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
@@ -24,8 +25,8 @@ const withTables = Effect.gen(function* () {
   const counts = (engine: ShardEngineService) => {
     const forks = new ForkTable(engine, 3)
     return Effect.all([
-      Effect.merge(Effect.map(NameOwners.open(engine, 3), ({ byKey }) => byKey.size)),
-      Effect.merge(Effect.map(forks.load(), () => [...forks.keys()].length))
+      Removed.merge(Effect.map(NameOwners.open(engine, 3), ({ byKey }) => byKey.size)),
+      Removed.merge(Effect.map(forks.load(), () => [...forks.keys()].length))
     ])
   }
   return { counts, damaged: { ...sound, open }, sound }
@@ -33,7 +34,7 @@ const withTables = Effect.gen(function* () {
 
 const closed = { reason: "corrupt", message: expect.stringMatching(/a bad segment.*discard-(topics|histories)-3/) }
 
-it.scopedLive("keeps damaged tables closed, so that a repair brings their rows back", () =>
+it.live("keeps damaged tables closed, so that a repair brings their rows back", () =>
   Effect.gen(function* () {
     const { counts, damaged, sound } = yield* withTables
     expect(yield* counts(damaged)).toMatchObject([closed, closed])
@@ -41,7 +42,7 @@ it.scopedLive("keeps damaged tables closed, so that a repair brings their rows b
   })
 )
 
-it.scopedLive("discards only the damaged table that the operator has named", () =>
+it.live("discards only the damaged table that the operator has named", () =>
   Effect.gen(function* () {
     const { counts, damaged } = yield* withTables
     const requests = new Set(["discard-histories-3", "discard-topics-4", "discard-journal-3"])

@@ -5,7 +5,7 @@ import { firstEpochOf, has, leaderEpochOf, moveOf } from "@effectmq/metadata/cor
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { ownerStep } from "../src/core/ownerStep.js"
 import { reconcile } from "../src/core/reconcile.js"
@@ -123,7 +123,7 @@ it("refuses a change that was decided on an older revision, and a node that coul
 })
 
 const decided = (image: Image, command: MetadataCommand) =>
-  after(image, ...Either.getOrThrow(decide(image, { ...command, commandId: `c${image.version}` })).events)
+  after(image, ...Result.getOrThrow(decide(image, { ...command, commandId: `c${image.version}` })).events)
 const topic = { ...stamp, tenant: "default", name: "t" }
 const groupsOfTopic = (image: Image, name = "t") => topicOf(image, "default", name)?.owners?.map((id) => groupOf(image, id)) ?? []
 
@@ -236,8 +236,8 @@ it("moves a partition only for the owner that read its last records, and keeps n
       name: "t",
       ...command
     } as MetadataCommand)
-    if (Either.isRight(decided)) image = after(image, ...decided.right.events)
-    return Either.isRight(decided) ? "done" : decided.left.message
+    if (Result.isSuccess(decided)) image = after(image, ...decided.success.events)
+    return Result.isSuccess(decided) ? "done" : decided.failure.message
   }
   submit({ _tag: "CreateTenant", quota: {} })
   submit({ _tag: "CreateTopic", partitions: 2 })

@@ -46,7 +46,7 @@ const start = (groupIds: ReadonlyArray<number>) =>
     const store: ShardEngineService = {
       ...memory,
       open: (stored, given) =>
-        Effect.zipRight(
+        Effect.andThen(
           Effect.sync(() => calls.push("open")),
           memory.open(stored, given)
         ),
@@ -77,7 +77,7 @@ const start = (groupIds: ReadonlyArray<number>) =>
   })
 
 const run = (test: Effect.Effect<void, unknown, ShardEngine | Scope>) =>
-  test.pipe(Effect.scoped, Effect.provide([MemoryEngine.layer(), Logger.remove(Logger.defaultLogger)]), Effect.runPromise)
+  test.pipe(Effect.scoped, Effect.provide([MemoryEngine.layer(), Logger.layer([])]), Effect.runPromise)
 
 it("a group's gate refuses a partition from its failover until it returns or is deleted", () =>
   Effect.gen(function* () {

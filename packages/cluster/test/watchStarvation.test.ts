@@ -15,7 +15,7 @@ afterEach(() => {
   vi.useRealTimers()
 })
 
-it.scopedLive("a node is starved from its own fence until its timers are punctual again", () =>
+it.live("a node is starved from its own fence until its timers are punctual again", () =>
   Effect.gen(function* () {
     const listeners = new Set<(delta: Delta) => void>()
     const onChange = (listener: (delta: Delta) => void) => {

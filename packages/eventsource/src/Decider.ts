@@ -6,7 +6,7 @@
  * - Only `apply` makes states. The same events give the same state, on every node and after every restart.
  * - Applying `snapshot(state)` to `initial` gives `state` again.
  */
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 
 export interface Decision<Event, Reply> {
   /** In order; together they happen or do not. None: the reply needs no change. */
@@ -16,7 +16,7 @@ export interface Decision<Event, Reply> {
 
 export interface Decider<State, Command, Event, Reply, Failure> {
   readonly initial: State
-  readonly decide: (state: State, command: Command) => Either.Either<Decision<Event, Reply>, Failure>
+  readonly decide: (state: State, command: Command) => Result.Result<Decision<Event, Reply>, Failure>
   /** `sequence` is the event's place in the log, from 1; for an event of a snapshot, the place up to which the snapshot goes. */
   readonly apply: (state: State, event: Event, sequence: number) => State
   readonly snapshot: (state: State) => ReadonlyArray<Event>
@@ -25,5 +25,5 @@ export interface Decider<State, Command, Event, Reply, Failure> {
 /** Events as one line of text each, always the same line for the same event. */
 export interface EventCodec<Event> {
   readonly encode: (event: Event) => string
-  readonly decode: (line: string) => Either.Either<Event, { readonly message: string }>
+  readonly decode: (line: string) => Result.Result<Event, { readonly message: string }>
 }

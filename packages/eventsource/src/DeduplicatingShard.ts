@@ -98,7 +98,7 @@ export class DeduplicatingShard extends ForwardingShard implements SourcedShard 
   }
 
   /** Succeeds when every batch that is waiting now has reached the shard or has failed. */
-  readonly drain: Effect.Effect<void> = Effect.gen(this, function* () {
+  readonly drain: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     for (const count = this.enteredCount; this.leftCount < count;) yield* Effect.sleep(5)
   })
 

@@ -84,7 +84,7 @@ const fateOf = (shard: Shard, { crc, offset }: SourceBatch): Effect.Effect<"kept
     const isCompacted = header.recordCount <= header.lastOffsetDelta || batchDeleteHorizonMs(found) !== undefined
     return isCompacted ? "unknown" : "overwritten"
   }).pipe(
-    Effect.catchAll((error) =>
+    Effect.catch((error) =>
       error._tag === "OffsetOutOfRange" || error.reason === "corrupt" ? Effect.succeed("unknown" as const) : error
     )
   )
@@ -246,7 +246,7 @@ export class DestinationSources {
    * before the next message is claimed. `hasOtherWriters`: writers without source ids may have appended since the shard was opened.
    */
   recover(shard: Shard, hasOtherWriters = false): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       // A shard in another engine, or with a weaker durability, can lose its end although the ids are durable.
       const committedOffset = shard.committedOffset()
       for (const [number, { offset, state }] of this.batchesByNumber) {
@@ -270,7 +270,7 @@ export class DestinationSources {
 
   /** A shard loses only its end, so the search goes backwards and stops at the first batch that is known to be kept. */
   private removeOverwritten(shard: Shard): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const stored = [...this.batchesByNumber].filter(([, { state }]) => state === "stored")
       for (const [number, batch] of stored.sort(([left], [right]) => right - left)) {
         const fate = yield* fateOf(shard, batch)

@@ -37,4 +37,4 @@ export interface EventStoreService {
   cutBefore(sequence: number): Effect.Effect<void, EventStoreError>
 }
 
-export class EventStore extends Context.Tag("@effectmq/eventsource/EventStore")<EventStore, EventStoreService>() {}
+export class EventStore extends Context.Service<EventStore, EventStoreService>()("@effectmq/eventsource/EventStore") {}

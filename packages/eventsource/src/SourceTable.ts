@@ -130,7 +130,7 @@ export class SourceTable implements SourceStore {
 
   /** Replaces the ids of a destination with those that another shard group has exported. Succeeds when they are durable. */
   import(name: string, exported: Uint8Array | undefined): Effect.Effect<void, StorageError> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       this.find(name)?.shrinkTo(0)
       if (exported === undefined) return resume(Effect.void)
       const destination = this.destination(name)
@@ -165,7 +165,7 @@ export class SourceTable implements SourceStore {
   write(destination: string, number: number, batch: SourceBatch | undefined, done?: Written): void {
     const change = { key: keyOf(destination, number), value: batch, done }
     if (this.table !== undefined) this.table.write(change)
-    else if (this.unwritten.push(change) === 1) this.options.run(Effect.zipRight(Effect.yieldNow(), this.createShard()))
+    else if (this.unwritten.push(change) === 1) this.options.run(Effect.andThen(Effect.yieldNow, this.createShard()))
   }
 
   flush(): void {
@@ -201,7 +201,7 @@ export class SourceTable implements SourceStore {
   }
 
   private openShard(): Effect.Effect<StateTable<SourceBatch>, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const compaction = this.options.of === "queues" ? earlyCompaction : {}
       const shard = yield* this.options.engine.open(this.shardId, { durability: "fsync", cleanup: "compact", ...compaction })
       const put = (key: string, batch: SourceBatch | undefined) => {

@@ -17,7 +17,7 @@ export interface StateCodec<V> {
  * Stores values as JSON, and checks them against the schema of their key on replay. Fields that the schema does not know are kept, so a
  * later version may add some.
  */
-export const jsonCodec = <V>(schemaOf: (key: string) => Schema.Schema<V>): StateCodec<V> => ({
+export const jsonCodec = <V>(schemaOf: (key: string) => Schema.Codec<V>): StateCodec<V> => ({
   append: (builder, key, value, nowMs) => builder.append(nowMs, key, Buffer.from(JSON.stringify(value))),
   read: ({ bytes, valueEnd, valueStart }, key) => parseChecked(schemaOf(key), bytes.toString("utf8", valueStart, valueEnd))
 })

@@ -2,6 +2,7 @@
  * One workload on a table in the file engine, run again and again with another call of the disk going wrong each time. After a restart every key
  * has its last acknowledged value or a later one. If the disk has recovered, every key has the value that memory had.
  */
+import * as References from "effect/References"
 import { env } from "node:process"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
@@ -11,8 +12,6 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
 import { jsonCodec } from "../src/StateCodec.js"
@@ -50,8 +49,8 @@ const openTable = Effect.gen(function* () {
 const onDisk = <A, E>(disk: SimulatedDisk, effect: Effect.Effect<A, E, ShardEngine>) =>
   effect.pipe(
     Effect.provide(Layer.provide(FileEngine.layerDisk(files), Layer.succeed(Disk, disk))),
-    Logger.withMinimumLogLevel(LogLevel.None),
-    Effect.either,
+    Effect.provideService(References.MinimumLogLevel, "None"),
+    Effect.result,
     Effect.runPromise
   )
 
@@ -63,7 +62,7 @@ const workload = async (disk: SimulatedDisk) => {
   const run = Effect.gen(function* () {
     const { engine, rows, table, time } = yield* openTable
     const set = (key: string, value: number | undefined) =>
-      Effect.async<void>((resume) => {
+      Effect.callback<void>((resume) => {
         possible.get(key)?.push(value)
         table.set(key, value, (error) => {
           if (error === undefined) possible.set(key, [value])
@@ -119,8 +118,8 @@ it.each(faults)(
       disk.failAt(call, fault)
       const { isDurable, possible, refusals } = await workload(disk)
       const found = await onDisk(disk.restarted(unsynced), openTable)
-      if (found._tag === "Left") throw found.left
-      for (const [key, values] of possible) expect(values, `call ${call}, key ${key}`).toContain(found.right.rows.get(key))
+      if (found._tag === "Failure") throw found.failure
+      for (const [key, values] of possible) expect(values, `call ${call}, key ${key}`).toContain(found.success.rows.get(key))
       if (refusals > 0) refusedRuns++
       if (refusals > 0 && isDurable) recoveredRuns++
     }

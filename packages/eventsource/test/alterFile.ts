@@ -1,5 +1,5 @@
 /** Does to a SQLite file what no event store does. */
-import * as SqlClient from "@effect/sql/SqlClient"
+import * as SqlClient from "effect/sql/SqlClient"
 import * as SqliteClient from "@effectmq/storage/sqlite/SqliteClient"
 import * as Effect from "effect/Effect"
 

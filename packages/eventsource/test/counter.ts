@@ -1,5 +1,5 @@
 /** A decider for the tests: a sum that refuses to go below zero and, on request, has a bug. */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { Decider, EventCodec } from "../src/Decider.js"
 
 export interface Sum {
@@ -23,8 +23,8 @@ export const decider: Decider<Sum, Command, Added, number, BelowZero> = {
   decide: (state, command) => {
     if ("throwInDecide" in command) throw new Error("a bug")
     const total = state.total + command.add
-    if (total < 0) return Either.left(new BelowZero(state.total))
-    return Either.right({ events: command.add === 0 ? [] : [{ by: command.add }], reply: total })
+    if (total < 0) return Result.fail(new BelowZero(state.total))
+    return Result.succeed({ events: command.add === 0 ? [] : [{ by: command.add }], reply: total })
   },
   apply: (state, event, sequence) => ({ total: state.total + event.by, sequence }),
   snapshot: (state) => (state.sequence === 0 ? [] : [{ by: state.total }])
@@ -34,6 +34,6 @@ export const codec: EventCodec<Added> = {
   encode: (event) => JSON.stringify({ by: event.by }),
   decode: (line) => {
     const by: unknown = (JSON.parse(line) as { readonly by?: unknown }).by
-    return typeof by === "number" ? Either.right({ by }) : Either.left({ message: `not an addition: ${line}` })
+    return typeof by === "number" ? Result.succeed({ by }) : Result.fail({ message: `not an addition: ${line}` })
   }
 }

@@ -105,7 +105,7 @@ const suite = (name: string, makePlace: () => Place) =>
           expect(yield* store.read(7, 3)).toEqual([])
           return store.chainHash()
         })
-      const hash = await place.use((store) => Effect.zipRight(someEvents(store), check(store)))
+      const hash = await place.use((store) => Effect.andThen(someEvents(store), check(store)))
       expect(await place.use(check)).toBe(hash)
     })
 
@@ -201,7 +201,7 @@ const suite = (name: string, makePlace: () => Place) =>
       ["the first batch is gone", "dropFirstBatch", "does not follow event 0"],
       ["the snapshot was edited", "editSnapshot", "the snapshot at 3 does not match its hash"]
     ] as const)("is not opened when %s", async (_, damage, problem) => {
-      await place.use((store) => Effect.zipRight(someEvents(store), store.saveSnapshot({ sequence: 3, events: ["abc"] })))
+      await place.use((store) => Effect.andThen(someEvents(store), store.saveSnapshot({ sequence: 3, events: ["abc"] })))
       await place[damage]()
       const error = await place.refusal()
       expect(error.reason).toBe("damaged")
@@ -211,8 +211,8 @@ const suite = (name: string, makePlace: () => Place) =>
     it("is not opened when the snapshot that holds cut events is gone", async () => {
       await place.use((store) =>
         someEvents(store).pipe(
-          Effect.zipRight(store.saveSnapshot({ sequence: 3, events: ["abc"] })),
-          Effect.zipRight(store.cutBefore(4))
+          Effect.andThen(store.saveSnapshot({ sequence: 3, events: ["abc"] })),
+          Effect.andThen(store.cutBefore(4))
         )
       )
       await place.dropSnapshot()

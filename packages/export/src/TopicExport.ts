@@ -6,6 +6,7 @@
  * - Groups are cut by the records and the memory budget alone, so the same range gives the same bytes.
  * - A range that cannot be given whole fails: no file ends early and looks complete.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -42,7 +43,7 @@ export interface Bounds {
 const partitionsAtOnceMax = 16
 
 /** For a failover, and for a transaction that is open in the range. */
-const patience = Schedule.intersect(Schedule.spaced("500 millis"), Schedule.recurs(120))
+const patience = Schedule.max([Schedule.spaced("500 millis"), Schedule.recurs(120)])
 
 /** The offsets that the bounds stand for now, within what the topic holds. */
 export const rangesOf = (
@@ -88,7 +89,7 @@ const recordsOf = (topic: Topic, { from, partition, to }: PartitionRange) => {
       ),
       Effect.retry({ schedule: patience, while: (error) => error === blocked })
     )
-  return Stream.unfoldEffect(from, (offset) =>
+  return Removed.unfoldEffect(from, (offset) =>
     offset >= to
       ? Effect.succeedNone
       : Effect.map(step(offset), ({ nextOffset, records }) =>
@@ -111,7 +112,7 @@ export const stream = (
   ranges: ReadonlyArray<PartitionRange>,
   options: { readonly format: ExportFormat } & Pick<FileEncoder.ColumnOptions, "subject" | "version">
 ): Stream.Stream<Uint8Array, FileEncoder.ExportError, Metadata | ShardEngines> =>
-  Stream.unwrapScoped(
+  Stream.unwrap(
     Effect.map(encoderOf({ ...options, tenant: topic.tenant, topic: topic.name }), (encoder) => {
       const group: Array<TopicRecord> = []
       let bytes = 0
@@ -125,7 +126,7 @@ export const stream = (
         })
       return Stream.fromIterable(ranges).pipe(
         Stream.flatMap((range) => recordsOf(topic, range)),
-        Stream.mapConcat(fullGroups),
+        Removed.mapConcat(fullGroups),
         Stream.concat(Stream.sync(() => group)),
         Stream.buffer({ capacity: 1 }),
         Stream.mapEffect(encoder.write),

@@ -1,9 +1,9 @@
 /**
  * `/topics/:name/export` of the admin API. What it needs is loaded by the first request.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpRouter from "@effectmq/admin/http/Router"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { disconnect } from "@effectmq/admin/callers/AdminGuard"
 import { AdminError, audited, badRequest, notFound, ok, pathPart } from "@effectmq/admin/http/AdminRequest"
 import { checkMayReadTopic } from "@effectmq/admin/callers/CallerRights"
@@ -76,7 +76,7 @@ export const exportResourcesUpTo = (runningMax?: number): Effect.Effect<Resource
   Effect.map(Effect.context<ShardEngines | Metadata>(), (context) => {
     const downloads = new Downloads(runningMax)
     const inNode = <A, E, R>(effect: Effect.Effect<A, E, R>) =>
-      Effect.mapInputContext(
+      Effect.updateContext(
         effect,
         (own: Context.Context<Exclude<R, ShardEngines>>) => Context.merge(context, own) as Context.Context<R>
       )
@@ -90,7 +90,7 @@ export const exportResourcesUpTo = (runningMax?: number): Effect.Effect<Resource
       yield* audited(topic.tenant, "topic-export", topic.name, plan.range.slice(0, 1000))
       const httpRequest = yield* HttpServerRequest.HttpServerRequest
       const stillIn = yield* checkStillIn
-      const admitted = Effect.provide(Effect.zipRight(stillIn, checkMayReadTopic(topic)), yield* Effect.context<Metadata>())
+      const admitted = Effect.provide(Effect.andThen(stillIn, checkMayReadTopic(topic)), yield* Effect.context<Metadata>())
       const file = Stream.provideContext((yield* loaded).stream(topic, ranges, { ...plan, format }), context)
       const content = watched(file).pipe(
         Stream.tap(() => admitted),
@@ -98,7 +98,7 @@ export const exportResourcesUpTo = (runningMax?: number): Effect.Effect<Resource
           Effect.annotateLogs(Effect.logError("an export failed"), { topic: topic.name, problem: message })
         ),
         // The HTTP server would end a failed response as if it were complete.
-        Stream.tapErrorCause(() => Effect.sync(() => disconnect(httpRequest)))
+        Stream.tapCause(() => Effect.sync(() => disconnect(httpRequest)))
       )
       const headers = { "content-disposition": `attachment; filename="${topic.name}.${format}"` }
       return HttpServerResponse.stream(content, { contentType: contentTypes[format], headers })

@@ -1,20 +1,21 @@
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as Latch from "effect/Latch"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { expect, it } from "@effect/vitest"
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { Downloads } from "../src/internal/Downloads.js"
 
 /** A download whose content never ends. The client either reads all that there is, or stops at the first piece. */
 const start = (downloads: Downloads, tenant: string, client: "reads" | "pauses") =>
   Effect.gen(function* () {
     const state = { hasBegun: false, isDisconnected: false }
-    const closed = Effect.unsafeMakeLatch()
+    const closed = Latch.makeUnsafe()
     const destroy = () => {
       state.isDisconnected = true
-      closed.unsafeOpen()
+      closed.openUnsafe()
     }
     const request = HttpServerRequest.fromWeb(Object.assign(new Request("http://localhost"), { socket: { destroy } }))
     const download = Effect.flatMap(downloads.begin(tenant), (watched) => {
@@ -28,7 +29,7 @@ const start = (downloads: Downloads, tenant: string, client: "reads" | "pauses")
     const fiber = yield* download.pipe(
       Effect.scoped,
       Effect.provideService(HttpServerRequest.HttpServerRequest, request),
-      Effect.fork
+      Effect.forkChild
     )
     return { state, fiber }
   })

@@ -191,7 +191,7 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   }
 
   private call(call: Call): Effect.Effect<Answer, StorageError> {
-    const asked = Effect.async<Answer, StorageError>((resume) => {
+    const asked = Effect.callback<Answer, StorageError>((resume) => {
       if (this.failure !== undefined) return resume(Effect.fail(this.failure))
       this.flush()
       this.answers.set(++this.calls, resume)

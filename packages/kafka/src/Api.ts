@@ -80,7 +80,6 @@ export const apiWith = <Req extends Fields, Res extends Fields, Services, R>(
   )
 
 /** All that the server answers; the server itself gives it to the handlers. */
-export class KnownApis extends Context.Tag("@effectmq/kafka/KnownApis")<
-  KnownApis,
-  { readonly tables: ReadonlyArray<ApiTable> }
->() {}
+export class KnownApis extends Context.Service<KnownApis, { readonly tables: ReadonlyArray<ApiTable> }>()(
+  "@effectmq/kafka/KnownApis"
+) {}

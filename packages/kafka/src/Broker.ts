@@ -90,7 +90,7 @@ const leaderOfGroup = (image: Image, group: ShardGroup | undefined, reached: Rea
   }
 }
 
-export class Broker extends Context.Tag("@effectmq/kafka/Broker")<Broker, BrokerService>() {}
+export class Broker extends Context.Service<Broker, BrokerService>()("@effectmq/kafka/Broker") {}
 
 export const layer = (options: Live<KafkaOptions>): Layer.Layer<Broker, never, Metadata> =>
   Layer.effect(

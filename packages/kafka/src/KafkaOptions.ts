@@ -4,7 +4,7 @@
 import type { DelayedLimits } from "@effectmq/messaging/delayed/Delayed"
 import type { StoredValue } from "@effectmq/schemas/config/DynamicSettings"
 import { defaultTenant, type EngineName } from "@effectmq/schemas/Ids"
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import { defaultGroupLimits, type GroupCoordinatorLimits } from "./groups/GroupCoordinator.js"
 import type { TransactionOptions } from "./TransactionOptions.js"
 
@@ -21,7 +21,7 @@ export type JudgeSetting = (
   stored: Iterable<readonly [key: string, value: StoredValue]>,
   key: string,
   value: StoredValue | undefined
-) => Either.Either<unknown, string>
+) => Result.Result<unknown, string>
 
 export interface KafkaOptions {
   /** Of clients that do not name one. */

@@ -8,7 +8,7 @@ import { judgeChange } from "@effectmq/schemas/config/DynamicSettings"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import { ConsumerGroups } from "./admin/ConsumerGroups.js"
 import { kafkaAdmin } from "./admin/kafkaAdmin.js"
@@ -28,7 +28,7 @@ const limits = (settings: Settings) => {
 const judgeOf =
   (settings: ServerSettingsService): JudgeSetting =>
   (stored, key, value) =>
-    Either.mapLeft(judgeChange(configuredNow(settings), stored, clashes, key, value), (wrong) =>
+    Result.mapError(judgeChange(configuredNow(settings), stored, clashes, key, value), (wrong) =>
       wrong._tag === "ConfigError" ? wrong.message : `it is read when a node starts: ${wrong.reason}`
     )
 

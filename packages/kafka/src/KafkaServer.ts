@@ -38,9 +38,7 @@ import * as Context from "effect/Context"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as FiberId from "effect/FiberId"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import { KnownApis } from "./Api.js"
 import { apis } from "./Apis.js"
 import * as Broker from "./Broker.js"
@@ -80,7 +78,7 @@ export interface KafkaServerService {
   readonly parts?: KafkaParts
 }
 
-export class KafkaServer extends Context.Tag("@effectmq/kafka/KafkaServer")<KafkaServer, KafkaServerService>() {}
+export class KafkaServer extends Context.Service<KafkaServer, KafkaServerService>()("@effectmq/kafka/KafkaServer") {}
 
 /** `Messaging` has the rules by which a record of a bound topic becomes an MQTT message. The producer's rights are checked by them. */
 export const layerStrict = (
@@ -104,11 +102,11 @@ export const layer = (
 > => Layer.provide(overEngines(given), OptionalParts.layerFallback())
 
 const overEngines = (given: KafkaServerOptions) =>
-  Layer.unwrapEffect(Effect.map(ShardEngines, ({ all }) => layerOver(given, usualEngine(all))))
+  Layer.unwrap(Effect.map(ShardEngines, ({ all }) => layerOver(given, usualEngine(all))))
 
 const layerOver = (given: KafkaServerOptions, engine: KafkaOptions["engine"]) => {
   const options = liveOf(given.kafka ?? {}).map((now): KafkaOptions => ({ ...defaultKafkaOptions, engine, ...now }))
-  return Layer.scoped(KafkaServer, make(given.listeners)).pipe(
+  return Layer.effect(KafkaServer, make(given.listeners)).pipe(
     Layer.provide(Administration.layer(given.judgeSetting)),
     Layer.provide(Shares.layer),
     Layer.provide(Sasl.layer),
@@ -130,8 +128,8 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
     const groups = yield* Groups.Groups
     const transactions = yield* Transactions.Transactions
     const sasl = yield* Sasl.Sasl
-    const runtime = yield* Effect.runtime<never>()
-    const runFork = Runtime.runFork(runtime)
+    const runtime = yield* Effect.context<never>()
+    const runFork = Effect.runForkWith(runtime)
 
     meters.gauge("effectmq_kafka_connections", "Open Kafka connections", login.clientCount)
 
@@ -161,16 +159,16 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
       writer: new WireWriter({ sizeBytes: 64 * 1024 }),
       run: (effect, done) => {
         // A fiber that has waited stays in memory until a full collection: it must not hold the answer's batches.
-        const results: Array<Effect.Effect.Success<typeof effect>> = []
+        const results: Array<Effect.Success<typeof effect>> = []
         const fiber = runFork(Effect.map(effect, (result) => results.push(result)))
         fiber.addObserver((exit) => {
           if (Exit.isSuccess(exit)) done(results.pop(), false)
-          else if (!Exit.isInterrupted(exit)) {
+          else if (!Exit.hasInterrupts(exit)) {
             runFork(Effect.logError("a request of a Kafka client failed", exit.cause))
             done(undefined, true)
           }
         })
-        return () => fiber.unsafeInterruptAsFork(FiberId.none)
+        return () => fiber.interruptUnsafe()
       },
       log: (level, message, fields) => {
         const count = level !== "debug" ? clientLines.take(message, String(fields["address"])) : 1

@@ -51,9 +51,9 @@ export interface LoginService {
   clientCount(): number
 }
 
-export class Login extends Context.Tag("@effectmq/kafka/Login")<Login, LoginService>() {}
+export class Login extends Context.Service<Login, LoginService>()("@effectmq/kafka/Login") {}
 
-export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metadata | Broker | Topics | Groups> = Layer.scoped(
+export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metadata | Broker | Topics | Groups> = Layer.effect(
   Login,
   Effect.gen(function* () {
     const ports = yield* loginPorts

@@ -39,7 +39,7 @@ export class PendingAnswer<A> {
 
   /** The same as an Effect. */
   get effect(): Effect.Effect<A | undefined> {
-    return Effect.async<A | undefined>((resume) => {
+    return Effect.callback<A | undefined>((resume) => {
       this.listen({ answered: (answer) => resume(Effect.succeed(answer)) })
       return Effect.sync(() => this.cancel())
     })

@@ -22,7 +22,7 @@ export interface SaslService {
   mechanismsOf?(session: Session): ReadonlyArray<string>
 }
 
-export class Sasl extends Context.Tag("@effectmq/kafka/Sasl")<Sasl, SaslService>() {}
+export class Sasl extends Context.Service<Sasl, SaslService>()("@effectmq/kafka/Sasl") {}
 
 const nothing = Buffer.alloc(0)
 

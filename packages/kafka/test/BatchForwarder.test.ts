@@ -6,10 +6,10 @@ import type { AppendCallback } from "@effectmq/storage/Shard"
 import { RemoteShard } from "@effectmq/topics/RemoteShard"
 import { allLocal, TopicPartitions } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { BatchForwarder, makeBatchForwarder } from "../src/produce/internal/BatchForwarder.js"
 
-it.scopedLive("a batch with acks=0 gets the longer wait for its leader until the shard group goes offline", () =>
+it.live("a batch with acks=0 gets the longer wait for its leader until the shard group goes offline", () =>
   Effect.gen(function* () {
     let isOffline = false
     let waitsLonger: (() => boolean) | undefined
@@ -49,9 +49,9 @@ it.effect("a node has finished forwarding when the batches that it had are store
     }
     forward()
     yield* forwarder.finish([{ topicId: 1, index: 1 }])
-    const finishing = yield* Effect.fork(forwarder.finish([{ topicId: 1, index: 0 }]))
+    const finishing = yield* Effect.forkChild(forwarder.finish([{ topicId: 1, index: 0 }]))
     yield* TestClock.adjust("1 second")
-    expect(finishing.unsafePoll()).toBeNull()
+    expect(finishing.pollUnsafe()).toBeUndefined()
     forward()
     pending[0]?.(undefined, 0)
     yield* TestClock.adjust("1 second")

@@ -25,11 +25,11 @@ const slowEngine = Layer.effect(
     ...engine,
     name: "slow",
     open: (id: Parameters<typeof engine.open>[0], options: Parameters<typeof engine.open>[1]) =>
-      Effect.async<void>((resume) => {
+      Effect.callback<void>((resume) => {
         opened.push({ topic: id.topic, partition: id.partition, retentionMs: options.retentionMs })
         if (id.topic === "slow" && finishOpening === undefined) finishOpening = () => resume(Effect.void)
         else resume(Effect.void)
-      }).pipe(Effect.zipRight(engine.open(id, options)))
+      }).pipe(Effect.andThen(engine.open(id, options)))
   }))
 ).pipe(Layer.provide(MemoryEngine.layer()))
 

@@ -6,7 +6,7 @@ import { limits } from "@effectmq/metadata/core/limits"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { type MirroredTopic, mirroredTopics, mirrorMarkSetting } from "@effectmq/schemas/metadata/ClusterMirror"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { reservedLengthOf, StateBudget } from "../src/mirror/internal/StateBudget.js"
 
@@ -46,7 +46,7 @@ describe("the state of a mirrored topic", () => {
     const name = "t".repeat(249)
     for (const state of largestStatesOf(partitions)) {
       const { value } = Definitions.put(mirroredTopics, name, state)
-      expect(value && Either.isRight(value)).toBe(true)
+      expect(value && Result.isSuccess(value)).toBe(true)
       expect(name.length + JSON.stringify(state).length).toBeLessThanOrEqual(reservedLengthOf({ partitions }))
     }
   })

@@ -6,7 +6,7 @@ it("overlaps neither two effects of one key nor an exclusive one, also when wait
   const turns = new OpeningTurns(3)
   const running: Array<string> = []
   let runningMax = 0
-  const pause = (count: number) => Effect.repeatN(Effect.yieldNow(), count)
+  const pause = (count: number) => Effect.repeat(Effect.yieldNow, { times: count })
   const work = (key: string) =>
     Effect.acquireUseRelease(
       Effect.sync(() => {
@@ -19,7 +19,7 @@ it("overlaps neither two effects of one key nor an exclusive one, also when wait
   const effects = Array.from({ length: 200 }, (_, at) => {
     const key = String((at * at) % 11)
     const turn = at % 17 === 0 ? turns.exclusive(work("all")) : turns[at % 5 === 0 ? "serial" : "concurrent"](key, work(key))
-    return Effect.zipRight(pause(5 * at), at % 3 === 0 ? Effect.raceFirst(turn, pause(at)) : turn)
+    return Effect.andThen(pause(5 * at), at % 3 === 0 ? Effect.raceFirst(turn, pause(at)) : turn)
   })
   await Effect.runPromise(Effect.all(effects, { concurrency: "unbounded" }))
   expect([3, 4]).toContain(runningMax)

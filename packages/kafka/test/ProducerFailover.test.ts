@@ -93,7 +93,7 @@ it("a group keeps no table of a partition that it lost while it was opening it",
   const table = former.table.bind(former)
   former.table = (...given) =>
     Effect.suspend(() =>
-      Effect.zipRight(
+      Effect.andThen(
         Effect.sync(() => change({ owners: [2] })),
         table(...given)
       )

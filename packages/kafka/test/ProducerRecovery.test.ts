@@ -22,7 +22,7 @@ import type { ProducerTable } from "../src/producers/ProducerTable.js"
 import { batchOf } from "./support/KafkaWorld.js"
 
 const none = Number.POSITIVE_INFINITY
-const run = <A, E>(effect: Effect.Effect<A, E>) => Effect.runPromise(Effect.provide(effect, Logger.remove(Logger.defaultLogger)))
+const run = <A, E>(effect: Effect.Effect<A, E>) => Effect.runPromise(Effect.provide(effect, Logger.layer([])))
 
 let shard: ManualShard
 let snapshots: ManualShard
@@ -225,7 +225,7 @@ it.each([
     yield* Effect.promise(() => restart())
     // No table is open, as on a replica or right after a crash.
     for (let pass = 0; pass < passCount; pass++) {
-      yield* Effect.async<void>((resume) => void log.append(backfilled(-1, -1), () => resume(Effect.void)))
+      yield* Effect.callback<void>((resume) => void log.append(backfilled(-1, -1), () => resume(Effect.void)))
       yield* engine.clean
     }
     table = yield* store.table(8, log)

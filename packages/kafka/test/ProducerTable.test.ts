@@ -1,6 +1,8 @@
 /**
  * Idempotent producers against a log that refuses, is slow and crashes: every record is there once, in order.
  */
+import * as References from "effect/References"
+import * as Removed from "@effectmq/runtime/Removed"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { ManualShard } from "@effectmq/testing/ManualShard"
@@ -8,8 +10,6 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import { describe, expect, it, vi } from "vitest"
 import { takeSnapshot } from "../src/producers/internal/producerSnapshots.js"
 import { defaultProducerLimits, ProducerSequences } from "../src/producers/ProducerSequences.js"
@@ -176,8 +176,10 @@ describe("producer table", () => {
       builder.append(0, producerIdsKey, value)
       store.append(builder.finish(), () => {})
       store.commit()
-      const opened = Effect.runSync(Logger.withMinimumLogLevel(ProducerStore.open(store, new ManualTime()), LogLevel.None))
-      const next = Effect.runPromise(Effect.merge(opened.giveProducerId))
+      const opened = Effect.runSync(
+        Effect.provideService(ProducerStore.open(store, new ManualTime()), References.MinimumLogLevel, "None")
+      )
+      const next = Effect.runPromise(Removed.merge(opened.giveProducerId))
       return Promise.resolve()
         .then(() => store.commit())
         .then(() => next)

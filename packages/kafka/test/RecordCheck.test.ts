@@ -4,7 +4,7 @@
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchHeaderSizeBytes } from "@effectmq/schemas/record/RecordBatch"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { expect, it } from "vitest"
 import { RecordCheck } from "../src/produce/internal/RecordCheck.js"
 import type { Client } from "../src/Session.js"
@@ -24,7 +24,7 @@ const outcomeOf = (batch: Buffer, topic: object, stepBytes: number) => {
   }
 }
 
-it("accepts and refuses the same batches", () => {
+it("accepts and refuses the same batches", async () => {
   const record = fc.tuple(
     fc.constantFrom(null, "", "key"),
     fc.constantFrom(null, 0, 5, 100, 9000),
@@ -41,5 +41,5 @@ it("accepts and refuses the same batches", () => {
     const expected = outcomeOf(batch, { ...topic, mqttFilter: "#" }, 2 ** 20)
     for (const stepBytes of [1, 2 ** 20]) expect(outcomeOf(batch, topic, stepBytes)).toEqual(expected)
   })
-  fc.assert(property, { numRuns: 2000 })
+  await fc.assert(property, { numRuns: 2000 })
 })

@@ -1,6 +1,7 @@
 /**
  * Records that were sent are kept, and the log tells of those that are refused or cannot be read.
  */
+import * as Latch from "effect/Latch"
 import { batchLayout, batchMaxTimestampMs, sealBatch, setMaxTimestamp } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -89,13 +90,13 @@ it.each([
 it("records with acks=0 are stored although their producer has left before the partition was open", async () => {
   const shard = await world.shard("t")
   const engine = await world.run(Effect.flatMap(ShardEngines, (engines) => engines.engine("memory")))
-  const disk = Effect.unsafeMakeLatch()
+  const disk = Latch.makeUnsafe()
   const open = engine.open.bind(engine)
   vi.spyOn(engine, "open").mockImplementation((...given) => disk.whenOpen(open(...given)))
   for (const value of ["a", "b", "c"]) client.send("Produce", 9, produceOf("t", batchOf([value]), { acks: 0 }))
   client.socket.end()
   await until(() => client.socket.closed())
-  disk.unsafeOpen()
+  disk.openUnsafe()
   await until(() => shard.committedOffset() === 3)
 })
 

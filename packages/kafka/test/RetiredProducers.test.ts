@@ -4,7 +4,7 @@ import type { Image } from "@effectmq/metadata/core/Image"
 import { liveOf } from "@effectmq/schemas/config/Live"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { activatePartitions } from "../src/topics/internal/PartitionGroup.js"
 import { defaultProducerLimits } from "../src/producers/ProducerSequences.js"
 
@@ -25,7 +25,7 @@ it.effect("a later activation removes a deleted tenant's shard, and a successor 
     const engine = yield* (yield* ShardEngines.ShardEngines).engine("memory")
     const first = yield* newId
     const isRemoved = Effect.map(engine.list, (ids) => ids.every(({ tenant }) => tenant !== "deleted"))
-    yield* Effect.scoped(Effect.zipRight(activate, Effect.repeat(TestClock.adjust("15 seconds"), { until: () => isRemoved })))
+    yield* Effect.scoped(Effect.andThen(activate, Effect.repeat(TestClock.adjust("15 seconds"), { until: () => isRemoved })))
     expect(yield* newId).toBeGreaterThan(first)
   }).pipe(Effect.provide(ShardEngines.layer({})))
 )

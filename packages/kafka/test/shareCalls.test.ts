@@ -1,6 +1,7 @@
 /**
  * Loads and stores of share partitions that have to wait for a place in their queue.
  */
+import * as Latch from "effect/Latch"
 import { MemoryAccount, MemoryBudget } from "@effectmq/network/MemoryBudget"
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -82,14 +83,14 @@ it("only the consumer whose turn it is reserves memory for a read, and no more t
   const { enter, runNext, share } = start()
   enter()
   await runNext()
-  const [gate, { shard }] = [Effect.unsafeMakeLatch(false), share.partition]
+  const [gate, { shard }] = [Latch.makeUnsafe(false), share.partition]
   const read = shard.read.bind(shard)
   const reading = vi.spyOn(shard, "read").mockImplementation((...given) => gate.whenOpen(read(...given)))
   const reserve = vi.fn((_: number) => true)
   const all = Array.from({ length: 50 }, () => Effect.runPromise(share.acquire({ ...wish, reserve }, settings, Effect.void)))
   await vi.waitUntil(() => reading.mock.calls.length > 0)
   expect(reserve.mock.calls).toEqual([[600]])
-  gate.unsafeOpen()
+  gate.openUnsafe()
   await Promise.all(all)
 })
 

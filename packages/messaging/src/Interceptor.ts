@@ -4,6 +4,7 @@
  *
  * Synchronous, like the `Authorizer`: an adapter answers from memory.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -140,18 +141,18 @@ export const layer = (interceptor: Interceptor): Layer.Layer<never> => layerEffe
 
 /** Like `layer`, for an interceptor that needs services or a scope. */
 export const layerEffect = <E, R>(make: Effect.Effect<Interceptor, E, R>) =>
-  Layer.scopedContext(
+  Layer.effectContext(
     Effect.map(
       make,
-      (one): Context.Context<never> => Context.make(Context.GenericTag<never, Interceptor>(keyPrefix + one.name), one)
+      (one): Context.Context<never> => Context.make(Context.Service<never, Interceptor>(keyPrefix + one.name), one)
     )
   )
 
 /** The provided interceptors, in the order in which they run: by `order`, then by name. */
-export const all: Effect.Effect<ReadonlyArray<Interceptor>> = Effect.contextWith(({ unsafeMap }: Context.Context<never>) =>
-  [...unsafeMap.keys()]
+export const all: Effect.Effect<ReadonlyArray<Interceptor>> = Removed.mapContext(({ mapUnsafe }: Context.Context<never>) =>
+  [...mapUnsafe.keys()]
     .filter((key) => key.startsWith(keyPrefix))
     .sort()
-    .map((key) => unsafeMap.get(key) as Interceptor)
+    .map((key) => mapUnsafe.get(key) as Interceptor)
     .sort((left, right) => (left.order ?? 0) - (right.order ?? 0))
 )

@@ -1,5 +1,5 @@
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
-import * as FastCheck from "effect/FastCheck"
+import * as fc from "fast-check"
 import { expect, it } from "vitest"
 import { parseChoices } from "../src/core/SharedChoices.js"
 import { ForwardFrameBuilder, readForwardFrame, toRecordBatch } from "../src/cluster/internal/ForwardFrame.js"
@@ -8,23 +8,37 @@ import { readMessages } from "../src/MessageRecord.js"
 
 const { constantFrom: oneOf } = FastCheck
 
-const messages = FastCheck.record({
-  topic: oneOf("a", "a/ü/😀", "x".repeat(300)),
-  payload: FastCheck.uint8Array({ maxLength: 200 }),
-  qos: oneOf<0 | 1 | 2>(0, 1, 2),
-  retain: FastCheck.boolean(),
-  properties: oneOf(undefined, undefined, { contentType: "text/plain" }),
-  atMs: oneOf(1_800_000_000_000, 1_800_000_000_007, 5),
-  expiresAtMs: oneOf(0, 0, 1_900_000_000_000),
-  publisher: oneOf("", "one", "änder"),
-  shared: oneOf(undefined, parseChoices('{"g/a":1}'), { "g/a": 2 }),
-  sourceId: oneOf(undefined, undefined, sourceIdOf("one"), sourceIdOf("other"))
-}).map(({ atMs, expiresAtMs, payload, properties, publisher, qos, retain, shared, sourceId, topic }) =>
-  Object.assign(
-    new Message(topic, Buffer.from(payload), 0, payload.length, qos, retain, properties, atMs, expiresAtMs, publisher, undefined),
-    { shared, sourceId: qos < 2 ? sourceId : undefined }
+const messages = fc
+  .record({
+    topic: oneOf("a", "a/ü/😀", "x".repeat(300)),
+    payload: fc.uint8Array({ maxLength: 200 }),
+    qos: oneOf<0 | 1 | 2>(0, 1, 2),
+    retain: fc.boolean(),
+    properties: oneOf(undefined, undefined, { contentType: "text/plain" }),
+    atMs: oneOf(1_800_000_000_000, 1_800_000_000_007, 5),
+    expiresAtMs: oneOf(0, 0, 1_900_000_000_000),
+    publisher: oneOf("", "one", "änder"),
+    shared: oneOf(undefined, parseChoices('{"g/a":1}'), { "g/a": 2 }),
+    sourceId: oneOf(undefined, undefined, sourceIdOf("one"), sourceIdOf("other"))
+  })
+  .map(({ atMs, expiresAtMs, payload, properties, publisher, qos, retain, shared, sourceId, topic }) =>
+    Object.assign(
+      new Message(
+        topic,
+        Buffer.from(payload),
+        0,
+        payload.length,
+        qos,
+        retain,
+        properties,
+        atMs,
+        expiresAtMs,
+        publisher,
+        undefined
+      ),
+      { shared, sourceId: qos < 2 ? sourceId : undefined }
+    )
   )
-)
 
 const fieldsOf = (message: Message, number: number) => {
   const { expiresAtMs, payload, properties, publishedAtMs, publisher, qos, retain, shared, sourceId, topic } = message
@@ -43,10 +57,10 @@ const fieldsOf = (message: Message, number: number) => {
   }
 }
 
-it("keeps all fields and numbers of its messages, also as a record batch for release 0.6.0", () => {
+it("keeps all fields and numbers of its messages, also as a record batch for release 0.6.0", async () => {
   const builder = new ForwardFrameBuilder()
-  FastCheck.assert(
-    FastCheck.property(FastCheck.array(messages, { minLength: 1, maxLength: 12 }), (given) => {
+  await fc.assert(
+    fc.property(fc.array(messages, { minLength: 1, maxLength: 12 }), (given) => {
       for (const message of given) builder.append(message)
       const frame = builder.finish(3, 2 ** 40)
       const [read, converted]: [Array<unknown>, Array<unknown>] = [[], []]

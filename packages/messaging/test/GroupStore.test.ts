@@ -45,7 +45,7 @@ describe("group records", () => {
     expect(decodeHandOuts(golden("hand-outs-2"))).toEqual({ generation: 42, places: snapshot.places })
   })
 
-  it("read back what was written", () => {
+  it("read back what was written", async () => {
     const place: fc.Arbitrary<GroupPlace> = fc.record({
       source: fc.nat(63),
       offset: fc.maxSafeNat(),
@@ -54,7 +54,7 @@ describe("group records", () => {
         { nil: undefined }
       )
     })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.maxSafeNat(), fc.array(fc.maxSafeNat()), fc.array(place), (generation, positions, places) => {
         expect(decodeSnapshot(encodeSnapshot(generation, { positions, places }))).toEqual({ generation, positions, places })
         expect(decodeHandOuts(encodeHandOuts(generation, places))).toEqual({ generation, places })
@@ -62,9 +62,9 @@ describe("group records", () => {
     )
   })
 
-  it("have keys that name the group, and the number of its hand-outs", () => {
+  it("have keys that name the group, and the number of its hand-outs", async () => {
     const text = fc.string({ unit: "grapheme" }).filter((one) => !one.includes("\u0000"))
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, fc.nat(), (name, filter, number) => {
         const group = snapshotKey(name, filter)
         expect(readGroupKey(group)).toEqual({ group, number: undefined })

@@ -17,11 +17,11 @@ const shardWith = (count: number, headers: ReadonlyArray<RecordHeader> = []) =>
     const shard = yield* engine.open({ tenant: "default", topic: "t", partition: 0 }, { cleanup: "delete", durability: "os" })
     const builder = new RecordBatchBuilder()
     for (let offset = 0; offset < count; offset++) builder.append(1, "k", Buffer.from(String(offset)), headers)
-    yield* Effect.async<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
+    yield* Effect.callback<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
     return shard
   })
 
-it.scopedLive("many headers stay encoded until they are read, and count against the size of a read", () =>
+it.live("many headers stay encoded until they are read, and count against the size of a read", () =>
   Effect.gen(function* () {
     const headers = Array.from({ length: 20_000 }, (_, at) => ({ name: at % 2 === 0 ? "even" : "odd", value: String(at) }))
     const reader = new TopicReader({} as Topic, 0, yield* shardWith(5, headers))
@@ -33,7 +33,7 @@ it.scopedLive("many headers stay encoded until they are read, and count against 
   })
 )
 
-it.scopedLive("a bound topic relays a batch in slices and in order, and pauses while many messages are not stored", () =>
+it.live("a bound topic relays a batch in slices and in order, and pauses while many messages are not stored", () =>
   Effect.gen(function* () {
     const count = 40_000
     const partition = new StreamPartition(yield* shardWith(count), systemTime, { topic: "t", filter: "t/#" })

@@ -1,8 +1,7 @@
+import * as References from "effect/References"
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import { expect, it } from "vitest"
 import { PeerWills } from "../src/cluster/internal/PeerWills.js"
 import { PublishRules } from "../src/core/PublishRules.js"
@@ -30,7 +29,7 @@ it("the will of a lost node's client passes the pipeline, within the rights of i
   const mayPublish: Delayed["mayPublish"] = ({ topic }, { user }) => topic === `will/${user}`
   const space = {
     tenant: "default",
-    pipeline: makePipeline.pipe(Effect.provide(moves), Logger.withMinimumLogLevel(LogLevel.None), Effect.runSync),
+    pipeline: makePipeline.pipe(Effect.provide(moves), Effect.provideService(References.MinimumLogLevel, "None"), Effect.runSync),
     rules: new PublishRules(),
     delayed: { mayPublish },
     time: { nowMs: () => 1 },

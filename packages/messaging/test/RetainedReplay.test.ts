@@ -33,8 +33,8 @@ const filled = (count: number): Retained => {
 }
 
 describe("LowestOffsets", () => {
-  it("gives the lowest of what was added, lowest first", () => {
-    fc.assert(
+  it("gives the lowest of what was added, lowest first", async () => {
+    await fc.assert(
       fc.property(
         fc.uniqueArray(fc.nat(10_000)),
         fc.integer({ min: 1, max: 20 }),
@@ -93,8 +93,8 @@ describe("a replay of retained messages", () => {
     expect(take(retained.replay("$SYS/#")).sort()).toEqual(["$SYS/a", "$SYS/b"])
   })
 
-  it("goes through the index again where more match than it holds, and gives each once and in order", () => {
-    fc.assert(
+  it("goes through the index again where more match than it holds, and gives each once and in order", async () => {
+    await fc.assert(
       fc.property(
         fc.integer({ min: 0, max: 60 }),
         fc.integer({ min: 1, max: 9 }),

@@ -25,11 +25,11 @@ const subscription = (filter: string, options: Partial<Subscription> = {}): Subs
 })
 
 describe("RouteTable", () => {
-  it("routes as a scan of all subscriptions says, whatever is cached", () => {
+  it("routes as a scan of all subscriptions says, whatever is cached", async () => {
     const filter = fc.constantFrom("a", "a/b", "a/+", "+/b", "#", "a/#", "$s/+", "b", "a/b/#", "a/b/+", "a//#", "/b/#")
     const topic = fc.constantFrom("a", "a/b", "b", "$s/x", "a/c", "a/b/c", "a/", "a//c", "/b")
     const step = fc.record({ add: fc.boolean(), who: fc.integer({ min: 0, max: 4 }), filter, topic })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 80 }), (steps) => {
         const table = new RouteTable(4)
         const subscribers = [0, 1, 2, 3, 4].map((index) => subscriber(`c${index}`, index % 2 === 0))
@@ -84,8 +84,8 @@ describe("RouteTable", () => {
 })
 
 describe("DueQueue", () => {
-  it("gives things out by the time they are due, and none too early", () => {
-    fc.assert(
+  it("gives things out by the time they are due, and none too early", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.integer({ min: 0, max: 50 }), { maxLength: 60 }),
         fc.integer({ min: 0, max: 50 }),

@@ -30,8 +30,8 @@ describe("Slices", () => {
     expect(slices.pendingCount).toBe(1)
   })
 
-  it("does all of all work within so many steps each turn", () => {
-    fc.assert(
+  it("does all of all work within so many steps each turn", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(2000), { maxLength: 20 }), fc.integer({ min: 1, max: 500 }), (sizes, stepsPerTurn) => {
         const time = new ManualTime()
         const slices = new Slices((task) => time.afterTick(task), stepsPerTurn)

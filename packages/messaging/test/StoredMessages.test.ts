@@ -1,6 +1,7 @@
 /**
  * The stores of retained, delayed and held messages: their golden bytes, unreadable records, and records that are too large for the engine.
  */
+import * as References from "effect/References"
 import { readFileSync } from "node:fs"
 import { expect, it } from "@effect/vitest"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -11,8 +12,6 @@ import { ManualTime } from "@effectmq/testing/ManualTime"
 import { packRecord, unpackRecord } from "@effectmq/topics/LogRecord"
 import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import { vi } from "vitest"
 import { Delayed } from "../src/delayed/Delayed.js"
 import { HeldRecords } from "../src/delayed/HeldRecords.js"
@@ -105,7 +104,7 @@ it("writes and reads the golden records of delayed messages", () => {
   ])
 })
 
-it.scopedLive("writes and reads the golden records of held messages", () =>
+it.live("writes and reads the golden records of held messages", () =>
   Effect.gen(function* () {
     yield* Effect.acquireRelease(
       Effect.sync(() => vi.spyOn(systemTime, "nowMs").mockReturnValue(nowMs)),
@@ -124,7 +123,7 @@ it.scopedLive("writes and reads the golden records of held messages", () =>
   })
 )
 
-it.scopedLive("skips a held record whose target or identity is unreadable, and keeps the others", () =>
+it.live("skips a held record whose target or identity is unreadable, and keeps the others", () =>
   Effect.gen(function* () {
     const shard = new LimitedShard()
     const delayed = yield* Delayed.open(shard, systemTime, limits)
@@ -133,7 +132,7 @@ it.scopedLive("skips a held record whose target or identity is unreadable, and k
     delayed.schedule(messageOf(target, "1"), dueMs, undefined, 0, "ann", undefined, { provider: "ldap" } as typeof external)
     delayed.flush()
     shard.commit()
-    const held = yield* Logger.withMinimumLogLevel(openHeld(shard), LogLevel.None)
+    const held = yield* Effect.provideService(openHeld(shard), References.MinimumLogLevel, "None")
     expect([...held.delayed.ids()]).toEqual(["d:0:0"])
   })
 )
@@ -160,7 +159,7 @@ it("refuses only the oversized retained messages, and their topics keep what the
   expect([textsOf(retained), textsOf(openRetained(shard))]).toEqual([expected, expected])
 })
 
-it.scopedLive("refuses only the oversized held record", () =>
+it.live("refuses only the oversized held record", () =>
   Effect.gen(function* () {
     const shard = new LimitedShard()
     const held = yield* openHeld(shard)

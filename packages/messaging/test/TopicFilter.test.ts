@@ -22,11 +22,11 @@ const naive = (filter: string, topic: string): boolean => {
 }
 
 describe("topic filters", () => {
-  it("match as the plain rules say", () => {
+  it("match as the plain rules say", async () => {
     const property = fc.property(filterOf, topicOf, (filter, topic) => {
       expect(matchesFilter(filter, topic)).toBe(naive(filter, topic))
     })
-    fc.assert(property, { numRuns: 3000 })
+    await fc.assert(property, { numRuns: 3000 })
   })
 
   it.each([
@@ -66,9 +66,9 @@ describe("topic filters", () => {
 })
 
 describe("FilterTree", () => {
-  it("finds what a scan of all filters finds, also after removals", () => {
+  it("finds what a scan of all filters finds, also after removals", async () => {
     const operation = fc.record({ add: fc.boolean(), filter: filterOf })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(operation, { maxLength: 60 }), fc.array(topicOf, { maxLength: 10 }), (operations, topics) => {
         const tree = new FilterTree<string>()
         const model = new Set<string>()
@@ -92,9 +92,9 @@ describe("FilterTree", () => {
 })
 
 describe("TopicIndex", () => {
-  it("finds what a scan of all names finds, also after removals", () => {
+  it("finds what a scan of all names finds, also after removals", async () => {
     const operation = fc.record({ add: fc.boolean(), topic: topicOf })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(operation, { maxLength: 60 }),
         fc.array(filterOf, { maxLength: 10 }),
@@ -120,9 +120,9 @@ describe("TopicIndex", () => {
     )
   })
 
-  it("finds what was there all the time once, whatever comes and goes meanwhile", () => {
+  it("finds what was there all the time once, whatever comes and goes meanwhile", async () => {
     const operation = fc.record({ add: fc.boolean(), topic: topicOf })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(topicOf, { maxLength: 30 }),
         fc.array(operation, { maxLength: 60 }),

@@ -134,7 +134,7 @@ describe("the time a rule takes", () => {
     )
   })
 
-  it("never throws, and says the same twice, whatever rule and topic", () => {
+  it("never throws, and says the same twice, whatever rule and topic", async () => {
     const piece = fc.constantFrom(
       "a",
       "/",
@@ -155,7 +155,7 @@ describe("the time a rule takes", () => {
       "(?:",
       "b"
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(piece, { maxLength: 12 }),
         fc.string({ unit: fc.constantFrom("a", "b", "/", "1") }),

@@ -7,7 +7,7 @@ const operations = fc.array(
   { maxLength: 60, size: "max" }
 )
 
-it("stands just below the lowest open number, or at the newest one", () => {
+it("stands just below the lowest open number, or at the newest one", async () => {
   const property = fc.property(operations, (steps) => {
     const watermark = new Watermark()
     const open = new Set<number>()
@@ -30,5 +30,5 @@ it("stands just below the lowest open number, or at the newest one", () => {
       expect([watermark.value, watermark.newest]).toEqual([expected(), newest])
     }
   })
-  fc.assert(property, { seed: 1, numRuns: 300 })
+  await fc.assert(property, { seed: 1, numRuns: 300 })
 })

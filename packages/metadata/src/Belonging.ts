@@ -25,7 +25,7 @@ export class Belonging {
   /** Before the transport hears anybody. */
   readonly layerFirst = (initialMembers: ReadonlyArray<Member>): Layer.Layer<never, never, RaftStore> =>
     Layer.effectDiscard(
-      Effect.gen(this, function* () {
+      Effect.gen({ self: this }, function* () {
         const store = yield* RaftStore
         const { stored } = store
         const members = isEmpty(stored) ? initialMembers : firstOf(stored)

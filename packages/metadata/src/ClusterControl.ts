@@ -33,4 +33,6 @@ export interface ClusterControlService {
   exportForBackup?(nodeIds: ReadonlyArray<number>): Stream.Stream<Uint8Array, MetadataError>
 }
 
-export class ClusterControl extends Context.Tag("@effectmq/metadata/ClusterControl")<ClusterControl, ClusterControlService>() {}
+export class ClusterControl extends Context.Service<ClusterControl, ClusterControlService>()(
+  "@effectmq/metadata/ClusterControl"
+) {}

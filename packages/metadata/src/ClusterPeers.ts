@@ -20,7 +20,7 @@ import type {
   SubmitOutcome,
   TransferLeadership
 } from "@effectmq/schemas/rpc/MetadataRpcs"
-import type * as Rpc from "@effect/rpc/Rpc"
+import type * as Rpc from "effect/rpc/Rpc"
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import type * as Effect from "effect/Effect"
@@ -53,4 +53,4 @@ export interface ClusterPeersService {
   at(member: Member): MetadataPeer
 }
 
-export class ClusterPeers extends Context.Tag("@effectmq/metadata/ClusterPeers")<ClusterPeers, ClusterPeersService>() {}
+export class ClusterPeers extends Context.Service<ClusterPeers, ClusterPeersService>()("@effectmq/metadata/ClusterPeers") {}

@@ -26,7 +26,7 @@ export interface ControllerService {
   submit<C extends MetadataCommand>(command: C): Effect.Effect<ReplyOf<C["_tag"]>, MetadataError>
 }
 
-export class Controller extends Context.Tag("@effectmq/metadata/Controller")<Controller, ControllerService>() {}
+export class Controller extends Context.Service<Controller, ControllerService>()("@effectmq/metadata/Controller") {}
 
 /** 128 bits as text; from `Math.random`, so that a simulated node draws its ids from its seed. */
 export const randomId = (): string => {

@@ -20,7 +20,7 @@ import { Metadata } from "./Metadata.js"
 const announceMs = 1000
 
 /** Takes the place of the `ClusterControl` below it. */
-export const layer: Layer.Layer<ClusterControl, never, ClusterControl | Keyring> = Layer.scoped(
+export const layer: Layer.Layer<ClusterControl, never, ClusterControl | Keyring> = Layer.effect(
   ClusterControl,
   Effect.gen(function* () {
     const control = yield* ClusterControl
@@ -39,14 +39,16 @@ export const layer: Layer.Layer<ClusterControl, never, ClusterControl | Keyring>
 
 /** Keeps the node's record in `encryptedNodes` up to date. From then on the cluster admits only nodes with the master key. */
 export const announce = (nodeId: number): Layer.Layer<never, never, Metadata | Controller | Keyring> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const [metadata, keyring, name] = [yield* Metadata, yield* Keyring, String(nodeId)]
       const update = Effect.suspend(() => {
         const [image, { wrapped }] = [metadata.image(), keyring.current()]
         const isKnown = Definitions.get(image, encryptedNodes, defaultTenant, name)?.value.wrapped === wrapped
         if (isKnown || metadata.isStale() || !image.nodesById.has(name)) return Effect.void
-        return Effect.ignoreLogged(Definitions.change(defaultTenant, [Definitions.put(encryptedNodes, name, { wrapped })]))
+        return Effect.ignore(Definitions.change(defaultTenant, [Definitions.put(encryptedNodes, name, { wrapped })]), {
+          log: "Debug"
+        })
       })
       yield* update
       yield* update.pipe(Effect.delay(announceMs), Effect.forever, Effect.forkScoped)
@@ -62,12 +64,12 @@ export const keyCheck: Layer.Layer<never, never, Keyring | MasterKey> = Layer.ef
       Effect.gen(function* () {
         // The keyring has verified the master key against the node's own data.
         if (standing === "encrypted" && keyring.isNew !== true) return
-        const unwrapped = yield* Effect.either(Effect.firstSuccessOf(wrappedKeys.map((wrapped) => master.unwrap(wrapped))))
-        if (unwrapped._tag === "Right") return
-        const problem = `this node's master key is not that of the encrypted cluster: ${unwrapped.left.message}`
+        const unwrapped = yield* Effect.result(Effect.firstSuccessOf(wrappedKeys.map((wrapped) => master.unwrap(wrapped))))
+        if (unwrapped._tag === "Success") return
+        const problem = `this node's master key is not that of the encrypted cluster: ${unwrapped.failure.message}`
         // Release 0.6.0 let each node have a master key of its own.
         if (standing === "plain") return yield* Effect.logWarning(problem)
-        yield* Effect.ignoreLogged(keyring.discardUnused ?? Effect.void)
+        yield* Effect.ignore(keyring.discardUnused ?? Effect.void, { log: "Debug" })
         return yield* new InvalidMembership({ nodeId, reason: problem })
       })
     return check

@@ -104,7 +104,7 @@ export const layer = <E, R>(
   options: EventStoreImportOptions,
   store: Layer.Layer<RaftStore, E, R>
 ): Layer.Layer<RaftStore, E | EventStoreImportError, R | Disk> =>
-  Layer.unwrapEffect(
+  Layer.unwrap(
     Effect.gen(function* () {
       const disk = yield* Disk
       if (isThere(disk, options.filename)) yield* Effect.provide(importOnce(options), store)

@@ -23,7 +23,7 @@ export interface LocalPeerService {
   install(peer: MetadataPeer<never>): Effect.Effect<void, never, Scope.Scope>
 }
 
-export class LocalPeer extends Context.Tag("@effectmq/metadata/LocalPeer")<LocalPeer, LocalPeerService>() {}
+export class LocalPeer extends Context.Service<LocalPeer, LocalPeerService>()("@effectmq/metadata/LocalPeer") {}
 
 const notAtWork = new MetadataUnavailable({ reason: "no-leader", message: "the node is starting or stopping" })
 

@@ -30,7 +30,7 @@ const broken = (from: number, to: number) =>
   new PeerUnavailable({ reason: "broken", message: `the connection from node ${from} to node ${to} broke` })
 
 /** A value as the other side reads it. */
-const carried = <A, I>(schema: Schema.Schema<A, I>, value: A): A =>
+const carried = <A, I>(schema: Schema.Codec<A, I>, value: A): A =>
   Schema.decodeSync(schema)(structuredClone(Schema.encodeSync(schema)(value)))
 
 export class MemoryClusterHub {
@@ -49,9 +49,9 @@ export class MemoryClusterHub {
   private call<A, E, X, XI, Y, YI, F, FI>(
     ends: { readonly from: number; readonly to: number },
     rpc: {
-      readonly payloadSchema: Schema.Schema<X, XI>
-      readonly successSchema: Schema.Schema<Y, YI>
-      readonly errorSchema: Schema.Schema<F, FI>
+      readonly payloadSchema: Schema.Codec<X, XI>
+      readonly successSchema: Schema.Codec<Y, YI>
+      readonly errorSchema: Schema.Codec<F, FI>
     },
     payload: X,
     run: (peer: MetadataPeer<never>, payload: X) => Effect.Effect<A & Y, E & F>
@@ -72,7 +72,7 @@ export class MemoryClusterHub {
 
   private stream<A, I, E>(
     { from, to }: { readonly from: number; readonly to: number },
-    itemSchema: Schema.Schema<A, I>,
+    itemSchema: Schema.Codec<A, I>,
     run: (peer: MetadataPeer<never>) => Stream.Stream<A, E>
   ): Stream.Stream<A, E | PeerUnavailable> {
     return Stream.suspend((): Stream.Stream<A, E | PeerUnavailable> => {
@@ -112,9 +112,9 @@ export class MemoryClusterHub {
   }
 
   layer(nodeId: number): Layer.Layer<ClusterPeers, never, LocalPeer> {
-    return Layer.scoped(
+    return Layer.effect(
       ClusterPeers,
-      Effect.gen(this, function* () {
+      Effect.gen({ self: this }, function* () {
         const { peer } = yield* LocalPeer
         yield* Effect.acquireRelease(
           Effect.sync(() => this.add(nodeId, peer)),

@@ -39,7 +39,7 @@ export interface MetadataService {
   onChange(listener: (delta: Delta) => void): () => void
 }
 
-export class Metadata extends Context.Tag("@effectmq/metadata/Metadata")<Metadata, MetadataService>() {}
+export class Metadata extends Context.Service<Metadata, MetadataService>()("@effectmq/metadata/Metadata") {}
 
 /** An election takes less. */
 const electionMsMax = 2_000

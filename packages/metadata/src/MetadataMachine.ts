@@ -19,7 +19,7 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { CommandEntry, Entry } from "@effectmq/schemas/raft/Entry"
 import type { SubmitOutcome } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type * as Scope from "effect/Scope"
 import { decideOffers, entryLimits } from "./core/decideOffers.js"
 import { entryData } from "./core/EntryChain.js"
@@ -142,11 +142,11 @@ export class MetadataMachine implements StateMachine {
       if (own === undefined) isOvertaken ||= turn !== undefined
       else this.leading?.turnsByIndex.delete(index)
       const step = this.replica.apply(index, data, own?.step)
-      if (Either.isLeft(step)) {
-        problem = `entry ${index} of the metadata log cannot be applied here: ${step.left}`
+      if (Result.isFailure(step)) {
+        problem = `entry ${index} of the metadata log cannot be applied here: ${step.failure}`
         break
       }
-      events.push(...step.right.events)
+      events.push(...step.success.events)
       if (own !== undefined) turns.push(own)
     }
     this.show({ before, after: this.replica.image, events })
@@ -167,8 +167,9 @@ export class MetadataMachine implements StateMachine {
   restore(index: number, chunks: ReadonlyArray<Uint8Array>): Effect.Effect<void, { readonly message: string }> {
     return Effect.flatMap(readContent(chunks), (read) =>
       Effect.suspend(() => {
-        if (Either.isLeft(read)) return Effect.fail({ message: `the snapshot of the metadata cannot be used: ${read.left}` })
-        const content = read.right
+        if (Result.isFailure(read))
+          return Effect.fail({ message: `the snapshot of the metadata cannot be used: ${read.failure}` })
+        const content = read.success
         if (content.point.index > index) {
           return Effect.fail({ message: `the snapshot at entry ${index} holds what was applied up to ${content.point.index}` })
         }
@@ -194,13 +195,13 @@ export class MetadataMachine implements StateMachine {
     for (const entry of uncommitted) {
       if (entry.kind !== "command") continue
       const step = stepOf(leading.image, entry.data)
-      if (Either.isLeft(step)) {
-        this.fail(`entry ${entry.index} of the metadata log cannot be applied here: ${step.left}`)
+      if (Result.isFailure(step)) {
+        this.fail(`entry ${entry.index} of the metadata log cannot be applied here: ${step.failure}`)
         return
       }
-      leading.image = step.right.after
+      leading.image = step.success.after
       leading.lastIndex = entry.index
-      leading.turnsByIndex.set(entry.index, { term: entry.term, step: step.right, answers: [], behind: [] })
+      leading.turnsByIndex.set(entry.index, { term: entry.term, step: step.success, answers: [], behind: [] })
     }
     this.leading = leading
     this.wake()
@@ -221,7 +222,7 @@ export class MetadataMachine implements StateMachine {
 
   /** Begins to serve on the member it is the state machine of, until the scope closes. */
   serve(raft: RaftNodeService): Effect.Effect<void, never, Scope.Scope> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       this.raft = raft
       const stopListening = raft.onStatus((status) => {
         if (status.fenced !== undefined) this.stop("fenced", status.fenced)
@@ -234,14 +235,14 @@ export class MetadataMachine implements StateMachine {
       )
       const scope = yield* Effect.scope
       this.limits = yield* MetadataLimits
-      const work = Effect.async<void>((resume) => {
+      const work = Effect.callback<void>((resume) => {
         if (this.mayTurn()) resume(Effect.void)
         else this.wakeTurn = () => resume(Effect.void)
       })
       // The yield lets whoever was woken by the last entry, or is about to submit, join the next one.
       const turns = Effect.forever(
-        Effect.zipRight(
-          Effect.zipRight(work, Effect.yieldNow()),
+        Effect.andThen(
+          Effect.andThen(work, Effect.yieldNow),
           Effect.suspend(() => this.turn(scope))
         )
       )
@@ -311,13 +312,13 @@ export class MetadataMachine implements StateMachine {
     if (events.length === 0) return this.confirm(leading, raft, answers, scope)
 
     const proposed = raft.propose(leading.term, entryData(lines))
-    if (Either.isRight(proposed)) {
+    if (Result.isSuccess(proposed)) {
       const step: Step = { before: leading.image, after, events }
-      leading.turnsByIndex.set(proposed.right, { term: leading.term, step, answers, behind: [] })
+      leading.turnsByIndex.set(proposed.success, { term: leading.term, step, answers, behind: [] })
       leading.image = after
-      leading.lastIndex = proposed.right
+      leading.lastIndex = proposed.success
     } else {
-      const { reason, message } = proposed.left
+      const { reason, message } = proposed.failure
       const outcome =
         reason === "not-leader" || reason === "no-leader" || reason === "busy"
           ? this.elsewhere()
@@ -349,7 +350,7 @@ export class MetadataMachine implements StateMachine {
     this.confirming.add(turn)
     const index = leading.lastIndex
     const standsOn = leading.turnsByIndex.get(index)
-    const applied = Effect.async<void>((resume) => {
+    const applied = Effect.callback<void>((resume) => {
       // It may have been applied while the confirmation was under way.
       if (standsOn === undefined || this.leading !== leading || !leading.turnsByIndex.has(index)) resume(Effect.void)
       else standsOn.behind.push(() => resume(Effect.void))
@@ -359,7 +360,7 @@ export class MetadataMachine implements StateMachine {
       this.confirming.delete(turn)
       for (const [offer, outcome] of turn.answers) offer.answer(leads ? outcome : this.elsewhere())
     }
-    const confirmed = Effect.zipRight(raft.readBarrier, applied)
+    const confirmed = Effect.andThen(raft.readBarrier, applied)
     return confirmed.pipe(
       Effect.match({ onFailure: () => false, onSuccess: () => this.leading === leading }),
       Effect.flatMap((leads) =>

@@ -22,7 +22,6 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import { ClusterControl, type ClusterControlService } from "./ClusterControl.js"
 import { ClusterPeers } from "./ClusterPeers.js"
@@ -78,13 +77,13 @@ const syncMsMax = 3_000
 export type MetadataStartError = RaftStoreError | IntroductionError
 
 /** Whether this node is registered with its cluster. */
-export class Registered extends Context.Tag("@effectmq/metadata/MetadataMember/Registered")<
+export class Registered extends Context.Service<
   Registered,
   {
     /** Succeeds when the node can serve: registered, or it knows its cluster of old and no majority was reached for a while. */
     readonly usable: Effect.Effect<void, MetadataError>
   }
->() {}
+>()("@effectmq/metadata/MetadataMember/Registered") {}
 
 export interface MetadataMemberServices {
   readonly metadata: MetadataService
@@ -159,7 +158,7 @@ const keepAddress = (
   Effect.suspend(() => {
     const member = raft.status().membership.members.find((one) => one.nodeId === nodeId)
     if (member === undefined || rpcAddress === undefined || member.address === rpcAddress) return Effect.void
-    return Effect.catchAll(control.setAddress({ nodeId, address: rpcAddress }), (error) =>
+    return Effect.catch(control.setAddress({ nodeId, address: rpcAddress }), (error) =>
       Effect.logWarning(`other nodes still use the address ${member.address} for this node, not ${rpcAddress}: ${error.message}`)
     )
   })
@@ -198,7 +197,7 @@ export const make = (
     const { stored } = rebuild
     const initialMembers = introduced === "begins" ? options.initialMembers : []
 
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const nodeLiveness = new NodeLiveness()
     const complain = (message: string, ...details: ReadonlyArray<unknown>) => void runFork(Effect.logError(message, ...details))
     const clock = yield* nodeClock
@@ -301,7 +300,7 @@ export const make = (
       waitsFor: (what: string | undefined) => waits.set("membership", what)
     }
     yield* Effect.forkScoped(watchMembership(watchParts, liveness.heartbeatMs))
-    yield* register(registration, registered).pipe(Effect.zipRight(keepAddress(options.node, raft, control)), Effect.forkScoped)
+    yield* register(registration, registered).pipe(Effect.andThen(keepAddress(options.node, raft, control)), Effect.forkScoped)
     // First of all that is closed: what was asked for here is still answered, and the others need not wait to find a leader.
     yield* Effect.addFinalizer(() => raft.handOver)
     const isReplaying = () => {
@@ -309,7 +308,7 @@ export const make = (
       // A member without space applies nothing, and must still serve the clients that free some.
       return appliedIndex < commitIndex && fenced === undefined && noSpace === undefined
     }
-    const canServe = Effect.zipRight(usable(nodeId, metadata, registered, membershipState, isReplaying), time.awaitTime)
+    const canServe = Effect.andThen(usable(nodeId, metadata, registered, membershipState, isReplaying), time.awaitTime)
     return { metadata, controller, control, raft, machine, usable: canServe }
   })
 
@@ -324,7 +323,7 @@ const refusalOf =
       })
       .pipe(
         Effect.as(false),
-        Effect.catchAll(({ isRefused }) => Effect.succeed(isRefused === true))
+        Effect.catch(({ isRefused }) => Effect.succeed(isRefused === true))
       )
 
 /** Needs the RPC server of this node to be at work where there are others, so that they find each other. */
@@ -335,7 +334,7 @@ export const layer = (
   MetadataStartError,
   RaftStore | RaftTransport | ClusterPeers | LocalPeer | Meters
 > =>
-  Layer.scopedContext(
+  Layer.effectContext(
     Effect.map(make(options), (services) =>
       Context.make(Metadata, services.metadata).pipe(
         Context.add(Controller, services.controller),

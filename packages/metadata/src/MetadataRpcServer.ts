@@ -4,7 +4,7 @@
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import type { NodeTransport } from "@effectmq/network/NodeTransport"
 import { metadataChannel, MetadataRpcs } from "@effectmq/schemas/rpc/MetadataRpcs"
-import type { Headers } from "@effect/platform/Headers"
+import type { Headers } from "effect/http/Headers"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { rebuildStoreAt } from "./internal/rebuildStoreAt.js"
@@ -29,7 +29,7 @@ const handlers = MetadataRpcs.toLayer(
 )
 
 /** While it lives, others can call this node. */
-export const layer: Layer.Layer<never, never, LocalPeer | NodeTransport> = Layer.scopedDiscard(
+export const layer: Layer.Layer<never, never, LocalPeer | NodeTransport> = Layer.effectDiscard(
   Effect.flatMap(LocalPeer, ({ peer }) =>
     NodeRpc.serve(MetadataRpcs, metadataChannel, {
       // Every node sends several heartbeats a second, and answering one waits for nothing.

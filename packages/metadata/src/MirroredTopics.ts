@@ -24,7 +24,8 @@ export const mirrorStateOf = (image: Image, { name, settings, tenant, topicId }:
   const stored = Definitions.get(image, mirroredTopics, tenant, name)?.value
   if (stored?.topicId === topicId) return stored
   const text = settings?.find(({ key }) => key === mirrorMarkSetting)?.value
-  const mark = text === undefined ? undefined : Option.getOrUndefined(Schema.decodeOption(Schema.parseJson(MirrorMark))(text))
+  const mark =
+    text === undefined ? undefined : Option.getOrUndefined(Schema.decodeOption(Schema.fromJsonString(MirrorMark))(text))
   return mark && { topicId, ...mark }
 }
 

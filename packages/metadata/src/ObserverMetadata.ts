@@ -13,7 +13,6 @@ import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { ClusterControl, type ClusterControlService } from "./ClusterControl.js"
@@ -87,7 +86,7 @@ export const make = (
     const peers = yield* ClusterPeers
     const localPeer = yield* LocalPeer
     const scope = yield* Effect.scope
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const fork = (effect: Effect.Effect<void>): void => void runFork(Effect.forkIn(effect, scope))
     const { nodeId } = options.node
     const replica = new Replica(budgetedEntriesLimits)
@@ -159,7 +158,7 @@ export const make = (
           Effect.mapError(Timeouts.timeout(ask(peers.at(member)), msMax), () => noMajority)
         )
         return tries.reduceRight(
-          (later, one) => Effect.orElse(one, () => later),
+          (later, one) => Effect.catch(one, () => later),
           Effect.fail(noMajority) as (typeof tries)[number]
         )
       })
@@ -212,10 +211,10 @@ export const make = (
       })
     })
     // A member that hangs itself is passed over as soon as for any other call.
-    const statusAt = (peer: MetadataPeer) => Effect.zipRight(Timeouts.timeout(peer.report, askMsMax), peer.status)
+    const statusAt = (peer: MetadataPeer) => Effect.andThen(Timeouts.timeout(peer.report, askMsMax), peer.status)
     const status = askAny(statusAt, askMsMax + statusMsMax).pipe(
       Effect.map((status) => ({ ...status, askedNodeId: nodeId })),
-      Effect.orElse(() =>
+      Effect.catch(() =>
         Effect.sync(() => ({
           clusterId: view.image().cluster?.clusterId ?? "",
           askedNodeId: nodeId,
@@ -271,13 +270,13 @@ export const make = (
         fault ??= closed
       })
     )
-    return { metadata, controller, control, usable: Effect.zipRight(usable(nodeId, metadata, registered), time.awaitTime) }
+    return { metadata, controller, control, usable: Effect.andThen(usable(nodeId, metadata, registered), time.awaitTime) }
   })
 
 export const layer = (
   options: ObserverMetadataOptions
 ): Layer.Layer<Metadata | Controller | ClusterControl | Registered, never, ClusterPeers | LocalPeer> =>
-  Layer.scopedContext(
+  Layer.effectContext(
     Effect.map(make(options), (services) =>
       Context.make(Metadata, services.metadata).pipe(
         Context.add(Controller, services.controller),

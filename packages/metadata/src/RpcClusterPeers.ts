@@ -7,8 +7,8 @@ import * as NodeRpcBrief from "@effectmq/network/NodeRpcBrief"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import type { NodeTransport } from "@effectmq/network/NodeTransport"
 import { type Heartbeat, metadataChannel, MetadataRpcs } from "@effectmq/schemas/rpc/MetadataRpcs"
-import type * as Rpc from "@effect/rpc/Rpc"
-import type * as RpcGroup from "@effect/rpc/RpcGroup"
+import type * as Rpc from "effect/rpc/Rpc"
+import type * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
@@ -44,7 +44,7 @@ const peerOf = (client: () => Client, briefClient: () => BriefClient): MetadataP
         unavailable
       ),
     heartbeat: (request) =>
-      Effect.async((resume) =>
+      Effect.callback((resume) =>
         briefClient()("metadata1.Heartbeat", request, (failure, answer) =>
           resume(
             failure === undefined
@@ -67,7 +67,7 @@ const peerOf = (client: () => Client, briefClient: () => BriefClient): MetadataP
   }
 }
 
-export const layer: Layer.Layer<ClusterPeers, never, NodeTransport> = Layer.scoped(
+export const layer: Layer.Layer<ClusterPeers, never, NodeTransport> = Layer.effect(
   ClusterPeers,
   Effect.gen(function* () {
     const peers = yield* NodeRpcPeers.peers(MetadataRpcs, metadataChannel, { callTimeoutMs })

@@ -14,7 +14,7 @@ import type { Node } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { forgetEncryption } from "./core/admission.js"
 import { apply } from "./core/apply.js"
 import { keepLevel } from "./core/compatibility.js"
@@ -58,9 +58,9 @@ export const inspect = (chunks: ReadonlyArray<Uint8Array>): Effect.Effect<Restor
 
 const read = (chunks: ReadonlyArray<Uint8Array>) =>
   Effect.flatMap(readContent(chunks), (content) =>
-    Either.isRight(content)
-      ? Effect.succeed(content.right)
-      : Effect.fail(new RestoreRefused({ reason: "damaged", message: `the snapshot cannot be used: ${content.left}` }))
+    Result.isSuccess(content)
+      ? Effect.succeed(content.success)
+      : Effect.fail(new RestoreRefused({ reason: "damaged", message: `the snapshot cannot be used: ${content.failure}` }))
   )
 
 /** Nobody listens there. An old address must not be called: the old cluster may still run, under the same id. */

@@ -9,7 +9,6 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
 import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
-import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import type { Image } from "./core/Image.js"
@@ -47,7 +46,7 @@ export const makeTenantRetirement = ({
 }: TenantState): Effect.Effect<TenantRetirement, never, Scope.Scope> =>
   Effect.gen(function* () {
     const parent = yield* Effect.scope
-    const scopesByTenant = new Map<string, Scope.CloseableScope>()
+    const scopesByTenant = new Map<string, Scope.Closeable>()
     const quietChecksByTenant = new Map<string, number>()
     const isDue = (tenant: string) =>
       (quietChecksByTenant.get(tenant) ?? 0) >= quietChecksMin && isDeletedTenant(metadata.image(), tenant)
@@ -62,7 +61,7 @@ export const makeTenantRetirement = ({
         if (isDue(tenant)) quietChecksByTenant.delete(tenant)
       }).pipe(
         opening,
-        Effect.catchAll(({ message }) =>
+        Effect.catch(({ message }) =>
           Effect.annotateLogs(Effect.logWarning("the shards of a deleted tenant cannot be removed now"), {
             tenant,
             error: message
@@ -81,9 +80,9 @@ export const makeTenantRetirement = ({
       used: (tenant) => void quietChecksByTenant.set(tenant, 0),
       scoped: (tenant, effect) =>
         Effect.gen(function* () {
-          const scope = scopesByTenant.get(tenant) ?? (yield* Scope.fork(parent, ExecutionStrategy.sequential))
+          const scope = scopesByTenant.get(tenant) ?? (yield* Scope.fork(parent, "sequential"))
           scopesByTenant.set(tenant, scope)
-          return yield* Scope.extend(effect, scope)
+          return yield* Scope.provide(effect, scope)
         })
     }
   })

@@ -1,6 +1,7 @@
 /**
  * Repeats a change that reads the image and then writes, if a simultaneous change has made its command outdated.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import type { MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -8,7 +9,7 @@ import { isConflict } from "./core/expectationOf.js"
 import { Metadata } from "./Metadata.js"
 
 /** One of the competing changes succeeds in every round, and the growing pauses spread the others out. */
-const retries = Schedule.intersect(Schedule.jittered(Schedule.linear("2 millis")), Schedule.recurs(50))
+const retries = Schedule.max([Schedule.jittered(Removed.linear("2 millis")), Schedule.recurs(50)])
 
 const isLostRace = (error: unknown): boolean => {
   const tag = (error as { readonly _tag?: unknown } | undefined)?._tag
@@ -22,7 +23,7 @@ export const retryOnConflict = <A, E, R>(
   Effect.flatMap(Metadata, (metadata) => {
     let attempts = 0
     const next = Effect.suspend(
-      (): Effect.Effect<A, E | MetadataUnavailable, R> => (attempts++ === 0 ? attempt : Effect.zipRight(metadata.sync, attempt))
+      (): Effect.Effect<A, E | MetadataUnavailable, R> => (attempts++ === 0 ? attempt : Effect.andThen(metadata.sync, attempt))
     )
     return Effect.retry(next, { schedule: retries, while: isLostRace })
   })

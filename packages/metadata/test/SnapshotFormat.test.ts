@@ -1,6 +1,6 @@
 import { Hash } from "node:crypto"
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { apply } from "../src/core/apply.js"
 import { chainStart } from "../src/core/EntryChain.js"
@@ -20,7 +20,7 @@ it.each([false, true])("restores the AMQP definitions of several tenants; other 
   if (areFollowed) image = apply(image, { _tag: "ConfigSet", key: "log.level", value: "warn" }, image.version + 1)
   const reader = new SnapshotReader()
   for (const chunk of writeSnapshot({ image, point: chainStart }, 1000)) if (chunk !== undefined) finishAtOnce(reader.read(chunk))
-  const restored = Either.getOrThrow(reader.end()).image
+  const restored = Result.getOrThrow(reader.end()).image
   expect(imageToEvents(restored)).toEqual(imageToEvents(image))
   expect(Object.keys(countsByTenant).map((tenant) => restored.amqpByKey.sizeOf(tenant))).toEqual(Object.values(countsByTenant))
 })
@@ -32,7 +32,7 @@ it("digests many lines at once, and notices a changed or added byte wherever the
   const problemOf = (bytes: Buffer, chunkBytes: number) => {
     const reader = new SnapshotReader()
     for (let at = 0; at < bytes.length; at += chunkBytes) finishAtOnce(reader.read(bytes.subarray(at, at + chunkBytes)))
-    return Either.match(reader.end(), { onLeft: (problem) => problem, onRight: () => undefined })
+    return Result.match(reader.end(), { onFailure: (problem) => problem, onSuccess: () => undefined })
   }
   const changed = Buffer.from(whole.toString().replace("key-7", "kez-7"))
   const snapshots = [whole, changed, Buffer.concat([whole, Buffer.from("\n")]), whole.subarray(0, -1)]

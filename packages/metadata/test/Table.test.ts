@@ -1,4 +1,4 @@
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { expect, it } from "vitest"
 import { Table } from "../src/core/Table.js"
 import {
@@ -19,9 +19,9 @@ const evenValuesOf = Table.summary(
   (parts) => parts.flat()
 )
 
-it("agrees with a sorted map after runs of changes, and leaves its earlier versions unchanged", () => {
+it("agrees with a sorted map after runs of changes, and leaves its earlier versions unchanged", async () => {
   const run = fc.record({ isSet: fc.boolean(), from: fc.nat(3000), count: fc.nat(3000), stride: fc.constantFrom(1, 7, 2999) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(run, { maxLength: 8 }), fc.nat(3000), (runs, sought) => {
       const model = new Map<string, number>()
       const versions: Array<readonly [Table<number>, string]> = []
@@ -64,9 +64,9 @@ it("gives back its leaves when most entries are deleted", () => {
   expect([...leavesOf(tree)].length).toBeLessThan(400 / 4)
 })
 
-it("sets many entries of a tenant as it sets each, whether or not they are in order", () => {
+it("sets many entries of a tenant as it sets each, whether or not they are in order", async () => {
   const run = fc.record({ tenant: fc.constantFrom("a", "b", "c"), count: fc.nat(2500), gap: fc.constantFrom(0, 0, 5, -1, -40) })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(run, { maxLength: 8 }), fc.boolean(), (runs, isReversed) => {
       let [table, model, next] = [Table.perTenant<number>(), Table.perTenant<number>(), 100_000]
       for (const { count, gap, tenant } of runs) {

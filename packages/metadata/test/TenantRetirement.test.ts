@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import type { Image } from "../src/core/Image.js"
 import { makeTenantRetirement } from "../src/TenantRetirement.js"
 
@@ -26,7 +26,7 @@ const begin = Effect.gen(function* () {
   return { disk, retirement, steps, tenantsById }
 })
 
-it.scoped("removes a deleted tenant once, and repeats a failed removal", () =>
+it.effect("removes a deleted tenant once, and repeats a failed removal", () =>
   Effect.gen(function* () {
     const { disk, steps } = yield* begin
     disk.isFull = true
@@ -37,7 +37,7 @@ it.scoped("removes a deleted tenant once, and repeats a failed removal", () =>
   })
 )
 
-it.scoped.each(["used", "created"])("keeps a tenant that is %s while the metadata are synchronized", (event) =>
+it.effect.each(["used", "created"])("keeps a tenant that is %s while the metadata are synchronized", (event) =>
   Effect.gen(function* () {
     const { retirement, steps, tenantsById } = yield* begin
     if (event === "used") retirement.used("shop")

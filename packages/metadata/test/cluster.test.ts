@@ -2,7 +2,7 @@
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { afterEach, describe, expect, it } from "vitest"
 import { topicOf } from "../src/core/Image.js"
 import { imageToEvents } from "../src/core/imageToEvents.js"
@@ -21,7 +21,7 @@ afterEach(async () => {
 })
 
 const submit = <C extends MetadataCommand>(node: RunningNode, wish: C) => Effect.runPromise(node.controller.submit(wish))
-const outcome = (node: RunningNode, wish: MetadataCommand) => Effect.runPromise(Effect.either(node.controller.submit(wish)))
+const outcome = (node: RunningNode, wish: MetadataCommand) => Effect.runPromise(Effect.result(node.controller.submit(wish)))
 const topic = (name: string) => command("CreateTopic", { tenant, name })
 const names = (node: RunningNode) => [...node.metadata.image().topicsByName.keys()].sort()
 const eventsOf = (node: RunningNode) => imageToEvents(node.metadata.image()).map(metadataEventCodec.encode).join("\n")
@@ -87,7 +87,7 @@ describe("three members", () => {
     const standings = status.nodes.map(({ nodeId, report }) => [nodeId, report?.standing])
     expect(standings).toEqual([1, 2, 3].map((id) => [id, id === nodeId ? "takenOut" : "alive"]))
     // It could still reach the leader.
-    const change = await Effect.runPromise(Effect.either(out.control.removeNode(other.nodeId)))
+    const change = await Effect.runPromise(Effect.result(out.control.removeNode(other.nodeId)))
     expect(change).toMatchObject({ left: { _tag: "MetadataUnavailable", reason: "fenced" } })
     expect(other.raft.status().membership.voters).toContain(other.nodeId)
 
@@ -124,7 +124,7 @@ describe("three members", () => {
     const [node] = (await three.startAll()) as [RunningNode]
     const observer = await three.startObserver(9)
     await Effect.runPromise(observer.usable)
-    const adding = Effect.either(node.control.addNode({ nodeId: 9, address: "node9:1", voter: false }))
+    const adding = Effect.result(node.control.addNode({ nodeId: 9, address: "node9:1", voter: false }))
     expect(await Effect.runPromise(adding)).toMatchObject({ left: { _tag: "InvalidMembership", nodeId: 9 } })
   })
 
@@ -166,9 +166,9 @@ describe("three members", () => {
     const leader = await three.leader()
     three.cutOff.add(leader.nodeId)
     const wish = topic("cut")
-    const [alone, sync] = await Promise.all([outcome(leader, wish), Effect.runPromise(Effect.either(leader.metadata.sync))])
-    expect(Either.isLeft(alone) && alone.left).toMatchObject({ _tag: "MetadataUnavailable" })
-    expect(Either.isLeft(sync) && sync.left).toMatchObject({ _tag: "MetadataUnavailable", reason: "no-leader" })
+    const [alone, sync] = await Promise.all([outcome(leader, wish), Effect.runPromise(Effect.result(leader.metadata.sync))])
+    expect(Result.isFailure(alone) && alone.failure).toMatchObject({ _tag: "MetadataUnavailable" })
+    expect(Result.isFailure(sync) && sync.failure).toMatchObject({ _tag: "MetadataUnavailable", reason: "no-leader" })
     await until(() => leader.metadata.isStale())
     expect(names(leader)).toContain("default/before")
     const { term } = leader.raft.status()

@@ -1,12 +1,11 @@
 /** The compatibility level of new, upgraded, restored and recovered clusters. */
+import * as References from "effect/References"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { emptyContents, make as makeStore } from "@effectmq/raft/MemoryRaftStore"
 import { RaftStore } from "@effectmq/raft/RaftStore"
 import { newestLevel } from "@effectmq/schemas/config/Compatibility"
 import { version } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import { describe, expect, it } from "vitest"
 import { apply } from "../src/core/apply.js"
 import { levelOf, recordLevel, upgradeNeededFor } from "../src/core/compatibility.js"
@@ -106,7 +105,7 @@ it.each(["0.1.0", "my-broker"])("a new composition whose node has the version %s
     Effect.flatMap(Metadata, ({ sync }) => sync),
     MetadataStore.layerMemory({ node: node(1, given) })
   )
-  expect(levelOf(await Effect.runPromise(Logger.withMinimumLogLevel(started, LogLevel.Error)))).toBe(newestLevel)
+  expect(levelOf(await Effect.runPromise(Effect.provideService(started, References.MinimumLogLevel, "Error")))).toBe(newestLevel)
 })
 
 it("a cluster that recorded its origin has level 4", () => {
@@ -153,7 +152,7 @@ describe.each([
       Effect.provide(MetadataStore.layer({ node: node(7, version) })),
       Effect.provideService(RaftStore, makeStore(contents)),
       Effect.provide(PrometheusMeters.layerMemory),
-      Logger.withMinimumLogLevel(LogLevel.Error)
+      Effect.provideService(References.MinimumLogLevel, "Error")
     )
     expect(levelOf(await Effect.runPromise(started))).toBe(level)
   })

@@ -13,7 +13,7 @@ import { rocketMqGroups } from "@effectmq/schemas/metadata/RocketMqGroup"
 import { roles } from "@effectmq/schemas/metadata/Role"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { sealedDestinations } from "@effectmq/schemas/metadata/Sealing"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { apply } from "../src/core/apply.js"
 import type { ConfiguredLimits } from "../src/core/ConfiguredLimits.js"
@@ -35,13 +35,13 @@ const withOlderNode = (image: Image): Image => ({
 })
 
 const outcome = (image: Image, wish: MetadataCommand, configured: Partial<ConfiguredLimits> = {}): string =>
-  Either.match(decide(image, wish, undefined, { ...limits, ...configured }), {
-    onLeft: ({ message }) => message,
-    onRight: () => "taken"
+  Result.match(decide(image, wish, undefined, { ...limits, ...configured }), {
+    onFailure: ({ message }) => message,
+    onSuccess: () => "taken"
   })
 
 const after = (image: Image, wish: MetadataCommand, configured: Partial<ConfiguredLimits> = {}): Image =>
-  Either.getOrThrow(decide(image, wish, undefined, { ...limits, ...configured })).events.reduce(
+  Result.getOrThrow(decide(image, wish, undefined, { ...limits, ...configured })).events.reduce(
     (changed, event) => apply(changed, event, changed.version + 1),
     image
   )

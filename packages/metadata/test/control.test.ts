@@ -49,7 +49,7 @@ it("whoever promotes a node is told in the end that it has not caught up, in the
         changeMembership: ({ change, waitMsMax }: { readonly change: { readonly _tag: string }; readonly waitMsMax: number }) => {
           if (change._tag === "AddLearner") return Effect.void
           waits.push(waitMsMax)
-          return Effect.zipRight(Effect.sleep(waitMsMax), Effect.fail(late))
+          return Effect.andThen(Effect.sleep(waitMsMax), Effect.fail(late))
         }
       },
       leaders: { now: () => ({ member: memberOf(1), term: 1 }), after: () => Effect.never },

@@ -4,9 +4,8 @@ import { InvalidMembership, type MetadataError, MetadataUnavailable, UnknownNode
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { SubmitOutcome } from "@effectmq/schemas/rpc/MetadataRpcs"
-import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Fiber from "effect/Fiber"
 import * as Stream from "effect/Stream"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
@@ -21,7 +20,7 @@ import { notLeader, refusedBy } from "../src/internal/Outcomes.js"
 import type { MetadataService } from "../src/Metadata.js"
 import { memberOf } from "./support/MemoryCluster.js"
 
-const running: Array<Fiber.RuntimeFiber<unknown, unknown>> = []
+const running: Array<Fiber.Fiber<unknown, unknown>> = []
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] }))
 afterEach(async () => {
   for (const fiber of running.splice(0)) await Effect.runPromise(Fiber.interrupt(fiber))
@@ -64,7 +63,7 @@ const setup = (first = leaderAt(2, 4)) => {
       changeMembership: ({ change, waitMsMax }: { readonly change: { readonly _tag: string }; readonly waitMsMax: number }) =>
         Effect.suspend(() => ask({ nodeId, what: change._tag, waitMsMax })),
       transferLeadership: () => Effect.suspend(() => ask({ nodeId, what: "transfer" })),
-      report: Effect.suspend(() => Effect.zipRight(ask({ nodeId, what: "report" }), played.report(nodeId))),
+      report: Effect.suspend(() => Effect.andThen(ask({ nodeId, what: "report" }), played.report(nodeId))),
       submit: ({ term, commands }: { readonly term: number; readonly commands: ReadonlyArray<{ readonly line: string }> }) =>
         Effect.sync(() => {
           told.push({ nodeId, term, line: commands[0]?.line ?? "" })
@@ -76,7 +75,7 @@ const setup = (first = leaderAt(2, 4)) => {
     heard: () => undefined,
     silent: () => undefined,
     after: (than) =>
-      Effect.async<Leader>((resume) => {
+      Effect.callback<Leader>((resume) => {
         const look = () => {
           if (isOther(leader, than)) resume(Effect.succeed(leader as Leader))
         }
@@ -116,13 +115,13 @@ const setup = (first = leaderAt(2, 4)) => {
 
 /** Begins it; answers what became of it so far. */
 const begun = async (wish: Effect.Effect<void, MetadataError>) => {
-  const fiber = Effect.runFork(Effect.either(wish))
+  const fiber = Effect.runFork(Effect.result(wish))
   running.push(fiber)
   await passes(0)
   return async () => {
     await passes(0)
-    const outcome = fiber.unsafePoll()?.pipe(Effect.runSync)
-    return outcome === undefined ? "waits" : Either.match(outcome, { onLeft: (error) => error, onRight: () => "made" })
+    const outcome = fiber.pollUnsafe()?.pipe(Effect.runSync)
+    return outcome === undefined ? "waits" : Result.match(outcome, { onFailure: (error) => error, onSuccess: () => "made" })
   }
 }
 const unavailable = (reason: MetadataUnavailable["reason"]) =>
@@ -240,7 +239,7 @@ describe("a node that is added", () => {
     const promotions = () => asked.filter(({ what }) => what === "Promote").map(({ waitMsMax }) => waitMsMax ?? 0)
     played.answer = ({ what, waitMsMax = 0 }) => {
       if (what !== "Promote" || promotions().length >= atTry) return Effect.void
-      return Effect.zipRight(Effect.sleep(waitMsMax), unavailable("timeout"))
+      return Effect.andThen(Effect.sleep(waitMsMax), unavailable("timeout"))
     }
     return { outcome: await begun(control.addNode({ ...add, voter: true })), promotions }
   }
@@ -334,7 +333,7 @@ it("an export is of the metadata after a linearizable read", async () => {
   const chunks = await Effect.runPromise(Stream.runCollect(control.exportSnapshot))
   expect(synced()).toBe(1)
   const reader = new SnapshotReader()
-  for (const chunk of Chunk.toReadonlyArray(chunks)) for (const _ of reader.read(chunk));
-  const { image, point } = Either.getOrThrow(reader.end())
+  for (const chunk of chunks) for (const _ of reader.read(chunk));
+  const { image, point } = Result.getOrThrow(reader.end())
   expect([image.version, point.index]).toEqual([content.image.version, content.point.index])
 })

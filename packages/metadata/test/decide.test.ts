@@ -1,7 +1,7 @@
 /** The rules of the decider, one command at a time. */
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import { streamSetting } from "@effectmq/schemas/metadata/Topic"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { apply } from "../src/core/apply.js"
 import { decide } from "../src/core/decide.js"
@@ -27,7 +27,7 @@ describe("cluster, nodes, configuration", () => {
   it("registering what is known leaves no event beside its reply", () => {
     const register = () => command("RegisterNode", { nodeId: 1, name: "n", version: "1", addresses: [], roles: ["broker"] })
     const known = after(begun, register())
-    const again = Either.getOrThrow(decide(known, register()))
+    const again = Result.getOrThrow(decide(known, register()))
     expect(again.events.map(({ _tag }) => _tag)).toEqual(["CommandApplied"])
     expect(again.reply).toMatchObject({ created: false })
     expect(refusal(begun, { ...register(), nodeId: 0 })).toMatchObject({ _tag: "InvalidField", field: "nodeId" })
@@ -446,7 +446,7 @@ describe("bans", () => {
   it("are not cleared away on the word of the one clock that a command comes with", () => {
     const one = after(begun, ban("a", 2000))
     const cleared = (passedMs: number | undefined) =>
-      Either.getOrThrow(decide(one, ban("b", undefined, 9000), passedMs)).events.filter(({ _tag }) => _tag === "BanDeleted")
+      Result.getOrThrow(decide(one, ban("b", undefined, 9000), passedMs)).events.filter(({ _tag }) => _tag === "BanDeleted")
     expect([cleared(undefined), cleared(1999)]).toEqual([[], []])
     expect(cleared(2000)).toMatchObject([{ value: "a" }])
   })

@@ -1,6 +1,6 @@
 import { definitionKind } from "@effectmq/schemas/metadata/Definition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { apply } from "../src/core/apply.js"
@@ -27,7 +27,7 @@ it("a tenant is deleted with one event if its contents would not fit into a comm
   ]
   const replay = (image: Image, events: ReadonlyArray<MetadataEvent>) =>
     events.reduce((now, event) => apply(now, event, now.version + 1), image)
-  const eventsOf = (image: Image) => Either.getOrThrow(decide(image, command("DeleteTenant", { tenant: "acme" }))).events
+  const eventsOf = (image: Image) => Result.getOrThrow(decide(image, command("DeleteTenant", { tenant: "acme" }))).events
   const large = replay(begun, [...contents("acme", 1000), ...contents("acme2", 1)])
   const events = eventsOf(large)
   expect(events.slice(0, -1)).toEqual([{ _tag: "TenantDeleted", tenant: "acme", withContents: true }])
@@ -51,13 +51,13 @@ it("the deletion of a tenant sorts only its own AMQP objects, and none if they a
     sorts.mockRestore()
     reads.mockRestore()
   })
-  const few = Either.getOrThrow(outcome(["acme/exchange/b", "acme2/queue/q", "acme/exchange/a"])).events
+  const few = Result.getOrThrow(outcome(["acme/exchange/b", "acme2/queue/q", "acme/exchange/a"])).events
   expect(few.slice(0, 3)).toMatchObject([{ key: "exchange/a" }, { key: "exchange/b" }, { _tag: "TenantDeleted" }])
   expect(sorts).not.toHaveBeenCalled()
   const many = Array.from({ length: 5000 }, (_, at) => `acme/exchange/many-${at}`)
-  expect(Either.getOrThrow(outcome(many)).events[0]).toEqual({ _tag: "TenantDeleted", tenant: "acme", withContents: true })
+  expect(Result.getOrThrow(outcome(many)).events[0]).toEqual({ _tag: "TenantDeleted", tenant: "acme", withContents: true })
   expect(reads.mock.calls.filter(([key]) => key.includes("many-"))).toEqual([])
-  expect(Either.flip(outcome([...many, "acme/queue/q"]))).toMatchObject({ right: { reason: "it has queues" } })
+  expect(Result.flip(outcome([...many, "acme/queue/q"]))).toMatchObject({ right: { reason: "it has queues" } })
 })
 
 it("a deleted tenant's objects go at once, and its delta reads no untouched key of another tenant", () => {

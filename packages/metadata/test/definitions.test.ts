@@ -1,7 +1,7 @@
 /** Definitions through `Metadata` and `Controller`. */
 import { definitionKind } from "@effectmq/schemas/metadata/Definition"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
 import { Controller } from "../src/Controller.js"
@@ -88,5 +88,5 @@ it("is not written while a node of an earlier release is registered", () => {
   image = apply(apply(image, { ...node, nodeId: 1, version: "0.6.0" }, 2), { ...node, nodeId: 2, version: "0.5.0" }, 3)
   const writes = [{ kind: "note", name: "a", value: "1" }]
   const decided = decide(image, command("ChangeDefinitions", { tenant, writes, conditions: [], quotas: [] }))
-  expect(Either.isLeft(decided) && decided.left).toMatchObject({ _tag: "UpgradeNeeded", nodeId: 2 })
+  expect(Result.isFailure(decided) && decided.failure).toMatchObject({ _tag: "UpgradeNeeded", nodeId: 2 })
 })

@@ -4,7 +4,7 @@ import { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { Followed } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
@@ -16,7 +16,7 @@ import { SnapshotReader } from "../src/core/SnapshotFormat.js"
 import { type FollowFrom, follow } from "../src/internal/FollowSource.js"
 import { ImageView } from "../src/internal/ImageView.js"
 
-const scopes: Array<Scope.CloseableScope> = []
+const scopes: Array<Scope.Closeable> = []
 afterEach(async () => {
   for (const scope of scopes.splice(0)) await Effect.runPromise(Scope.close(scope, Exit.void))
   vi.useRealTimers()
@@ -32,7 +32,7 @@ const sourceWith = (entries: number) => {
   const applies = (length = 1) => {
     const before = replica.image
     const event = { _tag: "ConfigSet", key: `key${++index}`, value: "v".repeat(length) } as const
-    Either.getOrThrow(replica.apply(index, entryData([metadataEventCodec.encode(event)])))
+    Result.getOrThrow(replica.apply(index, entryData([metadataEventCodec.encode(event)])))
     view.show({ before, after: replica.image, events: [event] })
     view.wake()
   }
@@ -47,7 +47,7 @@ const followed = ({ replica, view }: Source, from: Partial<FollowFrom> = {}) => 
   scopes.push(scope)
   const parts = { replica, view, standing: () => standing }
   const start = { index: 0, hash: hashToHex(new Replica().point.hash), bytesMax: 256 * 1024 }
-  const pull = Effect.runSync(Scope.extend(Stream.toPull(follow(parts, { ...start, ...from })), scope))
+  const pull = Effect.runSync(Scope.provide(Stream.toPull(follow(parts, { ...start, ...from })), scope))
   const one = Effect.mapError(Effect.map(pull, Chunk.unsafeHead), Option.getOrThrow)
   return {
     next: (): Promise<Followed> => Effect.runPromise(one),
@@ -70,7 +70,7 @@ const snapshotFrom = async (next: () => Promise<Followed>) => {
     const item = await next()
     if (item._tag !== "SnapshotChunk") throw new Error(`${item._tag} within a snapshot`)
     for (const _ of reader.read(item.data));
-    if (item.last) return Either.getOrThrow(reader.end())
+    if (item.last) return Result.getOrThrow(reader.end())
   }
 }
 

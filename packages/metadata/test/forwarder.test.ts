@@ -21,7 +21,7 @@ it("answers a command when its time is over: as not sent behind calls without an
   const peers = {
     at: () => ({
       submit: () =>
-        Effect.zipRight(
+        Effect.andThen(
           Effect.sync(() => calls++),
           Effect.never
         )
@@ -31,7 +31,7 @@ it("answers a command when its time is over: as not sent behind calls without an
   const leader = { member: memberOf(2), term: 1 }
   const call = (deadlineMs: number) => {
     const one = { command: command("CreateTopic", { tenant, name: "a" }), basisVersion: 0, attempt: 1, deadlineMs }
-    return Effect.async<SubmitOutcome>((resume) =>
+    return Effect.callback<SubmitOutcome>((resume) =>
       Effect.sync(forwarder.offer(leader, one, (outcome) => resume(Effect.succeed(outcome))))
     )
   }
@@ -39,7 +39,7 @@ it("answers a command when its time is over: as not sent behind calls without an
     yield* Effect.forkScoped(forwarder.run(yield* Effect.scope))
     const long = []
     for (let count = 1; count <= 8; count++) {
-      long.push(yield* Effect.fork(call(performance.now() + 60_000)))
+      long.push(yield* Effect.forkChild(call(performance.now() + 60_000)))
       yield* Effect.promise(() => until(() => calls === count))
     }
     expect(yield* call(performance.now() + 20)).toMatchObject({ _tag: "NotLeader", leaderId: 0 })
@@ -54,7 +54,7 @@ it("answers a command in time although another one in the same call may take lon
   const peers = {
     at: () => ({
       submit: (request: { readonly commands: ReadonlyArray<unknown> }) =>
-        Effect.zipRight(
+        Effect.andThen(
           Effect.sync(() => {
             commands += request.commands.length
           }),
@@ -97,7 +97,7 @@ it("answers what is not on its way when its node stops", async () => {
     )
   const test = Effect.gen(function* () {
     const runs = yield* Effect.forkScoped(forwarder.run(yield* Effect.scope))
-    yield* Effect.yieldNow()
+    yield* Effect.yieldNow
     // More calls than are under way at once: the last one waits.
     for (let term = 1; term <= 9; term++) offer(term)
     yield* Effect.sleep(0)

@@ -25,7 +25,7 @@ const done = (topicId: number) => doneWith({ version: 1, topicId } as unknown as
 const leaderAt = (nodeId: number, term: number): Leader => ({ member: memberOf(nodeId), term })
 const first = leaderAt(2, 7)
 
-let scope: Scope.CloseableScope
+let scope: Scope.Closeable
 beforeEach(() => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] })
   scope = Effect.runSync(Scope.make())
@@ -48,7 +48,7 @@ const setup = () => {
   const peers = {
     at: ({ nodeId }: { readonly nodeId: number }) => ({
       submit: (request: Request) =>
-        Effect.async<ReadonlyArray<SubmitOutcome>, PeerUnavailable>((resume) => {
+        Effect.callback<ReadonlyArray<SubmitOutcome>, PeerUnavailable>((resume) => {
           calls.push({ nodeId, request, ends: resume })
         })
     })
@@ -69,7 +69,7 @@ const setup = () => {
     Effect.runFork(Effect.forkIn(forwarder.run(scope), scope))
     return passes(0)
   }
-  const anotherLeads = () => Deferred.unsafeDone(other, Effect.succeed(leaderAt(3, 8)))
+  const anotherLeads = () => Deferred.doneUnsafe(other, Effect.succeed(leaderAt(3, 8)))
   return { anotherLeads, calls, forwarder, offer, run, silent }
 }
 

@@ -2,7 +2,7 @@
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { apply } from "../src/core/apply.js"
@@ -20,8 +20,8 @@ const carryOut = (image: Image, commands: ReadonlyArray<MetadataCommand>) => {
   let now = image
   for (const wish of commands) {
     const decided = decide(now, wish)
-    if (Either.isLeft(decided)) continue
-    for (const event of decided.right.events) {
+    if (Result.isFailure(decided)) continue
+    for (const event of decided.success.events) {
       events.push(event)
       now = apply(now, event, image.version + events.length)
     }
@@ -29,7 +29,7 @@ const carryOut = (image: Image, commands: ReadonlyArray<MetadataCommand>) => {
   return { image: now, events }
 }
 
-const stored = (event: MetadataEvent) => Either.getOrThrow(metadataEventCodec.decode(metadataEventCodec.encode(event)))
+const stored = (event: MetadataEvent) => Result.getOrThrow(metadataEventCodec.decode(metadataEventCodec.encode(event)))
 
 /** An image in plain words, strict about fields that are there and undefined. */
 const plain = (image: Image) => ({
@@ -55,8 +55,8 @@ const setUp = ["default", "acme", "other"].map((name) => command("CreateTenant",
 const manyCommands = fc.array(anyCommand, { maxLength: 120 })
 
 describe("an image", () => {
-  it("is rebuilt by its stored events, and by the stored events of its snapshot at any point and those after it", () => {
-    fc.assert(
+  it("is rebuilt by its stored events, and by the stored events of its snapshot at any point and those after it", async () => {
+    await fc.assert(
       fc.property(manyCommands, fc.double({ min: 0, max: 1, noNaN: true }), (commands, fraction) => {
         const live = carryOut(emptyImage, [...setUp, ...commands])
         const replayed = live.events.reduce((image, event, at) => apply(image, stored(event), at + 1), emptyImage)
@@ -117,8 +117,8 @@ const followed = <V>(before: Iterable<readonly [string, V]>, delta: TableDelta<V
 const definitionsOf = (image: Image) => Array.from(image.definitions.inOrder(), (one) => [definitionKey(one), one] as const)
 
 describe("a delta", () => {
-  it("leads from one image to the other, and is the same from the touched keys as from whole tables", () => {
-    fc.assert(
+  it("leads from one image to the other, and is the same from the touched keys as from whole tables", async () => {
+    await fc.assert(
       fc.property(manyCommands, manyCommands, (first, second) => {
         const before = carryOut(emptyImage, [...setUp, ...first]).image
         const { image: after, events } = carryOut(before, second)

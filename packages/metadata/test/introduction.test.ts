@@ -7,7 +7,7 @@ import { type ClusterPeersService, PeerUnavailable } from "../src/ClusterPeers.j
 import { introduce } from "../src/internal/Introduction.js"
 import { memberOf, until } from "./support/MemoryCluster.js"
 
-type Identity = Effect.Effect.Success<ReturnType<ReturnType<ClusterPeersService["at"]>["identify"]>>
+type Identity = Effect.Success<ReturnType<ReturnType<ClusterPeersService["at"]>["identify"]>>
 
 const silent = Effect.fail(new PeerUnavailable({ reason: "unreachable", message: "" }))
 const nothing = { storeId: "o", memberIds: [], holdsLog: false, isConfirmed: false }

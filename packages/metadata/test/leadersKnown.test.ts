@@ -14,7 +14,7 @@ const turn = () => new Promise((resolve) => setImmediate(resolve))
 const waits = async (leaders: Leaders.Leaders, than: Leaders.Leader | undefined) => {
   const fiber = Effect.runFork(leaders.after(than))
   await turn()
-  return { found: () => fiber.unsafePoll()?.pipe(Effect.runSync), stop: () => Effect.runPromise(Fiber.interrupt(fiber)) }
+  return { found: () => fiber.pollUnsafe()?.pipe(Effect.runSync), stop: () => Effect.runPromise(Fiber.interrupt(fiber)) }
 }
 
 /** A Raft member, whose status the test says. */

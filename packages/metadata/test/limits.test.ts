@@ -1,6 +1,6 @@
 /** Every limit of what the image holds and what one command may bring: the last one is taken, the next one is not. */
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { decide } from "../src/core/decide.js"
 import { emptyImage, type Image, withAcl } from "../src/core/Image.js"
@@ -40,7 +40,7 @@ const rule = (id: string, filter = "a") =>
 const topic = (partitions: number) => command("CreateTopic", { tenant, name: "t", partitions })
 
 const outcome = (image: Image, wish: MetadataCommand) =>
-  Either.match(decide(image, wish), { onLeft: (refusal) => refusal, onRight: () => "taken" })
+  Result.match(decide(image, wish), { onFailure: (refusal) => refusal, onSuccess: () => "taken" })
 
 const withRules = (size: number): Image => ({
   ...begun,
@@ -52,7 +52,7 @@ it("the limit of rules is the configured one, but the earlier one while a node r
     const nodesById = Table.empty<never>()
       .set("1", { version: "0.7.1" } as never)
       .set("2", { version } as never)
-    return Either.flip(decide({ ...withRules(size), nodesById }, rule("new"), undefined, { ...limits, aclRulesPerTenantMax }))
+    return Result.flip(decide({ ...withRules(size), nodesById }, rule("new"), undefined, { ...limits, aclRulesPerTenantMax }))
   }
   expect(refusal(5, "0.7.1", 5)).toMatchObject({ right: { max: 5 } })
   expect(refusal(10_000, "0.7.0", 20_000)).toMatchObject({ right: { max: 10_000 } })
@@ -62,7 +62,7 @@ it("the limit of rules is the configured one, but the earlier one while a node r
 it("the configured limit of users holds for every command that creates one", () => {
   const user = { tenant, name: "ann", superuser: false }
   for (const wish of [command("PutUser", user), command("ChangeAccounts", { steps: [{ _tag: "PutUser", ...user }] })])
-    expect(Either.flip(decide(begun, wish, undefined, { ...limits, usersMax: 0 }))).toMatchObject({ right: { max: 0 } })
+    expect(Result.flip(decide(begun, wish, undefined, { ...limits, usersMax: 0 }))).toMatchObject({ right: { max: 0 } })
 })
 
 it("the configured limit of grantees replaces that of the command, but cannot exceed it while a node runs an earlier release", () => {
@@ -218,7 +218,7 @@ describe("expired bans", () => {
     bansByKey: tableOf(size, { tenant, kind: "user", value: "x", untilMs: 5 })
   })
   const cleared = (image: Image) =>
-    Either.getOrThrow(decide(image, ban("x"), 5)).events.filter(({ _tag }) => _tag === "BanDeleted").length
+    Result.getOrThrow(decide(image, ban("x"), 5)).events.filter(({ _tag }) => _tag === "BanDeleted").length
 
   it("are cleared away by one command as far as its limit goes", () => {
     expect(cleared(expired(32 * limits.bansPerLook))).toBe(limits.expiredBansPerCommandMax)

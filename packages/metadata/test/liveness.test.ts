@@ -15,7 +15,7 @@ import * as Liveness from "../src/internal/Liveness.js"
 import { NodeLiveness } from "../src/internal/NodeLiveness.js"
 import { memberOf } from "./support/MemoryCluster.js"
 
-const running: Array<Fiber.RuntimeFiber<unknown>> = []
+const running: Array<Fiber.Fiber<unknown>> = []
 beforeEach(() => void vi.useFakeTimers({ now: 0, toFake: ["setTimeout", "clearTimeout", "performance", "Date"] }))
 afterEach(async () => {
   for (const fiber of running.splice(0)) await Effect.runPromise(Fiber.interrupt(fiber))

@@ -7,7 +7,7 @@ import type { CommandEntry } from "@effectmq/schemas/raft/Entry"
 import type { SubmitOutcome } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import { afterEach, describe, expect, it } from "vitest"
@@ -47,10 +47,10 @@ class PlayedRaft {
     storeId: "s",
     status: () => this.statusNow,
     propose: (term, data) => {
-      if (this.refuses !== undefined) return Either.left(new RaftUnavailable({ reason: this.refuses, message: "no" }))
+      if (this.refuses !== undefined) return Result.fail(new RaftUnavailable({ reason: this.refuses, message: "no" }))
       const index = this.nextIndex++
       this.proposed.push({ kind: "command", index, term, data })
-      return Either.right(index)
+      return Result.succeed(index)
     },
     readBarrier: Effect.suspend(() => {
       const barrier = Effect.runSync(Deferred.make<number, RaftUnavailable>())
@@ -78,7 +78,7 @@ class PlayedRaft {
   }
 }
 
-const scopes: Array<Scope.CloseableScope> = []
+const scopes: Array<Scope.Closeable> = []
 afterEach(async () => {
   for (const scope of scopes.splice(0)) await Effect.runPromise(Scope.close(scope, Exit.void))
 })
@@ -97,7 +97,7 @@ const machineWith = (options: Partial<MetadataMachineOptions> = {}) => {
   const machine = new MetadataMachine({ ...defaultOptions, ...options }, (message) => complaints.push(message))
   const scope = Effect.runSync(Scope.make())
   scopes.push(scope)
-  Effect.runSync(Scope.extend(machine.serve(raft.service), scope))
+  Effect.runSync(Scope.provide(machine.serve(raft.service), scope))
   machine.apply([entryOf(1, 1, made)])
   return { machine, raft, complaints }
 }
@@ -319,7 +319,7 @@ describe("a member", () => {
         await settle()
         const { answers } = offer({ machine }, wish)
         for (let step = 0; step < steps; step++) await Promise.resolve()
-        await Effect.runPromise(Scope.close(scopes.pop() as Scope.CloseableScope, Exit.void))
+        await Effect.runPromise(Scope.close(scopes.pop() as Scope.Closeable, Exit.void))
         expect([name, steps, answers.length]).toEqual([name, steps, 1])
         expect(offer({ machine }, wish).answers).toMatchObject([{ _tag: "Unavailable", error: { reason: "closed" } }])
       }
@@ -345,7 +345,7 @@ describe("a member", () => {
     machine.apply([entryOf(4, 1, [topicCreated("a")])])
     expect(machine.view.image()).toBe(before)
     expect(offer({ machine }, topic("b")).answers).toMatchObject([{ _tag: "Unavailable", error: { reason: "fenced" } }])
-    const shown = await Effect.runPromise(Effect.either(machine.view.whenShown(before.version + 1)))
+    const shown = await Effect.runPromise(Effect.result(machine.view.whenShown(before.version + 1)))
     expect(shown).toMatchObject({ left: { reason: "fenced" } })
   })
 
@@ -370,7 +370,7 @@ describe("a member", () => {
     const { machine: other, raft } = machineWith()
     const told: Array<number> = []
     other.view.onChange((delta) => told.push(delta.topics.added.size))
-    expect(await Effect.runPromise(Effect.either(other.restore(4, chunks)))).toMatchObject({
+    expect(await Effect.runPromise(Effect.result(other.restore(4, chunks)))).toMatchObject({
       left: { message: expect.stringContaining("holds what was applied up to 5") }
     })
     await Effect.runPromise(other.restore(6, chunks))
@@ -379,7 +379,7 @@ describe("a member", () => {
     for (const one of [machine, other]) one.apply([entryOf(8, 2, [topicCreated("c")])])
     expect(other.replica.point).toEqual(machine.replica.point)
     expect(other.view.image().topicsByName.size).toBe(3)
-    expect(await Effect.runPromise(Effect.either(other.restore(9, chunks.slice(1))))).toMatchObject({
+    expect(await Effect.runPromise(Effect.result(other.restore(9, chunks.slice(1))))).toMatchObject({
       left: { message: expect.stringContaining("cannot be used") }
     })
     expect(raft.fencedWith).toBeUndefined()

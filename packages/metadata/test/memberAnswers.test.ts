@@ -5,7 +5,7 @@ import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
 import type { ChangeOfMembership, SubmitOutcome, SubmittedCommand } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Fiber from "effect/Fiber"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
 import { Replica } from "../src/core/Replica.js"
@@ -79,7 +79,7 @@ const call = async ({ peer }: ReturnType<typeof memberWith>, commands: ReadonlyA
   return {
     answered: async () => {
       await passes(0)
-      return fiber.unsafePoll()?.pipe(Effect.runSync)
+      return fiber.pollUnsafe()?.pipe(Effect.runSync)
     },
     stop: () => Effect.runPromise(Fiber.interrupt(fiber))
   }
@@ -143,11 +143,11 @@ const changed = async (
   change: ChangeOfMembership,
   { waitMsMax = 0, afterMs = 0 }: { readonly waitMsMax?: number; readonly afterMs?: number } = {}
 ) => {
-  const fiber = Effect.runFork(Effect.either(member.peer.changeMembership({ change, waitMsMax })))
+  const fiber = Effect.runFork(Effect.result(member.peer.changeMembership({ change, waitMsMax })))
   await passes(afterMs)
-  const outcome = fiber.unsafePoll()?.pipe(Effect.runSync)
+  const outcome = fiber.pollUnsafe()?.pipe(Effect.runSync)
   await Effect.runPromise(Fiber.interrupt(fiber))
-  const error = outcome === undefined ? "waits" : Either.match(outcome, { onLeft: (left) => left, onRight: () => undefined })
+  const error = outcome === undefined ? "waits" : Result.match(outcome, { onFailure: (left) => left, onSuccess: () => undefined })
   return { error, asked: member.changes.length }
 }
 const learner = (matchIndex: number, state: FollowerStatus["state"] = "replicate"): FollowerStatus => ({
@@ -269,7 +269,7 @@ describe("a change of the membership", () => {
 it("a node that cannot be confirmed as a member of a majority says who it is all the same, in half a second", async () => {
   const fiber = Effect.runFork(memberWith().peer.identify({ nodeId: 2 }))
   await passes(600)
-  expect(fiber.unsafePoll()?.pipe(Effect.runSync)).toMatchObject({ nodeId: 1, storeId: "a", isConfirmed: false })
+  expect(fiber.pollUnsafe()?.pipe(Effect.runSync)).toMatchObject({ nodeId: 1, storeId: "a", isConfirmed: false })
 })
 
 it("a node tells of its hash where it knows it, and that it may be old where it knows no leader", async () => {

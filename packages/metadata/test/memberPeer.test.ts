@@ -34,7 +34,7 @@ const remove = async (nodeId: number, ...followers: ReadonlyArray<FollowerStatus
   const membership = { voters: [1, 2, 3], outgoingVoters: [], learners: [], members: [1, 2, 3].map(memberOf) }
   const peer = peerWith({ nodeId: 1, role: "leader", membership, followers }, (change) => asked.push(change))
   const change = { _tag: "Remove", nodeId } as const
-  const outcome = Effect.runPromise(Effect.either(peer.changeMembership({ change, waitMsMax: 0 })))
+  const outcome = Effect.runPromise(Effect.result(peer.changeMembership({ change, waitMsMax: 0 })))
   await vi.advanceTimersByTimeAsync(10_000)
   return { outcome: await outcome, asked: asked.length }
 }

@@ -48,7 +48,7 @@ it("a member without a log speaks to all that take part, as the first contact sa
   } as unknown as ClusterPeersService
   const waits: Array<string | undefined> = []
   const parts = { ...partsOf(raft, peers, [1, 2]), waitsFor: (what: string | undefined) => void waits.push(what) }
-  const test = Effect.zipRight(
+  const test = Effect.andThen(
     Effect.forkScoped(watchMembership(parts, 5)),
     Effect.promise(() => until(() => told.length > 0))
   )
@@ -77,7 +77,7 @@ it("where those it was told of were taken out, it finds the others through them,
     })
   } as unknown as ClusterPeersService
   const parts = { ...partsOf(raft, peers, [1, 2]), waitsFor: (what: string | undefined) => void waits.push(what) }
-  const test = Effect.zipRight(
+  const test = Effect.andThen(
     Effect.forkScoped(watchMembership(parts, 5)),
     Effect.promise(async () => {
       await until(() => waits.length >= 2)

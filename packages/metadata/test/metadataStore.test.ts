@@ -7,7 +7,7 @@ import * as MemoryRaftStore from "@effectmq/raft/MemoryRaftStore"
 import type { RaftStore } from "@effectmq/raft/RaftStore"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
@@ -113,7 +113,7 @@ describe.each([
 
   it("rebuilds the image that was live, for random commands and snapshots at random points", () =>
     fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.array(fc.array(anyCommand, { maxLength: 40 }), { minLength: 1, maxLength: 4 }),
         fc.integer({ min: 1, max: 60 }),
         async (lives, snapshotEntries) => {
@@ -132,7 +132,7 @@ describe.each([
                     if (left !== undefined) {
                       expect(withoutReplies(found)).toEqual(withoutReplies(left))
                     }
-                    yield* Effect.forEach(commands, (wish) => Effect.either(controller.submit(wish)), { concurrency: 5 })
+                    yield* Effect.forEach(commands, (wish) => Effect.result(controller.submit(wish)), { concurrency: 5 })
                     left = imageToEvents(metadata.image())
                   }),
                 { raft: { snapshotEntries, keptEntries: 5 } }
@@ -178,7 +178,7 @@ describe("Metadata", () => {
         const fiber = yield* metadata.changes.pipe(
           Stream.takeUntil((delta) => delta.after.topicsByName.has("default/t9")),
           Stream.runCollect,
-          Effect.fork
+          Effect.forkChild
         )
         for (let at = 1; at < 10; at++) yield* controller.submit(command("CreateTopic", { tenant, name: `t${at}` }))
         const deltas = [...(yield* Fiber.join(fiber))]
@@ -202,13 +202,13 @@ describe("a stored event that was edited", () => {
       expect(at).toBeGreaterThan(0)
       bytes.write('"name":"bob"', at)
       writeFileSync(place.filename, bytes)
-      const start = Effect.either(
+      const start = Effect.result(
         Effect.scoped(
           Layer.build(Layer.provide(MetadataStore.layer(options), Layer.merge(place.store(), PrometheusMeters.layerMemory)))
         )
       )
       const outcome = await Effect.runPromise(start)
-      expect(Either.isLeft(outcome) && outcome.left).toMatchObject({
+      expect(Result.isFailure(outcome) && outcome.failure).toMatchObject({
         _tag: "RaftStoreError",
         reason: "damaged",
         message: expect.stringContaining("restore")

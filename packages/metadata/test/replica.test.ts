@@ -28,9 +28,9 @@ describe("the chain", () => {
 })
 
 describe("recent entries", () => {
-  it("answer as a list of all entries does, for what they still have", () => {
+  it("answer as a list of all entries does, for what they still have", async () => {
     const entry = fc.record({ gap: fc.integer({ min: 1, max: 3 }), length: fc.nat(40) })
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(entry, { maxLength: 60 }),
         fc.integer({ min: 1, max: 20 }),

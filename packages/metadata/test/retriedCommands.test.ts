@@ -1,6 +1,6 @@
 /** A command that comes again is not decided again. */
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { decide } from "../src/core/decide.js"
 import { emptyImage, topicOf } from "../src/core/Image.js"
@@ -10,11 +10,11 @@ import { after, begun, orders, refusal, withTopic } from "./deciding.js"
 
 describe("retried commands", () => {
   it("get the first reply and change nothing", () => {
-    const first = Either.getOrThrow(decide(begun, orders))
-    const retried = Either.getOrThrow(decide(withTopic, orders))
+    const first = Result.getOrThrow(decide(begun, orders))
+    const retried = Result.getOrThrow(decide(withTopic, orders))
     expect(retried).toEqual({ events: [], reply: first.reply })
     const later = after(withTopic, command("DeleteTopic", { tenant, name: "orders" }))
-    expect(Either.getOrThrow(decide(later, orders))).toEqual({ events: [], reply: first.reply })
+    expect(Result.getOrThrow(decide(later, orders))).toEqual({ events: [], reply: first.reply })
   })
 
   it("are decided anew where the first was refused", () => {
@@ -39,8 +39,8 @@ describe("retried commands", () => {
     const full = after(begun, ...sets)
     const { older, newer } = full.recentCommands
     expect(older.size + newer.size).toBeLessThanOrEqual(2 * generationMax)
-    for (const recent of sets.slice(-generationMax)) expect(Either.getOrThrow(decide(full, recent)).events).toEqual([])
-    expect(Either.getOrThrow(decide(full, sets[0] as MetadataCommand)).events).not.toEqual([])
+    for (const recent of sets.slice(-generationMax)) expect(Result.getOrThrow(decide(full, recent)).events).toEqual([])
+    expect(Result.getOrThrow(decide(full, sets[0] as MetadataCommand)).events).not.toEqual([])
   })
 
   it("are known to be remembered from a version on", () => {

@@ -3,7 +3,7 @@ import { MetadataUnavailable, TopicExists } from "@effectmq/schemas/errors/Metad
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
 import type { SubmitOutcome } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Fiber from "effect/Fiber"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
 import { emptyImage } from "../src/core/Image.js"
@@ -17,7 +17,7 @@ import type { MetadataMachine } from "../src/MetadataMachine.js"
 import { command, tenant } from "./commands.js"
 import { memberOf } from "./support/MemoryCluster.js"
 
-const running: Array<Fiber.RuntimeFiber<unknown, unknown>> = []
+const running: Array<Fiber.Fiber<unknown, unknown>> = []
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] }))
 afterEach(async () => {
   for (const fiber of running.splice(0)) await Effect.runPromise(Fiber.interrupt(fiber))
@@ -82,13 +82,13 @@ const setup = () => {
     options: { submitMsMax, commandsWaitingMax }
   })
   const submit = async (given: Try["command"] = command("CreateTopic", { tenant, name: "a" })) => {
-    const fiber = Effect.runFork(Effect.either(controller.submit(given)))
+    const fiber = Effect.runFork(Effect.result(controller.submit(given)))
     running.push(fiber)
     await passes(0)
     const outcome = async () => {
       await passes(0)
-      const found = fiber.unsafePoll()?.pipe(Effect.runSync)
-      return found === undefined ? "waits" : Either.match(found, { onLeft: (error) => error, onRight: (reply) => reply })
+      const found = fiber.pollUnsafe()?.pipe(Effect.runSync)
+      return found === undefined ? "waits" : Result.match(found, { onFailure: (error) => error, onSuccess: (reply) => reply })
     }
     return { outcome, stop: () => Effect.runPromise(Fiber.interrupt(fiber)) }
   }

@@ -10,7 +10,7 @@ import { settledMembership, watchMembership } from "../src/internal/MembershipWa
 import { MembershipState } from "../src/internal/MembershipState.js"
 import { memberOf, until } from "./support/MemoryCluster.js"
 
-type Identity = Effect.Effect.Success<ReturnType<ReturnType<ClusterPeersService["at"]>["identify"]>>
+type Identity = Effect.Success<ReturnType<ReturnType<ClusterPeersService["at"]>["identify"]>>
 
 const status: RaftStatus = {
   nodeId: 3,

@@ -14,7 +14,7 @@ import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import { Disk, DiskError, type DiskService } from "@effectmq/storage/disk/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import { afterEach, beforeEach, describe, expect, it } from "vitest"
 import { Controller, type ControllerService } from "../src/Controller.js"
@@ -97,8 +97,8 @@ describe("the metadata of release 0.1", () => {
       { filename, member: { nodeId: 1, address: "" }, isAlone: false },
       SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite") })
     )
-    const outcome = await Effect.runPromise(withDisk(Effect.either(Effect.scoped(Layer.build(store)))))
-    expect(Either.isLeft(outcome) && outcome.left).toMatchObject({
+    const outcome = await Effect.runPromise(withDisk(Effect.result(Effect.scoped(Layer.build(store)))))
+    expect(Result.isFailure(outcome) && outcome.failure).toMatchObject({
       _tag: "ImportRefused",
       message: expect.stringContaining("only itself in cluster.nodes")
     })
@@ -113,8 +113,8 @@ describe("the metadata of release 0.1", () => {
   it("keeps the node from starting where it is damaged, and is left as it is", async () => {
     truncateSync(filename, 8192)
     const store = upgraded(SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite") }))
-    const outcome = await Effect.runPromise(withDisk(Effect.either(Effect.scoped(Layer.build(store)))))
-    expect(Either.isLeft(outcome) && outcome.left).toMatchObject({ _tag: "EventStoreError", reason: "damaged" })
+    const outcome = await Effect.runPromise(withDisk(Effect.result(Effect.scoped(Layer.build(store)))))
+    expect(Result.isFailure(outcome) && outcome.failure).toMatchObject({ _tag: "EventStoreError", reason: "damaged" })
     expect(readdirSync(directory)).toContain("metadata.sqlite")
   })
 
@@ -152,7 +152,7 @@ describe("the metadata of release 0.1", () => {
           Effect.provideService(RaftStore, store)
         )
       })
-      return Effect.runPromise(withDisk(Effect.map(Effect.either(whole), Either.isRight)))
+      return Effect.runPromise(withDisk(Effect.map(Effect.result(whole), Result.isSuccess)))
     }
     let steps = 0
     for (let done = false; !done; steps++) {

@@ -42,7 +42,7 @@ export interface AlarmsService {
   onChange(listener: (alarm: Alarm) => void): () => void
 }
 
-export class Alarms extends Context.Tag("@effectmq/metrics/Alarms")<Alarms, AlarmsService>() {}
+export class Alarms extends Context.Service<Alarms, AlarmsService>()("@effectmq/metrics/Alarms") {}
 
 /** No alarm is ever active, so AMQP publishers are not blocked when memory or disk run low. */
 export const layerNone: Layer.Layer<Alarms> = Layer.succeed(Alarms, {
@@ -59,7 +59,7 @@ const namesMax = 100
 const historyMax = 1000
 
 export const layer = (options: { readonly intervalMs: number } = { intervalMs: 5000 }): Layer.Layer<Alarms, never, Meters> =>
-  Layer.scoped(
+  Layer.effect(
     Alarms,
     Effect.gen(function* () {
       const meters = yield* Meters
@@ -128,7 +128,7 @@ export const layer = (options: { readonly intervalMs: number } = { intervalMs: 5
       // The rest of the heap can fill up before the next periodic check.
       const stopWatching = heap.onNearlyFull(() => run(lookAtHeap))
       yield* Effect.addFinalizer(() => Effect.sync(stopWatching))
-      yield* Effect.zipRight(look, lookAtHeap).pipe(repeatEvery(options.intervalMs), Effect.forkScoped)
+      yield* Effect.andThen(look, lookAtHeap).pipe(repeatEvery(options.intervalMs), Effect.forkScoped)
 
       const service: AlarmsService = {
         raise: (name, message) =>

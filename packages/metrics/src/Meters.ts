@@ -52,4 +52,4 @@ export interface MetersService {
   summary(name: string, labels?: Labels): HistogramSummary | undefined
 }
 
-export class Meters extends Context.Tag("@effectmq/metrics/Meters")<Meters, MetersService>() {}
+export class Meters extends Context.Service<Meters, MetersService>()("@effectmq/metrics/Meters") {}

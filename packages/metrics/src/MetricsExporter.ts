@@ -11,7 +11,6 @@ export interface MetricsExporterService {
   readonly scrape: () => Effect.Effect<string>
 }
 
-export class MetricsExporter extends Context.Tag("@effectmq/metrics/MetricsExporter")<
-  MetricsExporter,
-  MetricsExporterService
->() {}
+export class MetricsExporter extends Context.Service<MetricsExporter, MetricsExporterService>()(
+  "@effectmq/metrics/MetricsExporter"
+) {}

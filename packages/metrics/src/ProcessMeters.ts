@@ -31,7 +31,7 @@ const collectorByKind: ReadonlyMap<number, string> = new Map([
 ])
 
 export const layer = (options: ProcessMetersOptions = {}): Layer.Layer<never, never, Meters> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const meters = yield* Meters
       meters.gauge("effectmq_process_resident_memory_bytes", "Resident memory of the process.", () => memoryUsage.rss())

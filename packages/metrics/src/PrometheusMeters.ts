@@ -103,7 +103,7 @@ export const layer = (options: PrometheusMetersOptions = {}): Layer.Layer<Meters
         Context.add(MetricsExporter, {
           contentType: registry.contentType,
           scrape: () =>
-            Effect.zipLeft(
+            Effect.tap(
               Effect.promise(() => registry.metrics()),
               warnOfCuts
             )

@@ -33,7 +33,7 @@ export interface SpansService {
   start(name: string, options: SpanOptions): Span | undefined
 }
 
-export class Spans extends Context.Reference<Spans>()("@effectmq/metrics/Spans", {
+export class Spans extends Context.Reference("@effectmq/metrics/Spans", {
   defaultValue: (): SpansService => ({ isOn: false, sampleRatio: 0, start: () => undefined })
 }) {}
 
@@ -44,14 +44,14 @@ export const isSampled = (spans: SpansService, parent: SpanContext | undefined):
   spans.isOn && (parent?.sampled ?? (spans.sampleRatio > 0 && Math.random() < spans.sampleRatio))
 
 /** The span that `traced` runs an effect in. */
-export class CurrentSpan extends Context.Reference<CurrentSpan>()("@effectmq/metrics/CurrentSpan", {
+export class CurrentSpan extends Context.Reference("@effectmq/metrics/CurrentSpan", {
   defaultValue: (): SpanContext | undefined => undefined
 }) {}
 
 const notSampled: SpanContext = { traceId: "", spanId: "", sampled: false }
 
 const errorOf = (cause: Cause.Cause<unknown>): string => {
-  if (Cause.isInterruptedOnly(cause)) return "interrupted"
+  if (Cause.hasInterruptsOnly(cause)) return "interrupted"
   const { _tag, name } = Object(Cause.squash(cause)) as { readonly _tag?: string; readonly name?: string }
   return _tag ?? name ?? "failed"
 }
@@ -67,7 +67,7 @@ export const traced = <A, E, R>(
   name: string,
   options: TracedOptions<A, E>
 ): Effect.Effect<A, E, R> =>
-  Effect.contextWithEffect((context: Context.Context<never>) => {
+  Effect.contextWith((context: Context.Context<never>) => {
     const spans = Context.get(context, Spans)
     if (!spans.isOn) return effect
     const parent = options.parent ?? Context.get(context, CurrentSpan)

@@ -4,9 +4,9 @@
  * Spans stand around connections, batches and commands, never around messages. What cannot be delivered is dropped: a
  * collector that is away never slows the broker.
  */
-import type { HttpClient } from "@effect/platform/HttpClient"
-import * as OtlpSerialization from "@effect/opentelemetry/OtlpSerialization"
-import * as OtlpTracer from "@effect/opentelemetry/OtlpTracer"
+import type { HttpClient } from "effect/http/HttpClient"
+import * as OtlpSerialization from "effect/observability/OtlpSerialization"
+import * as OtlpTracer from "effect/observability/OtlpTracer"
 import * as Layer from "effect/Layer"
 
 export interface TracingOptions {

@@ -4,12 +4,12 @@ import * as Meters from "@effectmq/metrics/PrometheusMeters"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 
 const layer = Alarms.layer({ intervalMs: 1000 }).pipe(Layer.provideMerge(Meters.layerMemory))
 
 describe("Alarms", () => {
-  it.scoped("a threshold raises above its high mark and clears only below its low mark", () =>
+  it.effect("a threshold raises above its high mark and clears only below its low mark", () =>
     Effect.gen(function* () {
       const alarms = yield* Alarms.Alarms
       let value = 0
@@ -28,7 +28,7 @@ describe("Alarms", () => {
     }).pipe(Effect.provide(layer))
   )
 
-  it.scoped("a nearly full heap raises memory-high without a rule, and only that alarm is cleared with it", () => {
+  it.effect("a nearly full heap raises memory-high without a rule, and only that alarm is cleared with it", () => {
     const heap = HeapWatch.make()
     return Effect.gen(function* () {
       const alarms = yield* Alarms.Alarms
@@ -47,7 +47,7 @@ describe("Alarms", () => {
     }).pipe(Effect.provide(layer), Effect.provideService(HeapWatch.HeapWatch, heap))
   })
 
-  it.scoped("raising again changes the words, not the alarm", () =>
+  it.effect("raising again changes the words, not the alarm", () =>
     Effect.gen(function* () {
       const alarms = yield* Alarms.Alarms
       yield* alarms.raise("storage", "no space")

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as FiberRef from "effect/FiberRef"
 import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
-import * as FastCheck from "fast-check"
+import * as fc from "fast-check"
 import { isSecretKey, jsonLine, type LogEvent, textLine } from "../src/core/LogLine.js"
 import * as Log from "../src/Log.js"
 
@@ -25,12 +25,8 @@ const written = (program: Effect.Effect<unknown>, options: Log.LogOptions) => {
 
 describe("Log", () => {
   it("also replaces the logger of runMain", () => {
-    const ofRunMain = Logger.replace(Logger.defaultLogger, Logger.prettyLoggerDefault)
-    const loggers = FiberRef.get(FiberRef.currentLoggers).pipe(
-      Effect.provide(Log.layer()),
-      Effect.provide(ofRunMain),
-      Effect.runSync
-    )
+    const ofRunMain = Logger.layer([Logger.prettyLoggerDefault])
+    const loggers = FiberRef.currentLoggers.pipe(Effect.provide(Log.layer()), Effect.provide(ofRunMain), Effect.runSync)
     expect([...loggers].filter((one) => one !== Logger.tracerLogger)).toHaveLength(1)
   })
 
@@ -69,7 +65,7 @@ describe("Log", () => {
     Effect.gen(function* () {
       const level = new LiveCell<Log.Level>("warn")
       const change = (to: Log.Level) => Effect.sync(() => level.set(to))
-      const both = Effect.zipRight(Effect.logDebug("d"), Effect.logInfo("i"))
+      const both = Effect.andThen(Effect.logDebug("d"), Effect.logInfo("i"))
       const program = Effect.all([both, change("debug"), both, change("info"), both, change("none"), Effect.logFatal("f")])
       expect(yield* written(program, { level })).toHaveLength(3)
     })
@@ -77,7 +73,7 @@ describe("Log", () => {
 
   it.effect("prints causes", () =>
     Effect.gen(function* () {
-      const failing = Effect.fail(new Error("disk full")).pipe(Effect.catchAllCause((cause) => Effect.logError("append", cause)))
+      const failing = Effect.fail(new Error("disk full")).pipe(Effect.catchCause((cause) => Effect.logError("append", cause)))
       const [line] = yield* written(failing, { format: "json" })
       expect(JSON.parse(line as string).cause).toContain("disk full")
       const [text] = yield* written(failing, { format: "text" })
@@ -142,10 +138,10 @@ describe("LogLine", () => {
     expect(jsonLine(event({ message: [Array.from({ length: 1000 }, (_, i) => i)] }))).toContain("... (1000 items)")
   })
 
-  it("is one line of valid JSON whatever the texts are, and no control character reaches a terminal", () => {
-    const text = FastCheck.string({ unit: "binary", maxLength: 20 })
-    FastCheck.assert(
-      FastCheck.property(text, text, FastCheck.jsonValue(), (message, key, value) => {
+  it("is one line of valid JSON whatever the texts are, and no control character reaches a terminal", async () => {
+    const text = fc.string({ unit: "binary", maxLength: 20 })
+    await fc.assert(
+      fc.property(text, text, fc.jsonValue(), (message, key, value) => {
         const logged = event({ message: [message], annotations: { [key]: value } })
         const json = jsonLine(logged)
         expect(JSON.parse(json).level).toBe("info")

@@ -2,7 +2,7 @@ import { expect, it } from "@effect/vitest"
 import { jobSteps } from "@effectmq/runtime/scheduler/Scheduler"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { jobNamesMax } from "../src/internal/JobTimes.js"
 import { Meters } from "../src/Meters.js"
 import * as ProcessMeters from "../src/ProcessMeters.js"
@@ -21,7 +21,7 @@ it.live("ProcessMeters reads the process", () =>
     const collections = () =>
       [...meters.snapshot()].reduce((sum, [name, count]) => (name.includes("pause_seconds_count") ? sum + count : sum), 0)
     yield* Effect.sync(() => Array.from({ length: 100_000 }, (_, i) => ({ i }))).pipe(
-      Effect.zipRight(Effect.sleep(1)),
+      Effect.andThen(Effect.sleep(1)),
       Effect.repeat({ until: () => collections() > 0 })
     )
   }).pipe(

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
-import * as FastCheck from "fast-check"
+import * as fc from "fast-check"
 import { BucketHistogram, MeterTable } from "../src/core/MeterTable.js"
 import { Meters } from "../src/Meters.js"
 import { MetricsExporter } from "../src/MetricsExporter.js"
@@ -141,11 +141,11 @@ describe("MeterTable", () => {
     table.counter("effectmq_b_total", "B.", { client: "d" })
   })
 
-  it("a histogram counts like a filter over the values", () => {
-    FastCheck.assert(
-      FastCheck.property(
-        FastCheck.uniqueArray(FastCheck.integer({ min: -50, max: 50 }), { minLength: 1, maxLength: 10 }),
-        FastCheck.array(FastCheck.integer({ min: -60, max: 60 }), { maxLength: 50 }),
+  it("a histogram counts like a filter over the values", async () => {
+    await fc.assert(
+      fc.property(
+        fc.uniqueArray(fc.integer({ min: -50, max: 50 }), { minLength: 1, maxLength: 10 }),
+        fc.array(fc.integer({ min: -60, max: 60 }), { maxLength: 50 }),
         (boundsUnsorted, values) => {
           const bounds = [...boundsUnsorted].sort((a, b) => a - b)
           const histogram = new BucketHistogram(bounds)
@@ -165,14 +165,11 @@ describe("MeterTable", () => {
 
 it("a scrape that omits series of gauges names the setting once", async () => {
   const lines: Array<unknown> = []
-  const logger = Logger.replace(
-    Logger.defaultLogger,
-    Logger.make(({ message }) => lines.push(String(message)))
-  )
+  const logger = Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])
   const text = await Effect.gen(function* () {
     ;(yield* Meters).gauges?.("effectmq_lag", "Lags", () => ["a", "b"].map((name) => ({ labels: { name }, value: 1 })))
     const { scrape } = yield* MetricsExporter
-    return yield* Effect.zipRight(scrape(), scrape())
+    return yield* Effect.andThen(scrape(), scrape())
   }).pipe(Effect.provide([PrometheusMeters.layer({ seriesPerNameMax: 1 }), logger]), Effect.runPromise)
   expect([text.match(/^effectmq_lag/gm)?.length, lines]).toEqual([1, [expect.stringContaining("see metrics.seriesPerNameMax")]])
 })

@@ -1,11 +1,11 @@
-import * as HttpClient from "@effect/platform/HttpClient"
-import * as HttpClientResponse from "@effect/platform/HttpClientResponse"
+import * as HttpClient from "effect/http/HttpClient"
+import * as HttpClientResponse from "effect/http/HttpClientResponse"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Tracing from "../src/Tracing.js"
 
-it.scopedLive("Tracing sends spans to the collector", () =>
+it.live("Tracing sends spans to the collector", () =>
   Effect.gen(function* () {
     const bodies: Array<string> = []
     const client = Layer.succeed(

@@ -1,13 +1,12 @@
 /**
  * The shared login as MQTT needs it: callbacks and reason codes. Only an authenticated client counts as flapping, so nobody else can have it banned.
  */
+import type * as Context from "effect/Context"
 import type { Credentials, Principal } from "@effectmq/security/Authenticator"
 import type { FlappingDetectorService } from "@effectmq/security/FlappingDetector"
 import { type LoginExchange, type LoginPorts, LoginRefused, Login as SharedLogin } from "@effectmq/security/Login"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import * as FiberId from "effect/FiberId"
-import * as Runtime from "effect/Runtime"
 import { ReasonCode } from "./codec/ReasonCode.js"
 import type { Login, LoginAnswer, Refusal, TenantSessions } from "./core/ConnectionContext.js"
 
@@ -39,8 +38,8 @@ const unavailable: LoginAnswer = {
 type Answering = Effect.Effect<LoginAnswer, LoginRefused | StorageError>
 type Admit = (principal: Principal, credentials: Credentials, data?: Uint8Array) => Answering
 
-export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>): Login => {
-  const runFork = Runtime.runFork(runtime)
+export const makeLogin = (parts: LoginParts, runtime: Context.Context<never>): Login => {
+  const runFork = Effect.runForkWith(runtime)
   const login = new SharedLogin(parts)
 
   /** Returns a function that withdraws the login. */
@@ -48,11 +47,11 @@ export const makeLogin = (parts: LoginParts, runtime: Runtime.Runtime<never>): L
     const fiber = runFork(
       effect.pipe(
         Effect.catchTag("LoginRefused", (error) => Effect.succeed(refused(error))),
-        Effect.catchAllCause((cause) => Effect.as(Effect.logError("a login failed", cause), unavailable)),
+        Effect.catchCause((cause) => Effect.as(Effect.logError("a login failed", cause), unavailable)),
         Effect.map(done)
       )
     )
-    return () => fiber.unsafeInterruptAsFork(FiberId.none)
+    return () => fiber.interruptUnsafe()
   }
 
   const admitTo = (

@@ -5,7 +5,7 @@ import { define, withFallbacks } from "@effectmq/admin/Protocol"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import { mqttAdmin } from "./admin/mqttAdmin.js"
 import { mergedSessions, Sessions, type SessionsService } from "./admin/Sessions.js"
@@ -26,7 +26,7 @@ export const registration = define({
       ? `${kind}://${address}${settings["mqtt.ws.path"]}`
       : `${kind === "tls" ? "mqtts" : kind === "quic" ? "mqtt-quic" : "mqtt"}://${address}`,
   listeners: (atStart, open) =>
-    Either.map(mqttListeners(atStart.settings, open), (named) => [
+    Result.map(mqttListeners(atStart.settings, open), (named) => [
       ...named.map(({ options }) => options),
       ...furtherListeners(atStart, named)
     ]),

@@ -38,7 +38,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as FiberHandle from "effect/FiberHandle"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import { PacketLimits } from "./codec/PacketLimits.js"
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import { ConnectionCounters, type ConnectionContext, type RelayedLogin } from "./core/ConnectionContext.js"
@@ -80,7 +79,7 @@ export interface MqttServerService {
   slowSubscribers(tenant: string): ReadonlyArray<SlowSubscriber>
 }
 
-export class MqttServer extends Context.Tag("@effectmq/mqtt/MqttServer")<MqttServer, MqttServerService>() {}
+export class MqttServer extends Context.Service<MqttServer, MqttServerService>()("@effectmq/mqtt/MqttServer") {}
 
 /** How often deadlines are looked at, and how long a connection keeps what it was allowed. */
 const tickMs = 250
@@ -97,7 +96,7 @@ export const layerStrict = (
   MqttServer,
   ListenError | StorageError | InvalidRewriteRule,
   Messaging | SessionStore | LoginNeeds | FlappingDetector | RecentErrors | Alarms | Network | Meters
-> => Layer.scoped(MqttServer, make(options))
+> => Layer.effect(MqttServer, make(options))
 
 /** @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms` or `RecentErrors`. */
 export const layer = (
@@ -153,8 +152,8 @@ const make = (given: MqttServerOptions) =>
     const ports = yield* loginPorts
     const { authenticator, authorizer, quotas } = ports
     const flapping = yield* FlappingDetector
-    const runtime = yield* Effect.runtime<never>()
-    const runFork = Runtime.runFork(runtime)
+    const runtime = yield* Effect.context<never>()
+    const runFork = Effect.runForkWith(runtime)
     const nowMs = () => given.time?.nowMs() ?? agreedNowMs()
     const hostNowMs = () => given.time?.nowMs() ?? Date.now()
     const uptimeMs = () => performance.now()

@@ -2,6 +2,7 @@
  * The tenants that are open on this node: space, sessions and timers of each. A tenant is opened, and its sessions are restored,
  * at the start of the server or when its first client comes. A deleted tenant is dropped together with its space.
  */
+import * as Latch from "effect/Latch"
 import { borrowSpace, type MessagingService } from "@effectmq/messaging/Messaging"
 import { Slices } from "@effectmq/messaging/core/Slices"
 import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
@@ -17,7 +18,6 @@ import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as FiberId from "effect/FiberId"
 import * as FiberSet from "effect/FiberSet"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
@@ -87,7 +87,7 @@ export class TenantTable {
   /** Of the clients of all tenants. */
   private readonly waiting = { bytes: 0 }
   private isClosed = false
-  private readonly allDisconnected = Effect.unsafeMakeLatch(true)
+  private readonly allDisconnected = Latch.makeUnsafe(true)
   /** Called when a session of any tenant begins or ends. */
   onSession: ((tenant: string, clientId: string, exists: boolean) => void) | undefined = undefined
   /** Called when a deleted tenant is dropped. */
@@ -164,7 +164,7 @@ export class TenantTable {
       if (opened !== undefined) return Effect.succeed(opened)
       const opening = this.openingByName.get(tenant)
       if (opening !== undefined) return Deferred.await(opening)
-      const made = Deferred.unsafeMake<OpenTenant, StorageError>(FiberId.none)
+      const made = Deferred.makeUnsafe<OpenTenant, StorageError>()
       this.openingByName.set(tenant, made)
       // Others wait for it: it goes on when the client that was first has gone.
       return this.make(tenant).pipe(
@@ -181,7 +181,7 @@ export class TenantTable {
    * Opens the tenants whose spaces other nodes or protocols open. A space relays records, fires delayed messages and trims its log only
    * once its sessions are restored, even if it has none.
    */
-  readonly followSpaces: Effect.Effect<void, never, Scope.Scope> = Effect.gen(this, function* () {
+  readonly followSpaces: Effect.Effect<void, never, Scope.Scope> = Effect.gen({ self: this }, function* () {
     const run = yield* FiberSet.makeRuntime<never>()
     const open = ({ tenant }: TenantSpace) =>
       this.open(tenant).pipe(
@@ -210,7 +210,7 @@ export class TenantTable {
     this.restore.stop()
     for (const { registry } of this.tenantsByName.values()) registry.sessionsByClientId.dormant?.stop()
     this.closeCounts()
-    this.allDisconnected.unsafeClose()
+    this.allDisconnected.closeUnsafe()
     runInSteps("mqtt.tenant-table", this.disconnectAll())
   }
 
@@ -227,7 +227,7 @@ export class TenantTable {
       for (const { registry } of this.tenantsByName.values())
         for (const { client } of registry.active) yield client?.onShutdown?.()
     } finally {
-      this.allDisconnected.unsafeOpen()
+      this.allDisconnected.openUnsafe()
     }
   }
 
@@ -260,11 +260,11 @@ export class TenantTable {
   readonly willsPublished: Effect.Effect<void> = Effect.suspend(() =>
     Effect.forEach(
       this.tenantsByName.values(),
-      ({ registry }) => Effect.async<void>((resume) => registry.whenWillsPublished(() => resume(Effect.void))),
+      ({ registry }) => Effect.callback<void>((resume) => registry.whenWillsPublished(() => resume(Effect.void))),
       { discard: true }
     )
   ).pipe(Effect.interruptible, Timeouts.timeoutOption(willsTimeout), (wait) =>
-    Effect.gen(this, function* () {
+    Effect.gen({ self: this }, function* () {
       // This number rises when a will is finished, and does not change when one begins.
       const progress = () => this.sum(({ publishingCount, willsPublished }) => willsPublished - publishingCount)
       for (let before = progress(); (yield* wait)._tag === "None"; before = progress())
@@ -277,7 +277,7 @@ export class TenantTable {
     Effect.forEach(
       this.tenantsByName.values(),
       ({ registry, store, space }) =>
-        Effect.async<void>((resume) => {
+        Effect.callback<void>((resume) => {
           const savesAll = registry.persistentCount <= savedSessionsMax
           registry.visitAll(
             (session) => session.durable && (savesAll || session.droppedCount > 0) && store.progressMoved(session),
@@ -288,7 +288,7 @@ export class TenantTable {
       { discard: true }
     )
   ).pipe(
-    (save) => Effect.acquireUseRelease(Effect.fork(this.liftRoundLimitsLater()), () => save, Fiber.interrupt),
+    (save) => Effect.acquireUseRelease(Effect.forkChild(this.liftRoundLimitsLater()), () => save, Fiber.interrupt),
     // It runs as the scope ends, where nothing is interrupted by itself.
     Effect.interruptible,
     (save) => Effect.suspend(() => Timeouts.timeoutOption(save, saveMsMax + saveMsPerSession * this.sum(({ size }) => size))),
@@ -297,8 +297,8 @@ export class TenantTable {
 
   /** The shards still get the rest of a round that has begun, because they may write it before they close. */
   private endLateSave(): Effect.Effect<void> {
-    const encoded = ({ store }: OpenTenant) => Effect.async<void>((resume) => store.whenEncoded(() => resume(Effect.void)))
-    return Effect.zipRight(
+    const encoded = ({ store }: OpenTenant) => Effect.callback<void>((resume) => store.whenEncoded(() => resume(Effect.void)))
+    return Effect.andThen(
       Effect.logWarning("sessions could not be saved in time"),
       Effect.forEach(this.tenantsByName.values(), encoded, { discard: true })
     )
@@ -317,7 +317,7 @@ export class TenantTable {
   }
 
   private make(tenant: string): Effect.Effect<OpenTenant, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const space: TenantSpace = yield* borrowSpace(this.messaging, tenant, this.holder)
       // A quota of subscriptions needs their exact number, so no session may stay dormant.
       const mayDefer = this.quotas.quota(tenant).subscriptionsMax === undefined

@@ -221,5 +221,5 @@ const run = async (commands: ReadonlyArray<Command>): Promise<void> => {
 }
 
 it("keeps QoS 1 and 2 over broken connections and crashes", async () => {
-  await fc.assert(fc.asyncProperty(fc.array(command, { minLength: 1, maxLength: 120, size: "max" }), run), { numRuns: 60 })
+  await fc.assert(fc.property(fc.array(command, { minLength: 1, maxLength: 120, size: "max" }), run), { numRuns: 60 })
 })

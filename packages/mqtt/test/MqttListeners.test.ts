@@ -1,13 +1,13 @@
 import { resolve, settingsWith } from "@effectmq/schemas/config/Settings"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { furtherListeners } from "../src/internal/FurtherListeners.js"
 import { isLoopback } from "@effectmq/network/Loopback"
 import { mqttListeners } from "../src/internal/MqttListeners.js"
 
 const places = (overrides: Partial<Settings>, open: boolean) =>
-  Either.map(mqttListeners(settingsWith(overrides), open), (listeners) =>
+  Result.map(mqttListeners(settingsWith(overrides), open), (listeners) =>
     listeners.map(({ name, options }) => `${name} ${options.host}:${options.port}`)
   )
 
@@ -15,36 +15,36 @@ const certificate = { "mqtt.tls.certFile": "c.pem", "mqtt.tls.keyFile": "k.pem" 
 
 describe("where MQTT listens", () => {
   it("on loopback only while nobody is configured", () => {
-    expect(places({}, true)).toEqual(Either.right(["mqtt.tcp 127.0.0.1:1883", "mqtt.ws 127.0.0.1:8083"]))
-    expect(places({ "mqtt.tcp.host": "::1", "mqtt.ws.enabled": false }, true)).toEqual(Either.right(["mqtt.tcp ::1:1883"]))
+    expect(places({}, true)).toEqual(Result.succeed(["mqtt.tcp 127.0.0.1:1883", "mqtt.ws 127.0.0.1:8083"]))
+    expect(places({ "mqtt.tcp.host": "::1", "mqtt.ws.enabled": false }, true)).toEqual(Result.succeed(["mqtt.tcp ::1:1883"]))
   })
 
   it("everywhere once somebody is, or where it is told", () => {
     expect(places({ "mqtt.ws.host": "10.1.2.3" }, false)).toEqual(
-      Either.right(["mqtt.tcp 0.0.0.0:1883", "mqtt.ws 10.1.2.3:8083"])
+      Result.succeed(["mqtt.tcp 0.0.0.0:1883", "mqtt.ws 10.1.2.3:8083"])
     )
   })
 
   it("a host beyond this machine is refused while nobody is configured, with what can be done", () => {
-    const refused = Either.flip(places({ "mqtt.ws.host": "0.0.0.0" }, true))
-    const message = Either.getOrThrow(refused).message
+    const refused = Result.flip(places({ "mqtt.ws.host": "0.0.0.0" }, true))
+    const message = Result.getOrThrow(refused).message
     for (const word of ["mqtt.ws.host is 0.0.0.0", "effectmq user add", "auth.allowAnonymous=true"])
       expect(message).toContain(word)
   })
 
   it("with TLS where a certificate is configured", () => {
     expect(places(certificate, false)).toEqual(
-      Either.right(["mqtt.tcp 0.0.0.0:1883", "mqtt.ws 0.0.0.0:8083", "mqtt.tls 0.0.0.0:1885", "mqtt.wss 0.0.0.0:8085"])
+      Result.succeed(["mqtt.tcp 0.0.0.0:1883", "mqtt.ws 0.0.0.0:8083", "mqtt.tls 0.0.0.0:1885", "mqtt.wss 0.0.0.0:8085"])
     )
     expect(
       places({ ...certificate, "mqtt.tls.enabled": false, "mqtt.tcp.enabled": false, "mqtt.ws.enabled": false }, false)
-    ).toEqual(Either.right(["mqtt.wss 0.0.0.0:8085"]))
+    ).toEqual(Result.succeed(["mqtt.wss 0.0.0.0:8085"]))
   })
 
   it("also where the usual URLs look for it", () => {
     const further = (flags: ReadonlyArray<string>) => {
-      const resolved = Either.getOrThrow(resolve({ flags: ["mqtt.tls.certFile=c.pem", "mqtt.tls.keyFile=k.pem", ...flags] }))
-      const listeners = Either.getOrThrow(mqttListeners(resolved.settings, true))
+      const resolved = Result.getOrThrow(resolve({ flags: ["mqtt.tls.certFile=c.pem", "mqtt.tls.keyFile=k.pem", ...flags] }))
+      const listeners = Result.getOrThrow(mqttListeners(resolved.settings, true))
       return furtherListeners(resolved, listeners).map(({ host, kind, port }) => `${kind} ${host}:${port}`)
     }
     expect(further([])).toEqual([
@@ -65,7 +65,7 @@ describe("where MQTT listens", () => {
       "mqtt.proxy.mode": "required",
       "mqtt.proxy.trustedAddresses": ["10.0.0.0/8"]
     })
-    for (const { options } of Either.getOrThrow(mqttListeners(settings, false))) {
+    for (const { options } of Result.getOrThrow(mqttListeners(settings, false))) {
       expect(options).toMatchObject({
         connectTimeoutMs: 3000,
         outputBytesMax: 200_000_000,

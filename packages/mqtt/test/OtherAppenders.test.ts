@@ -1,6 +1,7 @@
 /**
  * Subscribers get what a shard has committed, whoever appended it: in the MQTT log, and in stored topics that are bound to a filter.
  */
+import * as Latch from "effect/Latch"
 import { Message } from "@effectmq/messaging/Message"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { Streams } from "@effectmq/messaging/bound/Streams"
@@ -162,7 +163,7 @@ describe("a record that a producer puts into a bound topic", () => {
   ])("lets a publish wait until its topic is open, and %s", async (_, failure, storedCount) => {
     const world = await MqttWorld.make({ sources: 1 })
     const { routes } = world.tenant.space
-    const gate = Effect.unsafeMakeLatch()
+    const gate = Latch.makeUnsafe()
     const open = () =>
       Effect.andThen(gate.await, failure === undefined ? Effect.succeed(world.shard("a/0")) : Effect.fail(failure))
     const streams = new Streams("default", { engine: () => Effect.succeed({ open }) } as never, routes, world.time)
@@ -177,7 +178,7 @@ describe("a record that a producer puts into a bound topic", () => {
     }
     publish()
     expect(answers).toEqual([])
-    gate.unsafeOpen()
+    gate.openUnsafe()
     await following
     publish()
     expect([answers, world.shard("a/0").endOffset()]).toEqual([[failure, failure], 2 * storedCount])
@@ -196,10 +197,7 @@ describe("a record that a producer puts into a bound topic", () => {
     const positions = await Effect.runPromise(StreamPositions.open(world.shard("positions/0"), world.time))
     const engines = { engine: () => Effect.succeed({ open }) } as never
     const logged: Array<string> = []
-    const logger = Logger.replace(
-      Logger.defaultLogger,
-      Logger.make(({ message }) => logged.push(String(message)))
-    )
+    const logger = Logger.layer([Logger.make(({ message }) => logged.push(String(message)))])
     const run = (effect: Effect.Effect<void>) => Effect.runSync(Effect.provide(effect, logger))
     const streams = new Streams("default", engines, routes, world.time, { positions, run })
     const relayed: Array<string> = []

@@ -5,8 +5,7 @@ import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as TestClock from "effect/TestClock"
-import * as TestContext from "effect/TestContext"
+import * as TestClock from "effect/testing/TestClock"
 import { expect, it, vi } from "vitest"
 import type { Session } from "../src/core/Session.js"
 import { checkpointKey, headerKey } from "../src/core/SessionRecords.js"
@@ -164,14 +163,14 @@ it("a stop writes the whole backlog within its time limit, although each round t
   for (const clientId of manyIds) store.headerChanged(session(clientId))
   const sizes: Array<number> = []
   await Effect.gen(function* () {
-    const saving = yield* Effect.fork(Effect.uninterruptible(world.tenants.saveAll))
+    const saving = yield* Effect.forkChild(Effect.uninterruptible(world.tenants.saveAll))
     yield* TestClock.adjust("500 millis")
-    while (saving.unsafePoll() === null) {
+    while (saving.pollUnsafe() === undefined) {
       sizes.push(round().length)
       yield* TestClock.adjust("1 second")
     }
     yield* Fiber.join(saving)
-  }).pipe(Effect.provide(TestContext.TestContext), Effect.runPromise)
+  }).pipe(Effect.provide(TestClock.layer()), Effect.runPromise)
   const unwritten = manyIds.filter((clientId) => !stored.has(headerKey(clientId)))
   expect([unwritten.length, sizes.slice(0, 2)]).toEqual([0, [1000, 2000]])
 })
@@ -219,14 +218,14 @@ it("a stop whose time is up still gives the rest of that round to the shard", as
   Object.assign(world.tenant, { store })
   changeAll()
   await Effect.gen(function* () {
-    const saving = yield* Effect.fork(Effect.uninterruptible(world.tenants.saveAll))
+    const saving = yield* Effect.forkChild(Effect.uninterruptible(world.tenants.saveAll))
     yield* TestClock.adjust("3 seconds")
     time.endTurn()
     yield* TestClock.adjust("3 seconds")
-    expect(saving.unsafePoll()).toBeNull()
+    expect(saving.pollUnsafe()).toBeUndefined()
     time.endTick()
     yield* Fiber.join(saving)
-  }).pipe(Effect.provide(TestContext.TestContext), Effect.runPromise)
+  }).pipe(Effect.provide(TestClock.layer()), Effect.runPromise)
   // The stop also saves the progress of the world's own session.
   expect(appends.reduce((count, { batch }) => count + batchRecordCount(batch), 0)).toBe(clientIds.length + 1)
 })

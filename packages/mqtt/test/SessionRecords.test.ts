@@ -142,7 +142,7 @@ describe("session records", () => {
     expect(() => decodeHeader(invalid)).toThrow("the field groups is missing or invalid")
   })
 
-  it("read back what was written", () => {
+  it("read back what was written", async () => {
     const position = fc.maxSafeNat()
     const stored: fc.Arbitrary<StoredDelivery> = fc
       .record({
@@ -170,16 +170,16 @@ describe("session records", () => {
       nextHandOut: position,
       replays: fc.array(fc.record({ filter: fc.string({ unit: "grapheme" }), position, until: position }))
     })
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, (one) => {
         expect(decodeProgress(encodeProgress(one))).toEqual(one)
       })
     )
   })
 
-  it("have keys that name part, client and filter", () => {
+  it("have keys that name part, client and filter", async () => {
     const text = fc.string({ unit: "grapheme" }).filter((one) => !one.includes("\u0000"))
-    fc.assert(
+    await fc.assert(
       fc.property(text, text, (clientId, filter) => {
         expect(readSessionKey(headerKey(clientId))).toEqual({ part: "header", clientId })
         expect(readSessionKey(progressKey(clientId))).toEqual({ part: "progress", clientId })
@@ -188,8 +188,8 @@ describe("session records", () => {
     )
   })
 
-  it("have origins that name one use of one packet identifier", () => {
-    fc.assert(
+  it("have origins that name one use of one packet identifier", async () => {
+    await fc.assert(
       fc.property(
         fc.string({ unit: "grapheme" }),
         fc.maxSafeNat(),
@@ -203,8 +203,8 @@ describe("session records", () => {
     expect(readOrigin("d:1:2")).toBeUndefined()
   })
 
-  it("have origins and keys that name the will of one connection", () => {
-    fc.assert(
+  it("have origins and keys that name the will of one connection", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), fc.maxSafeNat(), fc.maxSafeNat(), (clientId, incarnation, connection) => {
         const origin = willOriginOf(clientId, incarnation, connection)
         expect(readWillOrigin(origin)).toEqual({ clientId, incarnation, connection })

@@ -9,8 +9,8 @@ import { type Timed, TimerHeap } from "../src/core/TimerHeap.js"
 import { InboundAliases, OutboundAliases } from "../src/core/TopicAliases.js"
 
 describe("PacketTable", () => {
-  it("is a map whose identifiers are never in use twice", () => {
-    fc.assert(
+  it("is a map whose identifiers are never in use twice", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.oneof(fc.constant("add"), fc.nat())), (commands) => {
         const table = new PacketTable<{ packetId: number }>()
         const model = new Map<number, object>()
@@ -49,8 +49,8 @@ describe("PacketTable", () => {
 })
 
 describe("Fifo", () => {
-  it("is an array", () => {
-    fc.assert(
+  it("is an array", async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.oneof(fc.constant("shift" as const), fc.record({ push: fc.nat() }), fc.record({ unshift: fc.nat() }))),
         (commands) => {
@@ -76,7 +76,7 @@ describe("Fifo", () => {
 })
 
 describe("TimerHeap", () => {
-  it("calls what is due, earliest first, each once", () => {
+  it("calls what is due, earliest first, each once", async () => {
     class Entry implements Timed {
       deadlineMs = 0
       heapIndex = -1
@@ -93,7 +93,7 @@ describe("TimerHeap", () => {
       fc.record({ clear: fc.nat(9) }),
       fc.record({ by: fc.nat(20) })
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(command), (commands) => {
         const heap = new TimerHeap()
         const called: Array<number> = []
@@ -126,8 +126,8 @@ describe("TimerHeap", () => {
 })
 
 describe("AckQueue", () => {
-  it("lets acknowledgements go in the order of their publishes, whatever finishes first", () => {
-    fc.assert(
+  it("lets acknowledgements go in the order of their publishes, whatever finishes first", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), fc.nat())), (commands) => {
         const queue = new AckQueue()
         const begun: Array<string> = []

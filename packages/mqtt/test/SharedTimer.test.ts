@@ -33,9 +33,9 @@ class Host {
 }
 
 describe("waits on one timer", () => {
-  it("end in time, each once, with one host timer", () => {
+  it("end in time, each once, with one host timer", async () => {
     const delays = fc.array(fc.integer({ min: 0, max: 1000 }), { maxLength: 50 })
-    fc.assert(
+    await fc.assert(
       fc.property(delays, fc.array(fc.integer({ min: 1, max: 300 }), { maxLength: 20 }), (delaysMs, stepsMs) => {
         const host = new Host()
         const timer = new SharedTimer(host)

@@ -71,9 +71,9 @@ describe("slow subscribers", () => {
     expect(slow.list(0)).toEqual([])
   })
 
-  it("are the slowest of all while nothing expires", () => {
+  it("are the slowest of all while nothing expires", async () => {
     const observation = fc.record({ client: fc.integer({ min: 0, max: 9 }), latencyMs: fc.integer({ min: 400, max: 2000 }) })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(observation, { maxLength: 200 }), (observations) => {
         const slow = new SlowSubscribers(options)
         const slowestByClient = new Map<string, number>()

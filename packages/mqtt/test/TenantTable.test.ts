@@ -1,25 +1,24 @@
 /** How long a shard group waits for its wills and for the last records of its sessions. */
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/TestClock"
-import * as TestContext from "effect/TestContext"
+import * as TestClock from "effect/testing/TestClock"
 import { expect, it, vi } from "vitest"
 import { MqttWorld } from "./support/MqttWorld.js"
 
-const run = (test: Effect.Effect<void>) => Effect.runPromise(Effect.provide(test, TestContext.TestContext))
+const run = (test: Effect.Effect<void>) => Effect.runPromise(Effect.provide(test, TestClock.layer()))
 
 it("waits for wills as long as some are finished, and for no more than ten seconds after the last one", async () => {
   const { tenant, tenants } = await MqttWorld.make()
   tenant.registry.publishingCount = 100
   await run(
     Effect.gen(function* () {
-      const waiting = yield* Effect.fork(tenants.willsPublished)
+      const waiting = yield* Effect.forkChild(tenants.willsPublished)
       for (let round = 0; round < 5; round++) {
         yield* TestClock.adjust("4 seconds")
         tenant.registry.publishingCount--
       }
-      expect(waiting.unsafePoll()).toBeNull()
+      expect(waiting.pollUnsafe()).toBeUndefined()
       yield* TestClock.adjust("10 seconds")
-      expect(waiting.unsafePoll()).not.toBeNull()
+      expect(waiting.pollUnsafe()).not.toBeUndefined()
     })
   )
 })
@@ -30,11 +29,11 @@ it("gives a million sessions three minutes to be saved", async () => {
   vi.spyOn(tenant.store, "save").mockImplementation(() => {})
   await run(
     Effect.gen(function* () {
-      const saving = yield* Effect.fork(tenants.saveAll)
+      const saving = yield* Effect.forkChild(tenants.saveAll)
       yield* TestClock.adjust("3 minutes")
-      expect(saving.unsafePoll()).toBeNull()
+      expect(saving.pollUnsafe()).toBeUndefined()
       yield* TestClock.adjust("1 minute")
-      expect(saving.unsafePoll()).not.toBeNull()
+      expect(saving.pollUnsafe()).not.toBeUndefined()
     })
   )
 })

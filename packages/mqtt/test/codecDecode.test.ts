@@ -372,8 +372,8 @@ const connect = (version: ProtocolVersion): fc.Arbitrary<{ input: Packet; expect
 const cuts = fc.oneof(fc.constant("whole" as const), fc.constant("single bytes" as const), fc.array(fc.nat(), { maxLength: 10 }))
 
 describe.each([3, 4, 5] as const)("version %i", (version) => {
-  it("parses every packet of mqtt-packet, under any chunking", () => {
-    fc.assert(
+  it("parses every packet of mqtt-packet, under any chunking", async () => {
+    await fc.assert(
       fc.property(fc.array(anyPacket(version), { minLength: 1, maxLength: 8 }), cuts, (cases, cuts) => {
         const { parser, seen, errors } = record()
         parser.push(connectBytes(version))
@@ -388,8 +388,8 @@ describe.each([3, 4, 5] as const)("version %i", (version) => {
     )
   })
 
-  it("parses CONNECT, under any chunking", () => {
-    fc.assert(
+  it("parses CONNECT, under any chunking", async () => {
+    await fc.assert(
       fc.property(connect(version), cuts, ({ input, expected }, cuts) => {
         const { parser, seen, errors } = record()
         for (const chunk of chunked(generate(input, { protocolVersion: version }), cuts)) parser.push(chunk)
@@ -401,8 +401,8 @@ describe.each([3, 4, 5] as const)("version %i", (version) => {
     )
   })
 
-  it("goes on where it was stopped, packet by packet", () => {
-    fc.assert(
+  it("goes on where it was stopped, packet by packet", async () => {
+    await fc.assert(
       fc.property(fc.array(anyPacket(version), { minLength: 1, maxLength: 6 }), cuts, (cases, cuts) => {
         const { parser, seen, errors, after } = record()
         parser.push(connectBytes(version))

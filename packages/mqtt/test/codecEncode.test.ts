@@ -127,8 +127,8 @@ const comparable = (packet: Record<string, unknown>) => {
 }
 
 describe("PUBLISH", () => {
-  it("is what mqtt-packet reads, for every subscriber of a message in turn", () => {
-    fc.assert(
+  it("is what mqtt-packet reads, for every subscriber of a message in turn", async () => {
+    await fc.assert(
       fc.property(content, fc.array(delivery, { minLength: 1, maxLength: 12 }), (c, deliveries) => {
         const message = contentOf(c)
         for (const d of deliveries) {
@@ -142,8 +142,8 @@ describe("PUBLISH", () => {
     )
   })
 
-  it("is the same where the message brings the frame it came in", () => {
-    fc.assert(
+  it("is the same where the message brings the frame it came in", async () => {
+    await fc.assert(
       fc.property(
         content,
         versions,
@@ -200,8 +200,8 @@ describe("PUBLISH", () => {
     expect(seen[1]?.["properties"]).toMatchObject({ userProperties: user })
   })
 
-  it("is not written where it is larger than the client allows [MQTT5-3.1.2-24]", () => {
-    fc.assert(
+  it("is not written where it is larger than the client allows [MQTT5-3.1.2-24]", async () => {
+    await fc.assert(
       fc.property(content, delivery, (c, d) => {
         const message = contentOf(c)
         const write = (max: number) => {
@@ -255,9 +255,9 @@ describe("a large PUBLISH", () => {
 const diagnostics = maybe({ reasonString: text(), userProperties })
 
 describe("control packets", () => {
-  it("PUBACK, PUBREC, PUBREL and PUBCOMP are what mqtt-packet reads, and stay within the client's limit [MQTT5-3.4.2-2] [MQTT5-3.4.2-3] [MQTT5-3.5.2-2] [MQTT5-3.5.2-3] [MQTT5-3.6.2-2] [MQTT5-3.6.2-3] [MQTT5-3.7.2-2] [MQTT5-3.7.2-3]", () => {
+  it("PUBACK, PUBREC, PUBREL and PUBCOMP are what mqtt-packet reads, and stay within the client's limit [MQTT5-3.4.2-2] [MQTT5-3.4.2-3] [MQTT5-3.5.2-2] [MQTT5-3.5.2-3] [MQTT5-3.6.2-2] [MQTT5-3.6.2-3] [MQTT5-3.7.2-2] [MQTT5-3.7.2-3]", async () => {
     const encoders = { puback: encodePuback, pubrec: encodePubrec, pubrel: encodePubrel, pubcomp: encodePubcomp } as const
-    fc.assert(
+    await fc.assert(
       fc.property(
         versions,
         fc.constantFrom("puback" as const, "pubrec" as const, "pubrel" as const, "pubcomp" as const),
@@ -288,7 +288,7 @@ describe("control packets", () => {
     expect(long.bytes().toString("hex")).toBe("6203123492")
   })
 
-  it("CONNACK is what mqtt-packet reads", () => {
+  it("CONNACK is what mqtt-packet reads", async () => {
     const fields = maybe({
       sessionExpirySeconds: uint32,
       receiveMaximum: packetId,
@@ -308,7 +308,7 @@ describe("control packets", () => {
       reasonString: text(),
       userProperties
     })
-    fc.assert(
+    await fc.assert(
       fc.property(
         versions,
         fc.boolean(),
@@ -364,9 +364,9 @@ describe("control packets", () => {
     expect(out.length).toBe(0)
   })
 
-  it("SUBACK and UNSUBACK are what mqtt-packet reads", () => {
+  it("SUBACK and UNSUBACK are what mqtt-packet reads", async () => {
     const codes = fc.array(fc.constantFrom(0, 1, 2, 0x80, 0x87, 0x8f), { minLength: 1, maxLength: 300 })
-    fc.assert(
+    await fc.assert(
       fc.property(versions, packetId, codes, diagnostics, (version, id, reasonCodes, extra) => {
         const out = new TestOutput()
         expect(encodeSuback(out, version, id, reasonCodes, extra)).toBe(true)
@@ -389,8 +389,8 @@ describe("control packets", () => {
     )
   })
 
-  it("DISCONNECT, AUTH and PINGRESP are what mqtt-packet reads", () => {
-    fc.assert(
+  it("DISCONNECT, AUTH and PINGRESP are what mqtt-packet reads", async () => {
+    await fc.assert(
       fc.property(
         fc.constantFrom(0, 0x81, 0x8e, 0x9c),
         diagnostics,
@@ -440,14 +440,14 @@ describe("control packets", () => {
     )
   })
 
-  it("SUBACK, UNSUBACK, DISCONNECT and AUTH stay within the client's limit [MQTT5-3.9.2-1] [MQTT5-3.9.2-2] [MQTT5-3.11.2-1] [MQTT5-3.11.2-2] [MQTT5-3.14.2-3] [MQTT5-3.14.2-4] [MQTT5-3.15.2-2] [MQTT5-3.15.2-3]", () => {
+  it("SUBACK, UNSUBACK, DISCONNECT and AUTH stay within the client's limit [MQTT5-3.9.2-1] [MQTT5-3.9.2-2] [MQTT5-3.11.2-1] [MQTT5-3.11.2-2] [MQTT5-3.14.2-3] [MQTT5-3.14.2-4] [MQTT5-3.15.2-2] [MQTT5-3.15.2-3]", async () => {
     const encoders: ReadonlyArray<(out: TestOutput, extra: Diagnostics, max: number) => boolean> = [
       (out, extra, max) => encodeSuback(out, 5, 1, [0, 0x87], extra, max),
       (out, extra, max) => encodeUnsuback(out, 5, 1, [0, 0x11], extra, max),
       (out, extra, max) => encodeDisconnect(out, { reasonCode: 0x81, ...extra }, max),
       (out, extra, max) => encodeAuth(out, { reasonCode: 0x18, authenticationMethod: "m", ...extra }, max)
     ]
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...encoders), diagnostics, fc.integer({ min: 1, max: 120 }), (encode, extra, max) => {
         const bare = new TestOutput()
         encode(bare, {}, packetSizeLimit)

@@ -91,8 +91,8 @@ const mutate = (bytes: Buffer, mutations: ReadonlyArray<{ at: number; kind: stri
 const versions = fc.constantFrom(0 as const, 3 as const, 4 as const, 5 as const)
 
 describe("fuzz", () => {
-  it("random bytes", () => {
-    fc.assert(
+  it("random bytes", async () => {
+    await fc.assert(
       fc.property(
         versions,
         fc.uint8Array({ minLength: 1, maxLength: 400 }),
@@ -106,7 +106,7 @@ describe("fuzz", () => {
     )
   })
 
-  it("mutated packets", () => {
+  it("mutated packets", async () => {
     const stream = fc.oneof(
       ...([3, 4, 5] as const).map((version) =>
         fc
@@ -115,7 +115,7 @@ describe("fuzz", () => {
       ),
       fc.constantFrom(...connects).map((bytes) => ({ version: 0 as const, bytes }))
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         stream,
         fc.array(mutation, { minLength: 1, maxLength: 6 }),

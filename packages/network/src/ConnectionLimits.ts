@@ -55,10 +55,9 @@ export interface ConnectionLimitsService {
   readonly memory?: MemoryBudget
 }
 
-export class ConnectionLimits extends Context.Tag("@effectmq/network/ConnectionLimits")<
-  ConnectionLimits,
-  ConnectionLimitsService
->() {}
+export class ConnectionLimits extends Context.Service<ConnectionLimits, ConnectionLimitsService>()(
+  "@effectmq/network/ConnectionLimits"
+) {}
 
 /** All listeners that use this Layer share its limits. */
 export const layer = (

@@ -96,7 +96,7 @@ export const make = (
         direct.connect(target, channel, (link) => acceptor((made = link))),
         () => suspect
       )
-      const detour = Effect.sleep(tickMs).pipe(Effect.zipRight(suspect), Effect.zipRight(routes.whenFound(target.nodeId)))
+      const detour = Effect.sleep(tickMs).pipe(Effect.andThen(suspect), Effect.andThen(routes.whenFound(target.nodeId)))
       return Effect.flatMap(Effect.raceFirst(Effect.interruptible(attempt), Effect.interruptible(detour)), () =>
         made === undefined ? connect(target, channel, acceptor) : Effect.succeed(made)
       )
@@ -133,7 +133,7 @@ export const make = (
   })
 
 export const layer = (options: DetourTransportOptions): Layer.Layer<NodeTransport, never, NodeTransport | Meters> =>
-  Layer.scoped(
+  Layer.effect(
     NodeTransport,
     Effect.flatMap(NodeTransport, (base) => make(base, options))
   )

@@ -23,7 +23,7 @@ export const listenWhereFree = (
   acceptor: ConnectionAcceptor,
   protocol = "MQTT"
 ): Effect.Effect<BoundListener | undefined, ListenError, Scope> =>
-  Effect.catchAll(listenOn(network, options, acceptor), (error) => {
+  Effect.catch(listenOn(network, options, acceptor), (error) => {
     if (options.ifUnavailable === "ignore") return Effect.as(Effect.logDebug(error.message), undefined)
     return options.ifUnavailable === "warn"
       ? Effect.as(Effect.logWarning(`${protocol} is not served here: ${error.message}`), undefined)

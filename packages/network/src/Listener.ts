@@ -4,10 +4,10 @@
  * The listener lives as long as its scope. At its end it takes no more connections, calls `onShutdown` of every handler, waits
  * `drainTimeoutMs` for them to end, and destroys the rest. Errors of single connections never end it.
  */
+import type * as Context from "effect/Context"
 import { Meters } from "@effectmq/metrics/Meters"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { createSecureContext, type SecureContextOptions } from "node:tls"
 import type { ConnectionAcceptor, TransportKind } from "./Connection.js"
@@ -62,8 +62,8 @@ const defaultHandshakesMax = (): number =>
 /** Whole milliseconds of a clock that does not jump. */
 const nowMs = (): number => Math.floor(performance.now())
 
-const makeLog = (runtime: Runtime.Runtime<never>): LogLine => {
-  const runFork = Runtime.runFork(runtime)
+const makeLog = (runtime: Context.Context<never>): LogLine => {
+  const runFork = Effect.runForkWith(runtime)
   return (level, message, annotations) => {
     const line =
       level === "debug" ? Effect.logDebug(message) : level === "error" ? Effect.logError(message) : Effect.logWarning(message)
@@ -109,7 +109,7 @@ export const listen = (
     const limits = yield* ConnectionLimits
     const meters = yield* Meters
     const seeds = yield* TicketSeeds
-    const log = makeLog(yield* Effect.runtime<never>())
+    const log = makeLog(yield* Effect.context<never>())
     const { exclusive = false, host, kind, port, rate, reusePort = false } = options
     const at = { kind, host, port, backlog: options.backlog ?? defaultBacklog, exclusive: exclusive || reusePort, reusePort }
     const refused = (reason: ListenErrorReason) => (cause: unknown) =>
@@ -165,7 +165,7 @@ export const listen = (
       kind === "tcp" && inlet === undefined && (options.proxyProtocol?.mode ?? "off") === "off" ? yield* chosenHandles : undefined
     const server: PortServer = quic ?? inlet ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError, handles)
     yield* Effect.acquireRelease(
-      Effect.async<void, ListenError>((resume) => {
+      Effect.callback<void, ListenError>((resume) => {
         server.begin((error) =>
           resume(
             error === undefined ? Effect.void : Effect.fail(listenErrorOf({ ...at, portSetting: options.portSetting }, error))
@@ -203,7 +203,7 @@ const checkTlsOptions = (options: TlsOptions): void => {
 }
 
 const drain = (server: PortServer, drainTimeoutMs: number): Effect.Effect<void> =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     server.stopAccepting()
     server.home.whenEmptyOrAfter(drainTimeoutMs, () => {
       server.finish()

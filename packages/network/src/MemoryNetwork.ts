@@ -207,7 +207,7 @@ export class MemoryNetworkService {
 }
 
 /** The network as its test sees it: `connect`, `settle`, `advance`. */
-export class MemoryNetwork extends Context.Tag("@effectmq/network/MemoryNetwork")<MemoryNetwork, MemoryNetworkService>() {}
+export class MemoryNetwork extends Context.Service<MemoryNetwork, MemoryNetworkService>()("@effectmq/network/MemoryNetwork") {}
 
 /** Listens on the memory network until the scope closes. */
 const listenOn = (

@@ -88,7 +88,7 @@ export class MemoryNodes {
 
   /** The node's transport until the scope closes; its address is `node-<id>:1`. */
   layer(nodeId: number): Layer.Layer<NodeTransport> {
-    return Layer.scoped(
+    return Layer.effect(
       NodeTransport,
       Effect.acquireRelease(
         Effect.sync(() => {
@@ -142,7 +142,7 @@ export class MemoryNodes {
             })
         ),
       connect: (target, channel, acceptor) =>
-        Effect.async<NodeLink, NodeUnreachable>((resume) => {
+        Effect.callback<NodeLink, NodeUnreachable>((resume) => {
           const attempt = setImmediate(() => {
             const host = this.endpointsByNode.get(target.nodeId)
             const there = host?.address === target.address ? host.acceptors.get(channel) : undefined

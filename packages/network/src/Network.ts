@@ -19,7 +19,7 @@ export interface NetworkService {
   listenQuic?(options: QuicListenOptions, acceptor: ConnectionAcceptor): Effect.Effect<BoundListener, ListenError, Scope>
 }
 
-export class Network extends Context.Tag("@effectmq/network/Network")<Network, NetworkService>() {}
+export class Network extends Context.Service<Network, NetworkService>()("@effectmq/network/Network") {}
 
 /** Listens by whichever method the kind needs. */
 export const listenOn = (
@@ -40,7 +40,7 @@ export const layer: Layer.Layer<Network, never, ConnectionLimits | Meters> = Lay
   Effect.gen(function* () {
     const context = yield* Effect.context<ConnectionLimits | Meters>()
     const listenAny = (options: AnyListenOptions, acceptor: ConnectionAcceptor) =>
-      Effect.mapInputContext(listen(options, acceptor), (scope: Context.Context<Scope>) => Context.merge(context, scope))
+      Effect.updateContext(listen(options, acceptor), (scope: Context.Context<Scope>) => Context.merge(context, scope))
     return { listen: listenAny, listenQuic: listenAny }
   })
 )

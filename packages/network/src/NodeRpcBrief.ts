@@ -2,10 +2,10 @@
  * The calls of an RPC group by callbacks, for those that are made thousands of times a second. They have no errors of their own and cannot be
  * interrupted. On the wire they are the calls of `NodeRpc`, and each side may be either; here they cost a tenth, since no call has a fiber.
  */
-import type * as Rpc from "@effect/rpc/Rpc"
-import type * as RpcGroup from "@effect/rpc/RpcGroup"
+import type * as Rpc from "effect/rpc/Rpc"
+import type * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { Scope } from "effect/Scope"
 import { type Answer, makeBriefCaller } from "./internal/BriefCaller.js"
@@ -78,11 +78,11 @@ export const client = <Rpcs extends Rpc.Any>(
       const { payloadSchema, successSchema } = group.requests.get(tag) as unknown as Rpc.AnyWithProps
       const answered: Answer = (failure, encoded) => {
         if (failure !== undefined) return answer(failure)
-        const result = Schema.decodeUnknownEither(successSchema as unknown as Schema.Schema<never, unknown>)(encoded)
-        if (Either.isRight(result)) return answer(undefined, result.right)
+        const result = Schema.decodeUnknownResult(successSchema as unknown as Schema.Codec<never, unknown>)(encoded)
+        if (Result.isSuccess(result)) return answer(undefined, result.success)
         answer(new NodeCallFailed({ nodeId: target.nodeId, reason: "refused", message: `the answer to ${tag} cannot be read` }))
       }
-      call(tag, Schema.encodeSync(payloadSchema as Schema.Schema<unknown, unknown>)(payload), answered, mayBeOneWay)
+      call(tag, Schema.encodeSync(payloadSchema as Schema.Codec<unknown, unknown>)(payload), answered, mayBeOneWay)
     }
   })
 

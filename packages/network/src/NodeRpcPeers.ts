@@ -1,8 +1,8 @@
 /**
  * Clients of one RPC group on many nodes: one for each, made when it is first asked for, and made anew when its node moves.
  */
-import type * as Rpc from "@effect/rpc/Rpc"
-import type * as RpcGroup from "@effect/rpc/RpcGroup"
+import type * as Rpc from "effect/rpc/Rpc"
+import type * as RpcGroup from "effect/rpc/RpcGroup"
 import type * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { clientsByNode, type NodeClients } from "./internal/clientsByNode.js"

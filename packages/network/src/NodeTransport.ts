@@ -76,4 +76,4 @@ export interface NodeTransportService {
   detours?(): ReadonlyArray<NodeDetour>
 }
 
-export class NodeTransport extends Context.Tag("@effectmq/network/NodeTransport")<NodeTransport, NodeTransportService>() {}
+export class NodeTransport extends Context.Service<NodeTransport, NodeTransportService>()("@effectmq/network/NodeTransport") {}

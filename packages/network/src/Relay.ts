@@ -10,7 +10,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { type AnyTransportKind, anyTransportKindOf, type Connection, type ConnectionHandler } from "./Connection.js"
 import { ConnectionLimits } from "./ConnectionLimits.js"
@@ -59,10 +58,10 @@ export interface WayBack {
   handBack(word: unknown, unread: ReadonlyArray<Buffer>, placed: (() => void) | undefined): void
 }
 
-export class Relay extends Context.Tag("@effectmq/network/Relay")<Relay, RelayService>() {}
+export class Relay extends Context.Service<Relay, RelayService>()("@effectmq/network/Relay") {}
 
 /** Relayed connections share the turns of the process's sockets, so that large messages slow down their publishers on either. */
-class RelayFlush extends Context.Reference<RelayFlush>()("@effectmq/network/RelayFlush", {
+class RelayFlush extends Context.Reference("@effectmq/network/RelayFlush", {
   defaultValue: (): TickFlush => socketFlush
 }) {}
 
@@ -95,7 +94,7 @@ export const make = Effect.gen(function* () {
   const transport = yield* NodeTransport
   const meters = yield* Meters
   const memory = Option.getOrUndefined(yield* Effect.serviceOption(ConnectionLimits))?.memory
-  const run = Runtime.runFork(yield* Effect.runtime<never>())
+  const run = Effect.runForkWith(yield* Effect.context<never>())
   const flush = yield* RelayFlush
   const callersByNode = new Map<number, RelayCaller>()
   const hosts = new Set<RelayHost>()
@@ -160,7 +159,7 @@ export const make = Effect.gen(function* () {
         }),
         () =>
           Effect.forEach(homes.all(), (home) => drained(home, given.drainTimeoutMs), { concurrency: "unbounded" }).pipe(
-            Effect.zipRight(Effect.sync(() => homesByProtocol.delete(protocol)))
+            Effect.andThen(Effect.sync(() => homesByProtocol.delete(protocol)))
           )
       )
     },
@@ -197,7 +196,7 @@ export const make = Effect.gen(function* () {
 })
 
 const drained = (home: ConnectionHome, timeoutMs: number): Effect.Effect<void> =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     home.beginShutdown()
     home.whenEmptyOrAfter(timeoutMs, () => {
       home.destroyAll()
@@ -205,10 +204,10 @@ const drained = (home: ConnectionHome, timeoutMs: number): Effect.Effect<void> =
     })
   })
 
-export const layer: Layer.Layer<Relay, never, NodeTransport | Meters> = Layer.scoped(Relay, make)
+export const layer: Layer.Layer<Relay, never, NodeTransport | Meters> = Layer.effect(Relay, make)
 
 /** For simulated nodes, which share a process. A common flush would stay scheduled for ever if one of them stopped before it ran. */
-export const layerSimulated: Layer.Layer<Relay, never, NodeTransport | Meters> = Layer.scoped(
+export const layerSimulated: Layer.Layer<Relay, never, NodeTransport | Meters> = Layer.effect(
   Relay,
   Effect.suspend(() => Effect.provideService(make, RelayFlush, eventLoopFlush()))
 )

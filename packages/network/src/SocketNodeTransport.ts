@@ -12,7 +12,6 @@ import { Meters } from "@effectmq/metrics/Meters"
 import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import type { ConnectionAcceptor } from "./Connection.js"
 import * as ConnectionLimits from "./ConnectionLimits.js"
@@ -92,7 +91,7 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
     } = options
     const connection = withConnectionDefaults({ ...connectionOptions, connectTimeoutMs: handshakeTimeoutMs })
     const meters = clusterMeters(yield* Meters)
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const refusals = meters.counter("effectmq_links_refused_total", "Refused incoming links")
     const acceptors = new Map<string, NodeLinkAcceptor>()
     const called = new Set<FramedLink>()
@@ -199,7 +198,7 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
             })
         ),
       connect: (target, channel, acceptor) =>
-        Effect.async<NodeLink, NodeUnreachable>((resume) => {
+        Effect.callback<NodeLink, NodeUnreachable>((resume) => {
           const fail = (message: string, isRefused = false, isRejected = isTlsRejection(message)) =>
             resume(
               Effect.fail(
@@ -250,4 +249,4 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
   })
 
 export const layer = (options: SocketNodeTransportOptions): Layer.Layer<NodeTransport, ListenError, Meters> =>
-  Layer.scoped(NodeTransport, make(options))
+  Layer.effect(NodeTransport, make(options))

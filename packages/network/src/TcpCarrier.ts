@@ -6,7 +6,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { testedHandles } from "./internal/testedHandles.js"
 
-export class TcpCarrier extends Context.Reference<TcpCarrier>()("@effectmq/network/TcpCarrier", {
+export class TcpCarrier extends Context.Reference("@effectmq/network/TcpCarrier", {
   defaultValue: (): "auto" | "socket" => "auto"
 }) {}
 

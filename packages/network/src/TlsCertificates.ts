@@ -30,7 +30,7 @@ export const whenChanged = (options: TlsOptions, reload: Effect.Effect<void, Fai
       yield* reload
       yield* Effect.logInfo("certificates reloaded")
     })
-    const look = Effect.catchAll(check, (error) => Effect.logError("certificates not reloaded", error.message))
+    const look = Effect.catch(check, (error) => Effect.logError("certificates not reloaded", error.message))
     yield* Effect.forkScoped(look.pipe(repeatEvery(intervalMs)))
   })
 }

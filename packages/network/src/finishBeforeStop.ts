@@ -8,7 +8,7 @@ const lookMs = 10
 const waitMsMax = 5000
 
 /** It uses the host's timer, because a test clock must not hold up a stop. */
-const pause = Effect.async<void>((resume) => void setTimeout(() => resume(Effect.void), lookMs))
+const pause = Effect.callback<void>((resume) => void setTimeout(() => resume(Effect.void), lookMs))
 
 /** Call it before the listeners are opened, so that it waits after they have closed. `warning` is logged if work remains. */
 export const finishBeforeStop = (unfinishedCount: () => number, warning: string): Effect.Effect<void, never, Scope> =>

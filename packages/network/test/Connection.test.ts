@@ -44,8 +44,8 @@ const suite = (harness: Harness) => {
   const provided = harness.layer()
   const live = (
     name: string,
-    body: Effect.Effect<void, unknown, Scope.Scope | Effect.Effect.Context<ReturnType<Harness["passTime"]>>>
-  ) => it.scopedLive(name, () => Effect.provide(body, provided))
+    body: Effect.Effect<void, unknown, Scope.Scope | Effect.Services<ReturnType<Harness["passTime"]>>>
+  ) => it.live(name, () => Effect.provide(body, provided))
 
   /** One accepted connection with its peer and its client. */
   const pair = (options: Parameters<Harness["start"]>[0] = {}, prepare: (peer: Peer) => void = () => {}) =>
@@ -422,7 +422,7 @@ const suite = (harness: Harness) => {
         }
       })
       const scope = yield* Scope.make()
-      const { connect, listener } = yield* Scope.extend(harness.start({}, acceptor), scope)
+      const { connect, listener } = yield* Scope.provide(harness.start({}, acceptor), scope)
       const clients = [yield* connect, yield* connect]
       yield* until("accepted", () => peers.length === 2)
       yield* Scope.close(scope, Exit.void)
@@ -433,8 +433,8 @@ const suite = (harness: Harness) => {
       expect(listener.connections()).toBe(0)
       yield* until("clients closed", () => clients.every((client) => client.closed()))
       expect(clients.map((client) => client.received().toString())).toEqual(["goodbye", "goodbye"])
-      const late = yield* Effect.either(connect)
-      if (late._tag === "Right") yield* until("late client refused", () => late.right.closed())
+      const late = yield* Effect.result(connect)
+      if (late._tag === "Success") yield* until("late client refused", () => late.success.closed())
     })
   )
 
@@ -443,7 +443,7 @@ const suite = (harness: Harness) => {
     Effect.gen(function* () {
       const { acceptor, peers } = makePeers()
       const scope = yield* Scope.make()
-      const { connect } = yield* Scope.extend(harness.start({ drainTimeoutMs: 20 }, acceptor), scope)
+      const { connect } = yield* Scope.provide(harness.start({ drainTimeoutMs: 20 }, acceptor), scope)
       yield* connect
       yield* until("accepted", () => peers.length === 1)
       yield* Scope.close(scope, Exit.void)
@@ -457,7 +457,7 @@ const suite = (harness: Harness) => {
     options: Parameters<Harness["start"]>[0],
     allowed: number
   ) =>
-    it.scopedLive(`refuses by ${reason}`, () =>
+    it.live(`refuses by ${reason}`, () =>
       Effect.provide(
         Effect.gen(function* () {
           const { acceptor, peers } = makePeers(echo)
@@ -467,8 +467,8 @@ const suite = (harness: Harness) => {
           yield* until("accepted", () => peers.length === allowed)
           // Who is refused makes no room for the next.
           for (const count of [1, 2]) {
-            const more = yield* Effect.either(connect)
-            if (more._tag === "Right") yield* until("refused", () => more.right.closed())
+            const more = yield* Effect.result(connect)
+            if (more._tag === "Success") yield* until("refused", () => more.success.closed())
             expect(peers.length).toBe(allowed)
             expect(yield* metric(`effectmq_connections_refused_total{reason="${reason}"}`)).toBe(count)
           }
@@ -476,9 +476,9 @@ const suite = (harness: Harness) => {
           // A place that became free is given again.
           clients[0]?.end()
           yield* until("one less", () => peers[0]?.closes === 1)
-          let next = yield* Effect.either(connect)
-          yield* until("accepted again", () => peers.length === allowed + 1 || next._tag === "Left" || next.right.closed())
-          while (peers.length === allowed) next = yield* Effect.either(connect)
+          let next = yield* Effect.result(connect)
+          yield* until("accepted again", () => peers.length === allowed + 1 || next._tag === "Failure" || next.success.closed())
+          while (peers.length === allowed) next = yield* Effect.result(connect)
         }),
         harness.layer(limits)
       )

@@ -1,6 +1,7 @@
 /**
  * Links between two nodes that reach each other only through a third node.
  */
+import * as Latch from "effect/Latch"
 import { describe, expect, it } from "@effect/vitest"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { detourChannel } from "@effectmq/schemas/rpc/Detour"
@@ -27,7 +28,7 @@ const detoured = (base: Layer.Layer<NodeTransport>, tickMs?: number) =>
     addressOf: (nodeId) => (nodeId <= 4 ? targetOf(nodeId).address : undefined),
     candidates: () => [1, 2, 3, 4].map(targetOf),
     tickMs
-  }).pipe(Layer.provide([base, PrometheusMeters.layerMemory, Logger.remove(Logger.defaultLogger)]))
+  }).pipe(Layer.provide([base, PrometheusMeters.layerMemory, Logger.layer([])]))
 
 class Recorder implements NodeLinkHandler {
   readonly frames: Array<Buffer> = []
@@ -72,7 +73,7 @@ describe("when connections are refused", () => {
     return { hub, one, start, open, near, far: accepted[0] as (typeof accepted)[number] }
   })
 
-  it.scopedLive("a detour carries frames of every size both ways, and each side knows the other", () =>
+  it.live("a detour carries frames of every size both ways, and each side knows the other", () =>
     Effect.gen(function* () {
       const { far, near } = yield* cutCluster
       expect([near.link.peerNodeId, far.link.peerNodeId]).toEqual([2, 1])
@@ -90,7 +91,7 @@ describe("when connections are refused", () => {
     })
   )
 
-  it.scopedLive("a detour saturates within a window, and drains", () =>
+  it.live("a detour saturates within a window, and drains", () =>
     Effect.gen(function* () {
       const { far, near } = yield* cutCluster
       const frame = Buffer.alloc(1024 * 1024, 1)
@@ -103,7 +104,7 @@ describe("when connections are refused", () => {
     })
   )
 
-  it.scopedLive("a channel that the host does not accept fails, and the detour stays", () =>
+  it.live("a channel that the host does not accept fails, and the detour stays", () =>
     Effect.gen(function* () {
       const { one } = yield* cutCluster
       const error = yield* Effect.flip(one.connect(targetOf(2), "other/1", () => new Recorder()))
@@ -112,7 +113,7 @@ describe("when connections are refused", () => {
     })
   )
 
-  it.scopedLive("another node takes over when the third node is cut off too, and the direct path when it heals", () =>
+  it.live("another node takes over when the third node is cut off too, and the direct path when it heals", () =>
     Effect.gen(function* () {
       const { far, hub, near, one, open, start } = yield* cutCluster
       yield* start(4)
@@ -126,7 +127,7 @@ describe("when connections are refused", () => {
     })
   )
 
-  it.scopedLive.each([
+  it.live.each([
     "not JSON",
     '{"is":"forward","to":"2"}',
     '{"is":"accepted"}',
@@ -172,12 +173,12 @@ describe("in simulated time", () => {
         const transport = yield* NodeTransport
         yield* transport.accept(channel, (link) => ({ onFrame: (frame) => link.send(frame), onClose: () => {} }))
         if (nodeId !== 1) return
-        const closed = Effect.unsafeMakeLatch()
+        const closed = Latch.makeUnsafe()
         yield* closed.close.pipe(
-          Effect.zipRight(transport.connect(targetOf(2), channel, (link) => send(link, () => closed.unsafeOpen()))),
-          Effect.zipRight(closed.await),
+          Effect.andThen(transport.connect(targetOf(2), channel, (link) => send(link, () => closed.openUnsafe()))),
+          Effect.andThen(closed.await),
           Effect.ignore,
-          Effect.zipRight(Effect.sleep(100)),
+          Effect.andThen(Effect.sleep(100)),
           Effect.forever,
           Effect.interruptible,
           Effect.forkScoped
@@ -187,7 +188,7 @@ describe("in simulated time", () => {
     await world.run(async () => {
       for (const nodeId of [3, 2, 1]) {
         const process = processes[nodeId - 1] as VirtualProcess
-        const layer = Layer.provide(Layer.scopedDiscard(work(nodeId)), detoured(nodes.layer(process, nodeId)))
+        const layer = Layer.provide(Layer.effectDiscard(work(nodeId)), detoured(nodes.layer(process, nodeId)))
         expect(Exit.isSuccess(await process.start(layer))).toBe(true)
       }
       await world.sleep(2000)

@@ -26,10 +26,10 @@ const readAll = (reader: FrameReader, bytes: Buffer, sizes: ReadonlyArray<number
 }
 
 describe("frames", () => {
-  it("are found whatever the chunks are", () => {
+  it("are found whatever the chunks are", async () => {
     const frames = fc.array(fc.uint8Array({ maxLength: 300 }), { maxLength: 10 })
     const sizes = fc.array(fc.integer({ min: 1, max: 120 }), { minLength: 1 })
-    fc.assert(
+    await fc.assert(
       fc.property(frames, sizes, (all, chunkSizes) => {
         const found = readAll(new FrameReader(300), framed(all), chunkSizes)
         expect(found.map((frame) => frame.toString("hex"))).toEqual(all.map((frame) => Buffer.from(frame).toString("hex")))

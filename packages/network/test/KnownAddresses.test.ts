@@ -29,7 +29,7 @@ const setup = (answers: Readonly<Record<string, Answer>>) => {
 
 it("turns to the configured address after a caller has given up on the other, and stays with it", async () => {
   const { connect, tried } = setup({ old: "silent", new: "link" })
-  await Effect.runPromise(Effect.zipRight(Effect.timeoutOption(connect, 1), Effect.repeatN(connect, 1)))
+  await Effect.runPromise(Effect.andThen(Effect.timeoutOption(connect, 1), Effect.repeat(connect, { times: 1 })))
   expect(tried).toEqual(["old", "new", "new"])
 })
 

@@ -12,7 +12,7 @@ import * as Memory from "@effectmq/network/MemoryNetwork"
 import * as Network from "@effectmq/network/Network"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { RefusalLog } from "../src/internal/RefusalLog.js"
 import { tcpClient } from "./support/Clients.js"
 import { makePeers } from "./support/Peer.js"
@@ -24,7 +24,7 @@ const { acceptor } = makePeers()
 
 describe("what cannot listen says so", () => {
   const failing = (name: string, options: ListenOptions, reason: string, text: string) =>
-    it.scopedLive(name, () =>
+    it.live(name, () =>
       Effect.gen(function* () {
         const error = yield* Effect.flip(listen(options, acceptor))
         expect(error._tag).toBe("ListenError")
@@ -37,7 +37,7 @@ describe("what cannot listen says so", () => {
   failing("a rate of nothing", { ...at, rate: { connectionsPerSecond: 0, burst: 1 } }, "invalid-options", "0 per second")
   failing("water marks out of order", { ...at, lowWaterMarkBytes: 9, highWaterMarkBytes: 8 }, "invalid-options", "out of order")
 
-  it.scopedLive("a taken port", () =>
+  it.live("a taken port", () =>
     Effect.gen(function* () {
       const { port } = yield* listen(at, acceptor)
       const error = yield* Effect.flip(listen({ ...at, port }, acceptor))
@@ -46,7 +46,7 @@ describe("what cannot listen says so", () => {
     }).pipe(Effect.provide(services))
   )
 
-  it.scopedLive("a taken port that need not be had: nobody listens there, and the server goes on", () =>
+  it.live("a taken port that need not be had: nobody listens there, and the server goes on", () =>
     Effect.gen(function* () {
       const network = yield* Network.Network
       const { port } = yield* network.listen(at, acceptor)
@@ -56,7 +56,7 @@ describe("what cannot listen says so", () => {
     }).pipe(Effect.provide(Layer.provideMerge(Memory.layer(), services)))
   )
 
-  it.scopedLive("a taken port of the memory network", () =>
+  it.live("a taken port of the memory network", () =>
     Effect.gen(function* () {
       const network = yield* Network.Network
       yield* network.listen({ ...at, port: 1883 }, acceptor)
@@ -73,7 +73,7 @@ describe("what cannot listen says so", () => {
   })
 })
 
-it.scopedLive("a port is free again when the scope has closed", () =>
+it.live("a port is free again when the scope has closed", () =>
   Effect.gen(function* () {
     const { port } = yield* Effect.scoped(listen(at, acceptor))
     expect((yield* listen({ ...at, port }, acceptor)).port).toBe(port)
@@ -92,9 +92,9 @@ describe("a token bucket", () => {
     expect(taken(100_000, 9)).toBe(3)
   })
 
-  it("never gives more than burst and rate allow", () => {
+  it("never gives more than burst and rate allow", async () => {
     const steps = fc.array(fc.integer({ min: 0, max: 300 }), { maxLength: 200 })
-    fc.assert(
+    await fc.assert(
       fc.property(steps, fc.integer({ min: 1, max: 50 }), fc.integer({ min: 1, max: 10 }), (waits, perSecond, burst) => {
         const bucket = new TokenBucket(perSecond, burst)
         let nowMs = 0
@@ -152,7 +152,7 @@ describe("limits", () => {
 })
 
 describe("a handler that throws", () => {
-  it.scopedLive("costs its own connection and nobody else's", () =>
+  it.live("costs its own connection and nobody else's", () =>
     Effect.gen(function* () {
       const reasons: Array<string> = []
       const { port } = yield* listen(at, (connection) => ({

@@ -13,7 +13,7 @@ const services = Layer.provideMerge(Memory.layer({ automatic: false }), Layer.pr
 const manual = (
   name: string,
   body: (network: Memory.MemoryNetworkService) => Effect.Effect<void, unknown, Scope | Network.Network>
-) => it.scoped(name, () => Effect.provide(Effect.flatMap(Memory.MemoryNetwork, body), services))
+) => it.effect(name, () => Effect.provide(Effect.flatMap(Memory.MemoryNetwork, body), services))
 
 const start = (options: { readonly connectTimeoutMs?: number } = {}, prepare: (peer: Peer) => void = () => {}) =>
   Effect.gen(function* () {
@@ -207,7 +207,7 @@ describe("deadlines", () => {
   )
 })
 
-it.scopedLive("in a paced network, a turn reads the first packets of 64 connections, as among sockets", () =>
+it.live("in a paced network, a turn reads the first packets of 64 connections, as among sockets", () =>
   Effect.gen(function* () {
     const network = yield* Memory.MemoryNetwork
     let count = 0
@@ -217,7 +217,7 @@ it.scopedLive("in a paced network, a turn reads the first packets of 64 connecti
     for (let at = 0; at < 400; at++) network.connect(port).write(Buffer.from("hello"))
     for (let before = 0; count < 400; before = count) {
       network.advance(1)
-      yield* Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
+      yield* Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
       expect(count - before).toBeLessThanOrEqual(64)
     }
   }).pipe(

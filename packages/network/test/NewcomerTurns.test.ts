@@ -11,7 +11,7 @@ import { until } from "./support/until.js"
 
 const kinds = ["tcp", "ws"] as const
 
-it.scopedLive.each(kinds)("%s: serves a connected client before most of a fleet, and loses no byte", (kind) =>
+it.live.each(kinds)("%s: serves a connected client before most of a fleet, and loses no byte", (kind) =>
   Effect.gen(function* () {
     const heard: Array<string> = []
     const { acceptor, peers } = makePeers((peer) => {

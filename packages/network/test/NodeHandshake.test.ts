@@ -151,9 +151,9 @@ describe("the handshake between nodes", () => {
     expect(echoed.caller).toEqual({ _tag: "failed", reason: "the other node does not know cluster.secret" })
   })
 
-  it("has not succeeded on both sides where anything was changed on the way, nor does it throw", () => {
+  it("has not succeeded on both sides where anything was changed on the way, nor does it throw", async () => {
     const channel = fc.constantFrom("raft/1", "metadata/1")
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.nat(3),
         fc.nat(handshakeFrameBytesMax),
@@ -175,8 +175,8 @@ describe("the handshake between nodes", () => {
     )
   })
 
-  it("ends at whatever else is sent", () => {
-    fc.assert(
+  it("ends at whatever else is sent", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), fc.boolean(), (bytes, begun) => {
         const one = host()
         if (begun) one.step(caller().hello())

@@ -1,6 +1,6 @@
 /** Two streams on a pair of links whose frames the test carries across. */
 import { streamMark, streamOverheadBytes, streamWindowBytes } from "@effectmq/schemas/rpc/StreamFrames"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { NodeStream } from "../src/NodeStream.js"
 import { nodeFrameBytesMax } from "../src/NodeTransport.js"
@@ -42,9 +42,9 @@ const carry = (one: End, other: End): void => {
 }
 
 describe("a stream between nodes", () => {
-  it("delivers any messages in order, also across a link that is saturated at times", () => {
+  it("delivers any messages in order, also across a link that is saturated at times", async () => {
     const message = fc.oneof(fc.uint8Array(), fc.constant(Uint8Array.of(streamMark, 2, 0, 0, 0, 0, 0, 9)))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(message, fc.boolean())), (steps) => {
         const [one, other] = [new End(), new End()]
         for (const [bytes, isSaturated] of steps) {

@@ -2,7 +2,7 @@
 import { expect, it } from "@effect/vitest"
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { type MemoryClient, MemoryNetworkService } from "@effectmq/network/MemoryNetwork"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { makePeers } from "./support/Peer.js"
 
 const limits = {
@@ -57,8 +57,8 @@ const connectReaders = (windowBytes: number, largeBytesPerTurn?: number) => {
   return { network, peers, clients, expected, check }
 }
 
-it("is what the readers get", () => {
-  fc.assert(
+it("is what the readers get", async () => {
+  await fc.assert(
     fc.property(
       fc.array(step, { maxLength: 60 }),
       fc.integer({ min: 1_000, max: 150_000 }),
@@ -104,8 +104,8 @@ const rangeStep = fc.record({
   size: fc.oneof(fc.constant(90), fc.integer({ min: 1, max: 5_000 }), fc.integer({ min: 20_000, max: 40_000 }))
 })
 
-it("holds for ranges that follow one another, also where they are changed afterwards", () => {
-  fc.assert(
+it("holds for ranges that follow one another, also where they are changed afterwards", async () => {
+  await fc.assert(
     fc.property(
       fc.array(rangeStep, { maxLength: 200, size: "max" }),
       fc.integer({ min: 1_000, max: 90_000 }),

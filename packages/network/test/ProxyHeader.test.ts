@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import { parseProxyHeader, proxyHeaderRestBytesMax } from "@effectmq/network/core/ProxyHeader"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { isIPv6 } from "node:net"
 
 const signature = "0d0a0d0a000d0a515549540a"
@@ -90,9 +90,9 @@ describe("version 2", () => {
   ]
   for (const [name, bytes] of bad) it(`refuses: ${name}`, () => expect(parseProxyHeader(bytes)).toEqual(malformed))
 
-  it("writes IPv6 addresses as text that means the same", () => {
+  it("writes IPv6 addresses as text that means the same", async () => {
     const groups = fc.array(fc.oneof(fc.constant(0), fc.integer({ min: 0, max: 0xffff })), { minLength: 8, maxLength: 8 })
-    fc.assert(
+    await fc.assert(
       fc.property(groups, (values) => {
         const source = values.map((value) => value.toString(16).padStart(4, "0")).join("")
         const header = parseProxyHeader(hex(signature, "21210024", source, "00".repeat(16), "00010002"))
@@ -116,9 +116,9 @@ describe("whatever comes", () => {
       expect(parseProxyHeader(hex(other))).toEqual({ kind: "absent" })
   })
 
-  it("never throws, and never reads past the header", () => {
+  it("never throws, and never reads past the header", async () => {
     const starts = fc.constantFrom(line("PROXY "), hex(signature), hex(signature, "21"), line("PROXY TCP4 "), Buffer.alloc(0))
-    fc.assert(
+    await fc.assert(
       fc.property(starts, fc.uint8Array({ maxLength: 300 }), (start, rest) => {
         const bytes = Buffer.concat([start, rest])
         const header = parseProxyHeader(bytes)
@@ -131,9 +131,9 @@ describe("whatever comes", () => {
     )
   })
 
-  it("is bounded: a header that is not complete is short", () => {
+  it("is bounded: a header that is not complete is short", async () => {
     const bytes = fc.integer({ min: 0, max: 255 }).map((value) => Buffer.alloc(5_000, value))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(line("PROXY "), hex(signature, "2111")), bytes, (start, rest) => {
         expect(parseProxyHeader(Buffer.concat([start, rest])).kind).not.toBe("incomplete")
       })

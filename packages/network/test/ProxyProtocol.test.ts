@@ -22,7 +22,7 @@ const line = Buffer.from("PROXY TCP4 192.0.2.77 198.51.100.2 56324 443\r\n")
 const binary = Buffer.from("0d0a0d0a000d0a515549540a21110013c000024dc6336402dc0401bb03000411223344", "hex")
 
 const live = (name: string, body: Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>) =>
-  it.scopedLive(name, () =>
+  it.live(name, () =>
     Effect.provide(
       body,
       Layer.provideMerge(ConnectionLimits.layer({ connectionsMax: 100, connectionsPerAddressMax: 1 }), layerMemory)

@@ -11,7 +11,7 @@ import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { randomBytes } from "node:crypto"
 import { MemoryAccount, MemoryBudget } from "@effectmq/network/MemoryBudget"
 import { QuicMemory } from "../src/internal/quic/QuicMemory.js"
@@ -28,7 +28,7 @@ import { until } from "./support/until.js"
 
 const services = Layer.provideMerge(ConnectionLimits.layer(), layerMemory)
 const live = (name: string, body: Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>) =>
-  it.scopedLive(name, () => Effect.provide(body, services))
+  it.live(name, () => Effect.provide(body, services))
 
 const start = (tls: Partial<TlsOptions> = {}, port = 0, prepare: (peer: Peer) => void = echo) =>
   Effect.gen(function* () {
@@ -74,7 +74,7 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
     ["connectionsMax", "total-limit"],
     ["connectionsPerAddressMax", "address-limit"]
   ] as const) {
-    it.scopedLive(`refuses a client beyond ${limit} without a handshake`, () =>
+    it.live(`refuses a client beyond ${limit} without a handshake`, () =>
       Effect.gen(function* () {
         const { connections, echoes, port } = yield* start()
         yield* echoes()
@@ -140,7 +140,7 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
       for (const [index, bytes] of fc.sample(fc.uint8Array({ maxLength: 60 }), { numRuns: 60, seed: 1 }).entries()) {
         const padded = Buffer.concat([Buffer.from(index % 2 === 0 ? initial : []), bytes], 1200)
         for (const datagram of [bytes, padded])
-          yield* Effect.async((resume) => udp.send(datagram, port, "127.0.0.1", () => resume(Effect.void)))
+          yield* Effect.callback((resume) => udp.send(datagram, port, "127.0.0.1", () => resume(Effect.void)))
       }
       udp.close()
       yield* echoes()
@@ -155,7 +155,7 @@ describe.runIf(hasQuic)("QUIC's buffers", () => {
     name: string,
     body: (memory: MemoryBudget) => Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>
   ) =>
-    it.scopedLive(name, () =>
+    it.live(name, () =>
       Effect.flatMap(ConnectionLimits.ConnectionLimits, ({ memory }) => body(memory as MemoryBudget)).pipe(
         Effect.provide(
           Layer.provideMerge(ConnectionLimits.layer({ ...ConnectionLimits.defaultConnectionLimits, memoryBytesMax }), layerMemory)
@@ -215,11 +215,11 @@ it("data behind a gap in a QUIC stream count although they cannot be read, and a
   expect(receive(60, 1350)).toEqual([false, true, 1])
 })
 
-it.scoped("a Network that knows only the four kinds of release 0.5 is never given QUIC", () =>
+it.effect("a Network that knows only the four kinds of release 0.5 is never given QUIC", () =>
   Effect.gen(function* () {
     type Kinds = "tcp" | "tls" | "ws" | "wss"
     expectTypeOf<Connection["transport"] | BoundListener["kind"] | ListenError["kind"]>().toEqualTypeOf<Kinds>()
-    const network: NetworkService = { listen: ({ kind }) => Effect.dieMessage(kind satisfies Kinds) }
+    const network: NetworkService = { listen: ({ kind }) => Effect.die(new Error(kind satisfies Kinds)) }
     const options = { kind: "quic", host: "127.0.0.1", port: 0, tls: serverTls, applicationProtocol: "mqtt" } as const
     const { message } = yield* Effect.flip(listenOn(network, options, makePeers(echo).acceptor))
     expect(message).toBe("cannot listen for quic on 127.0.0.1:0: this Network has no listenQuic")

@@ -95,7 +95,7 @@ const pairOf = (relay: typeof Relay.layer) =>
 const pair = pairOf(Relay.layer)
 
 describe("Relay", () => {
-  it.scopedLive("of a simulated node schedules its own flush, because another node may stop before its flush has run", () =>
+  it.live("of a simulated node schedules its own flush, because another node may stop before its flush has run", () =>
     Effect.gen(function* () {
       const pairs = [yield* pairOf(Relay.layerSimulated), yield* pairOf(Relay.layerSimulated)]
       const clients = yield* Effect.forEach(pairs, ({ connect }) => connect)
@@ -113,7 +113,7 @@ describe("Relay", () => {
     })
   )
 
-  it.scopedLive("carries bytes both ways, with what is known of the client", () =>
+  it.live("carries bytes both ways, with what is known of the client", () =>
     Effect.gen(function* () {
       const { answered, connect, taken } = yield* pair
       const client = yield* connect
@@ -130,7 +130,7 @@ describe("Relay", () => {
     })
   )
 
-  it.scopedLive("a client that does not read holds up nobody else, and memory stays bounded", () =>
+  it.live("a client that does not read holds up nobody else, and memory stays bounded", () =>
     Effect.gen(function* () {
       const { connect, taken } = yield* pair
       const [slow, quick] = [yield* connect, yield* connect]
@@ -155,7 +155,7 @@ describe("Relay", () => {
     })
   )
 
-  it.scopedLive("a protocol that does not read stops its client", () =>
+  it.live("a protocol that does not read stops its client", () =>
     Effect.gen(function* () {
       const { connect, stopEcho, taken } = yield* pair
       stopEcho()
@@ -172,7 +172,7 @@ describe("Relay", () => {
     })
   )
 
-  it.scopedLive("ends the client where the protocol ends, and where the other node is lost or never there", () =>
+  it.live("ends the client where the protocol ends, and where the other node is lost or never there", () =>
     Effect.gen(function* () {
       const { connect, hub, taken } = yield* pair
       const [first, second] = [yield* connect, yield* connect]
@@ -192,7 +192,7 @@ describe("Relay", () => {
     })
   )
 
-  it.scopedLive("ends the client when the transport refuses the link without any delay", () =>
+  it.live("ends the client when the transport refuses the link without any delay", () =>
     Effect.gen(function* () {
       const { answered, connect, refuseLinks } = yield* pair
       refuseLinks()

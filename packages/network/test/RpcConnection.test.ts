@@ -14,9 +14,9 @@ it.each([0, 1, 2, 3])("a call fails if its client is closed %i microtasks after 
     onFrame: () => {},
     onBroken: () => {}
   })
-  const waiting = Effect.runFork(Effect.flip(Effect.runSync(Scope.extend(making, scope)).wanted))
+  const waiting = Effect.runFork(Effect.flip(Effect.runSync(Scope.provide(making, scope)).wanted))
   for (let step = 0; step < steps; step++) await Promise.resolve()
   await Effect.runPromise(Scope.close(scope, Exit.void))
   await new Promise(setImmediate)
-  expect(waiting.unsafePoll()).toMatchObject({ value: { reason: "unreachable" } })
+  expect(waiting.pollUnsafe()).toMatchObject({ value: { reason: "unreachable" } })
 })

@@ -12,7 +12,7 @@ import { until } from "./support/until.js"
 
 const carriers = harnesses.filter(({ name }) => name.startsWith("tcp"))
 
-it.scopedLive.each(carriers)("$name gets its carrier", (harness) =>
+it.live.each(carriers)("$name gets its carrier", (harness) =>
   Effect.gen(function* () {
     const { acceptor, peers } = makePeers()
     yield* (yield* harness.start({}, acceptor)).connect
@@ -22,7 +22,7 @@ it.scopedLive.each(carriers)("$name gets its carrier", (harness) =>
   }).pipe(Effect.provide(harness.layer()))
 )
 
-it.scopedLive.each(carriers)("$name never changes a chunk that it has handed over", (harness) =>
+it.live.each(carriers)("$name never changes a chunk that it has handed over", (harness) =>
   Effect.gen(function* () {
     const { acceptor, peers } = makePeers()
     const client = yield* (yield* harness.start({}, acceptor)).connect
@@ -38,7 +38,7 @@ it.scopedLive.each(carriers)("$name never changes a chunk that it has handed ove
 )
 
 for (const size of [100, 300_000])
-  it.scopedLive.each(carriers)(`$name hands over ${size} bytes that arrive during pauses before the peer's end`, (harness) =>
+  it.live.each(carriers)(`$name hands over ${size} bytes that arrive during pauses before the peer's end`, (harness) =>
     Effect.gen(function* () {
       const { acceptor, peers } = makePeers((peer) => {
         peer.connection.pause(1)

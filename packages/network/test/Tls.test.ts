@@ -21,7 +21,7 @@ const at = { host: "127.0.0.1", port: 0, drainTimeoutMs: 50 }
 const services = Layer.provideMerge(ConnectionLimits.layer(), layerMemory)
 
 const live = (name: string, body: Effect.Effect<void, unknown, Scope | ConnectionLimits.ConnectionLimits | Meters>) =>
-  it.scopedLive(name, () => Effect.provide(body, services))
+  it.live(name, () => Effect.provide(body, services))
 
 const authorities = { clientAuthorities: { pem: fixture("authority.pem") } }
 const goodClient = { cert: fixture("client.pem"), key: fixture("client.key.pem") }
@@ -50,7 +50,7 @@ const encryptedKey = createPrivateKey(fixture("server.key.pem")).export({
 
 /** The name in the certificate that the server shows. */
 const shownName = (port: number): Effect.Effect<string> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const socket: TLSSocket = connect({ port, host: "127.0.0.1", rejectUnauthorized: false }, () => {
       const name = socket.getPeerCertificate().subject.CN
       socket.destroy()
@@ -83,8 +83,8 @@ describe("client certificates", () => {
       `required: ${name} is refused`,
       Effect.gen(function* () {
         const { peers, port, refused } = yield* start({ ...authorities, clientCertificate: "required" })
-        const client = yield* Effect.either(tls(port, options))
-        if (client._tag === "Right") yield* until("closed", () => client.right.closed())
+        const client = yield* Effect.result(tls(port, options))
+        if (client._tag === "Success") yield* until("closed", () => client.success.closed())
         expect(yield* refused("client-certificate")).toBe(1)
         expect(peers.length).toBe(0)
       })
@@ -100,8 +100,8 @@ describe("client certificates", () => {
       yield* tls(port, goodClient)
       yield* until("accepted", () => peers.length === 2)
       expect(peers[1]?.connection.peerCertificate?.commonName).toBe("sensor-1")
-      const client = yield* Effect.either(tls(port, strangeClient))
-      if (client._tag === "Right") yield* until("closed", () => client.right.closed())
+      const client = yield* Effect.result(tls(port, strangeClient))
+      if (client._tag === "Success") yield* until("closed", () => client.success.closed())
       expect(yield* refused("client-certificate")).toBe(1)
     })
   )
@@ -125,8 +125,8 @@ describe("client certificates", () => {
       copyFileSync(fixturePath("revoked.crl.pem"), clientRevocations.file)
       yield* listener.reloadCertificates
       for (const session of [undefined, sessions[0]]) {
-        const client = yield* Effect.either(tls(port, { ...identity, ...(session === undefined ? {} : { session }) }))
-        if (client._tag === "Right") yield* until("closed", () => client.right.closed())
+        const client = yield* Effect.result(tls(port, { ...identity, ...(session === undefined ? {} : { session }) }))
+        if (client._tag === "Success") yield* until("closed", () => client.success.closed())
       }
       expect(yield* refused("client-certificate")).toBe(2)
       expect(peers.length).toBe(1)
@@ -154,7 +154,7 @@ describe("handshakes", () => {
       const plain = yield* Effect.promise(() => tcpClient(port))
       plain.write(Buffer.from("this is not TLS at all"))
       yield* until("closed", () => plain.closed())
-      expect((yield* Effect.either(tls(port, { maxVersion: "TLSv1.2" })))._tag).toBe("Left")
+      expect((yield* Effect.result(tls(port, { maxVersion: "TLSv1.2" })))._tag).toBe("Left")
       yield* until("counted", () => peers.length === 0)
       expect(yield* refused("tls-handshake")).toBe(2)
       const client = yield* tls(port)
@@ -191,7 +191,7 @@ describe("certificates", () => {
       const client = yield* tls(watching.port)
       expect(yield* shownName(watching.port)).toBe("localhost")
       use("server2")
-      while ((yield* shownName(watching.port)) !== "second.localhost") yield* Effect.yieldNow()
+      while ((yield* shownName(watching.port)) !== "second.localhost") yield* Effect.yieldNow
       expect(yield* shownName(asked.port)).toBe("localhost")
       yield* asked.listener.reloadCertificates
       expect(yield* shownName(asked.port)).toBe("second.localhost")

@@ -38,7 +38,7 @@ const start = (seeds: TicketSeedKeeper, tls: Partial<TlsOptions> = {}) =>
     const options = { kind: "tls", host: "127.0.0.1", port: 0, drainTimeoutMs: 50, tls: { ...serverTls, ...tls } } as const
     const { port, reloadCertificates } = yield* Effect.provideService(listen(options, acceptor), TicketSeeds, seeds)
     const visit = (client: ConnectionOptions, earlier?: Visit) =>
-      Effect.async<Visit>((resume) => {
+      Effect.callback<Visit>((resume) => {
         const seen = { isResumed: false, isServed: false, session: earlier?.session }
         const offered = earlier?.session && { session: earlier.session }
         const socket = connect({ port, host: "127.0.0.1", rejectUnauthorized: false, ...client, ...offered }, () => {
@@ -87,7 +87,7 @@ describe.each(["TLSv1.2", "TLSv1.3"] as const)("a session of %s", (maxVersion) =
   const sensor = { maxVersion, ...identityOf("client") }
   const trust = trusting("authority.pem")
 
-  it.scopedLive("resumes with its identity on another node, once the nodes have the same seed", () =>
+  it.live("resumes with its identity on another node, once the nodes have the same seed", () =>
     Effect.gen(function* () {
       const [older, younger] = [new TicketSeedKeeper(() => noonMs), new TicketSeedKeeper(() => noonMs + 1)]
       const [first, second] = [yield* start(older, trust), yield* start(younger, trust)]
@@ -100,7 +100,7 @@ describe.each(["TLSv1.2", "TLSv1.3"] as const)("a session of %s", (maxVersion) =
     }).pipe(Effect.provide(services))
   )
 
-  it.scopedLive("does not resume on a listener with other authorities, demands or keys", () =>
+  it.live("does not resume on a listener with other authorities, demands or keys", () =>
     Effect.gen(function* () {
       const [one, other] = agreeing()
       const earlier = yield* (yield* start(one, trust)).visit(sensor)
@@ -114,7 +114,7 @@ describe.each(["TLSv1.2", "TLSv1.3"] as const)("a session of %s", (maxVersion) =
     }).pipe(Effect.provide(services))
   )
 
-  it.scopedLive("does not carry a certificate past another node's newer revocation list", () =>
+  it.live("does not carry a certificate past another node's newer revocation list", () =>
     Effect.gen(function* () {
       const [one, other] = agreeing()
       const listing = (name: string) => ({ ...trusting("revoking-authority.pem"), clientRevocations: { pem: fixture(name) } })
@@ -129,7 +129,7 @@ describe.each(["TLSv1.2", "TLSv1.3"] as const)("a session of %s", (maxVersion) =
     }).pipe(Effect.provide(services))
   )
 
-  it.scopedLive("keeps the verdict on an untrusted certificate", () =>
+  it.live("keeps the verdict on an untrusted certificate", () =>
     Effect.gen(function* () {
       const seeds = new TicketSeedKeeper(() => noonMs)
       const stranger = { maxVersion, ...identityOf("stranger") }
@@ -143,7 +143,7 @@ describe.each(["TLSv1.2", "TLSv1.3"] as const)("a session of %s", (maxVersion) =
     }).pipe(Effect.provide(services))
   )
 
-  it.scopedLive("ends with the day of its seed, however often it was resumed", () =>
+  it.live("ends with the day of its seed, however often it was resumed", () =>
     Effect.gen(function* () {
       let nowMs = noonMs
       const { visit } = yield* start(new TicketSeedKeeper(() => nowMs))
@@ -156,7 +156,7 @@ describe.each(["TLSv1.2", "TLSv1.3"] as const)("a session of %s", (maxVersion) =
     }).pipe(Effect.provide(services))
   )
 
-  it.scopedLive("is refused once its certificate has expired", () =>
+  it.live("is refused once its certificate has expired", () =>
     Effect.gen(function* () {
       let nowMs = Date.parse(new X509Certificate(sensor.cert).validTo)
       const { visit } = yield* start(new TicketSeedKeeper(() => nowMs), trust)

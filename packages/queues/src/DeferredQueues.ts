@@ -3,10 +3,11 @@
  * is an `OpeningQueue`. The others are opened in the background, because only an open queue expires its messages and knows its counts.
  * The background leaves a queue alone until its virtual host is restored, because clients wait for that restore.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import type { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
+import type * as Fiber from "effect/Fiber"
 import { HostBehindStandIn } from "./internal/HostBehindStandIn.js"
 import { OpeningQueue, type OpeningQueuePorts } from "./internal/OpeningQueue.js"
 import { makeFailureLines, untilOpen } from "./internal/untilOpen.js"
@@ -71,12 +72,12 @@ class DeferredQueue implements OpeningQueuePorts {
   get discard(): Effect.Effect<void, StorageError> {
     return Effect.suspend(() => {
       this.all.forget(this)
-      return Effect.zipRight(this.interrupt, this.all.ports.discard(this.tenant, this.declaration.name))
+      return Effect.andThen(this.interrupt, this.all.ports.discard(this.tenant, this.declaration.name))
     })
   }
 
   get interrupt(): Effect.Effect<void> {
-    return this.fiber === undefined ? Effect.void : Fiber.interruptFork(this.fiber)
+    return this.fiber === undefined ? Effect.void : Removed.interruptFork(this.fiber)
   }
 
   want(isAwaited: boolean): void {
@@ -228,7 +229,7 @@ export class DeferredQueues {
       host.standIn?.failed(fault)
     })
     ports.run(
-      Effect.withFiberRuntime<void>((fiber) => {
+      Effect.withFiber<void>((fiber) => {
         queue.fiber = fiber
         return Effect.map(Effect.interruptible(trying), (opened) => {
           this.forget(queue)

@@ -1,11 +1,13 @@
 /**
  * Opens queues that are declared already. One that fails or takes long becomes an `OpeningQueue`, and is tried until it is open or deleted.
  */
+import * as Removed from "@effectmq/runtime/Removed"
+import * as Latch from "effect/Latch"
 import type { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
+import type * as Fiber from "effect/Fiber"
 import type { Queue, QueueDeclaration, QueueHost } from "./Queue.js"
 import type { WritePressure } from "./WritePressure.js"
 import { HostBehindStandIn } from "./internal/HostBehindStandIn.js"
@@ -33,7 +35,7 @@ export class QueueOpener {
   }
 
   readonly close: Effect.Effect<void> = Effect.suspend(() =>
-    Effect.forEach([...this.tries], Fiber.interruptFork, { discard: true })
+    Effect.forEach([...this.tries], Removed.interruptFork, { discard: true })
   )
 
   open(declared: DeclaredQueue, host: QueueHost): Effect.Effect<Queue> {
@@ -42,25 +44,25 @@ export class QueueOpener {
     const ownHost = new HostBehindStandIn(host)
     let opened: Queue | undefined
     return Effect.gen(function* () {
-      const answered = yield* Effect.makeLatch()
-      const stopWaiting = time.after(tries.size === 0 ? patienceMs : 1, () => answered.unsafeOpen())
+      const answered = yield* Latch.make()
+      const stopWaiting = time.after(tries.size === 0 ? patienceMs : 1, () => answered.openUnsafe())
       const failed = (fault: string) => {
         ownHost.standIn?.failed(fault)
-        answered.unsafeOpen()
+        answered.openUnsafe()
       }
       const attempt = { tenant, name: declaration.name, open: () => declared.open(ownHost) }
       const trying = Effect.map(untilOpen(attempt, time, failureLines, failed), (queue) => {
         opened = queue
         ownHost.standIn?.opened(queue)
-        answered.unsafeOpen()
+        answered.openUnsafe()
       })
-      const fiber = yield* Effect.forkDaemon(Effect.interruptible(trying))
+      const fiber = yield* Effect.forkDetach(Effect.interruptible(trying))
       yield* answered.await
       stopWaiting()
       if (opened !== undefined) return opened
       tries.add(fiber)
       fiber.addObserver(() => tries.delete(fiber))
-      const discard = Effect.zipRight(Fiber.interruptFork(fiber), declared.discard)
+      const discard = Effect.andThen(Removed.interruptFork(fiber), declared.discard)
       ownHost.standIn = new OpeningQueue(declaration, { time, pressure, foreignTopic, ownTopic, discard })
       return ownHost.standIn
     })

@@ -300,7 +300,7 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
     const { ready } = this.state.counts
     const { isAttached, manager } = this
     this.close("deleted")
-    const removed = Effect.async<void>((resume) =>
+    const removed = Effect.callback<void>((resume) =>
       this.link.call({ is: "remove", id: this.id }, 0, (answer) =>
         resume(isAttached && answer !== undefined ? Effect.void : (manager?.whenLeftOver ?? Effect.void))
       )

@@ -164,10 +164,10 @@ export class SettledJournal {
   })
 
   /** Nothing is delivered any more: the next start may believe what is stored. */
-  readonly close: Effect.Effect<void, StorageError> = Effect.gen(this, function* () {
+  readonly close: Effect.Effect<void, StorageError> = Effect.gen({ self: this }, function* () {
     this.isClosed = true
     if (!this.hasBegun) return
-    const isDurable = yield* Effect.async<boolean>((resume) => this.whenDurable((is) => resume(Effect.succeed(is))))
+    const isDurable = yield* Effect.callback<boolean>((resume) => this.whenDurable((is) => resume(Effect.succeed(is))))
     if (!isDurable || this.isPartial) return
     yield* this.putInSteps(this.closingRecords())
   })
@@ -214,7 +214,7 @@ export class SettledJournal {
     for (const lane of changed) {
       lane.isChanged = false
       this.add(lane, refused)
-      if (lane.wantsTrim()) this.run(Effect.ignoreLogged(lane.trim))
+      if (lane.wantsTrim()) this.run(Effect.ignore(lane.trim, { log: "Debug" }))
       const drop = lane.takeDrop()
       if (drop !== undefined) drops.push(drop)
     }
@@ -320,12 +320,12 @@ export class SettledJournal {
       for (const page of pagesByNumber?.keys() ?? []) removals.push([pageKey(name, page), undefined])
       this.restoredByShard.delete(name)
     })
-    return Effect.zipRight(look, this.putInSteps(removals))
+    return Effect.andThen(look, this.putInSteps(removals))
   }
 
   /** Each batch is appended in the turn in which its records are read, so it cannot overwrite a later change of a lane. */
   private putInSteps(records: Records): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const batch: Array<KeyedValue> = []
       for (const record of records) {
         if (batch.push(record) < recordsPerPutMax) continue
@@ -337,11 +337,11 @@ export class SettledJournal {
   }
 
   private putDurably(records: Records): Effect.Effect<void, StorageError> {
-    return Effect.zipRight(this.put(records), this.put([["barrier", Buffer.of(1)]], this.barrier))
+    return Effect.andThen(this.put(records), this.put([["barrier", Buffer.of(1)]], this.barrier))
   }
 
   private put(records: Records, shard = this.shard): Effect.Effect<void, StorageError> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       const builder = new RecordBatchBuilder()
       for (const [key, value] of records) builder.append(this.time.nowMs(), key, value)
       shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))

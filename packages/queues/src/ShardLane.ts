@@ -365,8 +365,8 @@ export class ShardLane implements LaneStore, TickWriter {
     const reading = shard.read(start, { bytesMax }).pipe(
       Effect.flatMap((result) => this.decode(shard, result, start, callback)),
       Effect.catchTag("OffsetOutOfRange", () => Effect.sync(() => callback([], Math.max(shard.startOffset(), fromOffset + 1)))),
-      Effect.catchAll((error: StorageError) =>
-        Effect.zipRight(
+      Effect.catch((error: StorageError) =>
+        Effect.andThen(
           Effect.logError("messages of a queue cannot be read; retrying", { shard: this.name, error: error.message }),
           Effect.sync(() => this.ports.after(readRetryMs, () => this.read(fromOffset, bytesMax, callback)))
         )

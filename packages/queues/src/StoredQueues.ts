@@ -134,12 +134,12 @@ export class StoredQueues {
     for (const name of this.unopenedSources) this.sources.remove(name)
     this.unopenedSources.clear()
     const shards = this.found.takeAllTransient()
-    if (shards.length > 0) this.options.run(Effect.ignoreLogged(this.found.remove(shards)))
+    if (shards.length > 0) this.options.run(Effect.ignore(this.found.remove(shards), { log: "Debug" }))
   }
 
   /** Without it the next start counts as one after a crash. */
   get close(): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       yield* visitInSteps("queues.stored-queues", this.sources.destinations(), (destination) => destination.writeMarks())
       this.sources.flush()
       yield* this.journal.close
@@ -162,7 +162,7 @@ export class StoredQueues {
    * that is missing from restored metadata looks the same.
    */
   setAside(tenant: string, name: string): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const shards = yield* this.found.of(tenant, name, undefined)
       if (shards.length === 0) return
       yield* this.found.setLeftover(shards, true)

@@ -323,8 +323,8 @@ export class StreamQueue implements Queue, TurnTaker {
       effect.pipe(
         Effect.flatMap((result) => Effect.try({ try: () => take(result), catch: (error) => error as Error })),
         Effect.map(again),
-        Effect.catchAll((error) =>
-          Effect.zipRight(
+        Effect.catch((error) =>
+          Effect.andThen(
             Effect.logError("a stream cannot be read; retrying", { stream: this.name, error: error.message }),
             Effect.sync(() => void this.turns.time.after(readRetryMs, again))
           )

@@ -48,7 +48,7 @@ export class Wire<Out, In> implements NodeLinkHandler {
     private readonly time: Pick<Time, "nowMs">,
     private readonly handler: WireHandler<In>,
     /** A control message that does not match it ends the link. */
-    private readonly schema = Schema.Unknown as Schema.Schema<In>
+    private readonly schema = Schema.Unknown as Schema.Codec<In>
   ) {}
 
   get isSaturated(): boolean {

@@ -25,7 +25,7 @@ const start = () => {
     pressure: world.pressure.branch(),
     run: (effect) => void Effect.runFork(effect),
     open: (_, declaration, its) =>
-      Effect.async<Queue>((resume) => {
+      Effect.callback<Queue>((resume) => {
         opening.push(() => {
           const queue = new MessageQueue(declaration, its, world.turns, new MemoryBudget(), noStorage, plainFormats)
           queue.publish(messageOf(0), undefined, 0)
@@ -145,10 +145,7 @@ it("slows the background down while all queues fail, and logs their error once",
   const { pressure, time } = new LinkedWorld()
   const tried = new Set<string>()
   const lines: Array<unknown> = []
-  const logger = Logger.replace(
-    Logger.defaultLogger,
-    Logger.make(({ message }) => lines.push(message))
-  )
+  const logger = Logger.layer([Logger.make(({ message }) => lines.push(message))])
   const deferred = new DeferredQueues({
     time,
     pressure,

@@ -2,6 +2,7 @@
  * Queues on a disk that fails, tears writes, fills up and loses what was not synced: nothing confirmed is lost, and nothing whose settling
  * is durable comes back.
  */
+import * as References from "effect/References"
 import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 import { liveOf } from "@effectmq/schemas/config/Live"
 import { Disk } from "@effectmq/storage/disk/Disk"
@@ -13,8 +14,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
-import * as LogLevel from "effect/LogLevel"
-import * as Logger from "effect/Logger"
 import * as Scope from "effect/Scope"
 import { describe, expect, it } from "vitest"
 import { MemoryBudget } from "../src/MemoryBudget.js"
@@ -58,7 +57,8 @@ const start = async (disk: SimulatedDisk, declaration: QueueDeclaration, world: 
     const layer = FileEngine.layerDisk(smallFiles).pipe(Layer.provide(Layer.succeed(Disk, disk)))
     const engine = Context.get(yield* Layer.buildWithScope(layer, scope), ShardEngine)
     const turns = new Turns(time)
-    const run = (effect: Effect.Effect<void>) => void Effect.runFork(Logger.withMinimumLogLevel(effect, LogLevel.None))
+    const run = (effect: Effect.Effect<void>) =>
+      void Effect.runFork(Effect.provideService(effect, References.MinimumLogLevel, "None"))
     const stored = yield* StoredQueues.open({ engine, turns, durability: liveOf("fsync"), run, pressure: new WritePressure() })
     const storage = yield* stored.storageOf("default", declaration)
     // So little memory that most messages are read from the store.

@@ -1,13 +1,12 @@
 /**
  * A stream whose records or disk are not as they should be.
  */
+import * as References from "effect/References"
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import { expect, it } from "vitest"
 import type { StreamStart } from "../src/Queue.js"
 import { plainSettings } from "../src/QueueSettings.js"
@@ -27,7 +26,7 @@ const read = (batches: ReadonlyArray<Uint8Array>, start: StreamStart = { at: "fi
   for (const batch of batches) shard.append(batch, () => {})
   shard.commit()
   const declaration = { name: "s", kind: "stream", durable: true, autoDelete: false, settings: plainSettings } as const
-  const run = (effect: Effect.Effect<void>) => Effect.runSync(Logger.withMinimumLogLevel(effect, LogLevel.None))
+  const run = (effect: Effect.Effect<void>) => Effect.runSync(Effect.provideService(effect, References.MinimumLogLevel, "None"))
   const consumer = new TestConsumer()
   new StreamQueue(plainFormats, declaration, shard, turns, run, Effect.void).consume(consumer, { ...plainConsume, start })
   for (let second = 0; second < 3; second++) {

@@ -2,6 +2,7 @@
  * Encryption at rest for any Raft store: the data of commands and the chunks of snapshots are stored as envelopes. Terms, votes and
  * membership stay plain. What was stored before encryption was turned on is read as it is, until a `KeyRotation` has replaced it.
  */
+import * as Semaphore from "effect/Semaphore"
 import type { Entry } from "@effectmq/schemas/raft/Entry"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
 import { envelopeOverheadBytes, generationOf, isEnvelope } from "@effectmq/storage/encryption/Envelope"
@@ -22,7 +23,7 @@ const resized = (snapshot: SnapshotMeta, sign: 1 | -1): SnapshotMeta => ({
 export const make = (store: RaftStoreService) =>
   Effect.gen(function* () {
     const keyring = yield* Keyring
-    const snapshotting = (yield* Effect.makeSemaphore(1)).withPermits(1)
+    const snapshotting = (yield* Semaphore.make(1)).withPermits(1)
 
     const decrypt = (context: Uint8Array, bytes: Uint8Array): Effect.Effect<Uint8Array, RaftStoreError> =>
       isEnvelope(bytes)
@@ -124,7 +125,7 @@ export const make = (store: RaftStoreService) =>
 
 /** The store of another Layer, encrypted. */
 export const layer = <E, R>(store: Layer.Layer<RaftStore, E, R>): Layer.Layer<RaftStore, E | RaftStoreError, R | Keyring> =>
-  Layer.scoped(
+  Layer.effect(
     RaftStore,
     Effect.flatMap(Layer.build(Layer.fresh(store)), (context) => make(Context.get(context, RaftStore)))
   )

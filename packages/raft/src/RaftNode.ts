@@ -7,7 +7,7 @@ import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
 import { Meters } from "@effectmq/metrics/Meters"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import { bootstrap } from "./core/Bootstrap.js"
@@ -74,7 +74,7 @@ export interface RaftNodeService {
    * Appends a command to the leader's log, at once; right is its index. It is committed when `StateMachine.apply` gets an entry of
    * that index and this term; it may be lost when `leadershipEnded` comes first.
    */
-  propose(term: number, data: Uint8Array): Either.Either<number, RaftUnavailable>
+  propose(term: number, data: Uint8Array): Result.Result<number, RaftUnavailable>
   /**
    * Succeeds when this member has applied everything that was committed anywhere when it was called, as a majority confirmed
    * meanwhile; answers the applied index. Works on every member (read index, dissertation 6.4).
@@ -99,7 +99,7 @@ export interface RaftNodeService {
   fence(reason: string): void
 }
 
-export class RaftNode extends Context.Tag("@effectmq/raft/RaftNode")<RaftNode, RaftNodeService>() {}
+export class RaftNode extends Context.Service<RaftNode, RaftNodeService>()("@effectmq/raft/RaftNode") {}
 
 const machineOptions = (options: RaftNodeOptions): MachineOptions => {
   const ticks = (ms: number) => Math.max(1, Math.round(ms / options.tickMs))
@@ -143,7 +143,7 @@ export const make = (
     const isEmpty = stored.snapshot === undefined && entries.length === 0 && hardState.term === 0
     if (isEmpty && options.initialMembers.length > 0) {
       if (!options.initialMembers.some((member) => member.nodeId === options.nodeId)) {
-        return yield* Effect.dieMessage(`node ${options.nodeId} is not among the first members of its raft group`)
+        return yield* Effect.die(new Error(`node ${options.nodeId} is not among the first members of its raft group`))
       }
       const first = bootstrap(options.initialMembers)
       yield* store.persist(first)
@@ -155,7 +155,7 @@ export const make = (
       try: () => new RaftMachine(machineOptions(options), start),
       catch: (cause) => cause
     }).pipe(
-      Effect.catchAll((cause) => {
+      Effect.catch((cause) => {
         if (!(cause instanceof RaftViolation)) return Effect.die(cause)
         const message = `${cause.message}; this node's data was lost or altered: remove it from the group and add it again with an empty data directory`
         return Effect.fail(new RaftStoreError({ reason: "damaged", message, cause }))
@@ -174,7 +174,7 @@ export const make = (
     registerGauges(metersService, () => driver.board.status())
     if (machine.snapshot !== undefined) {
       const restored = restore(store, stateMachine, machine.snapshot)
-      yield* Effect.catchAll(restored, (failure) =>
+      yield* Effect.catch(restored, (failure) =>
         typeof failure === "string" ? Effect.sync(() => driver.fence(failure)) : Effect.fail(failure)
       )
     }
@@ -188,7 +188,7 @@ export const make = (
     yield* Effect.forkScoped(driver.run)
 
     const wish = (begin: (answer: (error: RaftUnavailable | undefined) => void) => void) =>
-      Effect.async<void, RaftUnavailable>((resume) => {
+      Effect.callback<void, RaftUnavailable>((resume) => {
         const unavailable = driver.standsStill()
         if (unavailable !== undefined) return resume(unavailable)
         begin((error) => resume(error ?? Effect.void))
@@ -203,7 +203,7 @@ export const make = (
       storeId: stored.storeId,
       status: () => driver.board.status(),
       propose: (term, data) => driver.propose(term, data),
-      readBarrier: Effect.async<number, RaftUnavailable>((resume) => {
+      readBarrier: Effect.callback<number, RaftUnavailable>((resume) => {
         const unavailable = driver.standsStill()
         if (unavailable !== undefined) return resume(unavailable)
         const giveUp = driver.reads.add(
@@ -216,7 +216,7 @@ export const make = (
       changeMembership: (change) => wish((answer) => driver.requests.change(change, answer)),
       transferLeadership,
       handOver,
-      takeSnapshot: Effect.async<SnapshotMeta, RaftUnavailable>((resume) => {
+      takeSnapshot: Effect.callback<SnapshotMeta, RaftUnavailable>((resume) => {
         const unavailable = driver.standsStill()
         if (unavailable !== undefined) return resume(unavailable)
         driver.snapshots.wish((outcome) => resume("index" in outcome ? Effect.succeed(outcome) : outcome))
@@ -231,4 +231,4 @@ export const layer = (
   options: RaftNodeOptions,
   stateMachine: StateMachine
 ): Layer.Layer<RaftNode, RaftStoreError, RaftStore | RaftTransport | Meters> =>
-  Layer.scoped(RaftNode, make(options, stateMachine))
+  Layer.effect(RaftNode, make(options, stateMachine))

@@ -74,4 +74,4 @@ export interface RaftStoreService {
   readonly vacuum?: Effect.Effect<void, RaftStoreError>
 }
 
-export class RaftStore extends Context.Tag("@effectmq/raft/RaftStore")<RaftStore, RaftStoreService>() {}
+export class RaftStore extends Context.Service<RaftStore, RaftStoreService>()("@effectmq/raft/RaftStore") {}

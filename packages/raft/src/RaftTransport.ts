@@ -15,4 +15,4 @@ export interface RaftTransportService {
   onMessage(listener: (message: RaftMessage) => void): () => void
 }
 
-export class RaftTransport extends Context.Tag("@effectmq/raft/RaftTransport")<RaftTransport, RaftTransportService>() {}
+export class RaftTransport extends Context.Service<RaftTransport, RaftTransportService>()("@effectmq/raft/RaftTransport") {}

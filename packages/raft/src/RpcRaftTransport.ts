@@ -17,10 +17,8 @@ import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { RaftMessage } from "@effectmq/schemas/raft/RaftMessage"
 import { deliverMessagesMax, RaftRpcs, raftChannel } from "@effectmq/schemas/rpc/RaftRpcs"
 import * as Effect from "effect/Effect"
-import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import * as Scope from "effect/Scope"
 import { messageBytes, PeerQueue } from "./internal/PeerQueue.js"
 import { ToldAddresses } from "./internal/ToldAddresses.js"
@@ -46,7 +44,7 @@ interface Peer {
   readonly queue: PeerQueue
   /** There is something in the queue. */
   readonly due: () => void
-  readonly scope: Scope.CloseableScope
+  readonly scope: Scope.Closeable
 }
 
 const isHeartbeatOrReply = (message: RaftMessage): boolean =>
@@ -60,9 +58,9 @@ export const make = (
     const transport = yield* NodeTransport
     const meters = yield* Meters
     const whole = yield* Effect.scope
-    const runtime = yield* Effect.runtime<NodeTransport>()
-    const runSync = Runtime.runSync(runtime)
-    const runFork = Runtime.runFork(runtime)
+    const runtime = yield* Effect.context<NodeTransport>()
+    const runSync = Effect.runSyncWith(runtime)
+    const runFork = Effect.runForkWith(runtime)
     const dropped = meters.counter(
       "effectmq_raft_messages_dropped_total",
       "Raft messages dropped: outbound ones not sent, and inbound ones at a full queue"
@@ -129,8 +127,8 @@ export const make = (
       const queue = new PeerQueue(limits, (count) => {
         dropped.value += count
       })
-      const scope = runSync(Scope.fork(whole, ExecutionStrategy.sequential))
-      const due = runSync(Scope.extend(sending(member, queue), scope))
+      const scope = runSync(Scope.fork(whole, "sequential"))
+      const due = runSync(Scope.provide(sending(member, queue), scope))
       return { address: member.address, queue, due, scope }
     }
 
@@ -190,4 +188,4 @@ export const make = (
   })
 
 export const layer = (options: RpcRaftTransportOptions = {}): Layer.Layer<RaftTransport, never, NodeTransport | Meters> =>
-  Layer.scoped(RaftTransport, make(options))
+  Layer.effect(RaftTransport, make(options))

@@ -9,7 +9,7 @@
  * - One process has the file: it is locked from open to close.
  * - Everything is checked at open; what SQLite does to the file is heard of: it makes no checkpoint of its own accord.
  */
-import * as SqlClient from "@effect/sql/SqlClient"
+import * as SqlClient from "effect/sql/SqlClient"
 import type { Ballast } from "@effectmq/storage/disk/Ballast"
 import { Disk, type DiskError } from "@effectmq/storage/disk/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
@@ -70,7 +70,7 @@ const open = (
       const wal = yield* openLog(filename)
       const witness = yield* openWitness(filename, content, outerWitness?.path)
       const served = serve(options, { database, content, wal, witness })
-      const present = Stream.execute(guarded("checking", filename, checkPresent(yield* Disk, filename)))
+      const present = Stream.fromEffectDrain(guarded("checking", filename, checkPresent(yield* Disk, filename)))
       return { ...served, scrub: Stream.concat(present, served.scrub ?? Stream.empty) }
     })
   )
@@ -85,7 +85,7 @@ export const make = (
 export const layerOver = (
   options: SqliteRaftStoreOptions,
   openSqlite: OpenSqlite
-): Layer.Layer<RaftStore, RaftStoreError, Disk> => Layer.scoped(RaftStore, make(options, openSqlite))
+): Layer.Layer<RaftStore, RaftStoreError, Disk> => Layer.effect(RaftStore, make(options, openSqlite))
 
 /** SQLite checks the pages of a smaller file in less time than a thread needs to start. */
 const threadCheckBytesMin = 16 * 1024 * 1024
@@ -97,5 +97,5 @@ export const layer = (options: SqliteRaftStoreOptions): Layer.Layer<RaftStore, R
     bytes < threadCheckBytesMin ? Effect.succeed(false) : checkPagesInThread({ driver, filename })
   )
   const store = open(options, (path) => SqliteDriver.layer({ filename: path, driver }), checkIfLarge)
-  return Layer.provide(Layer.scoped(RaftStore, store), NodeDisk.layer)
+  return Layer.provide(Layer.effect(RaftStore, store), NodeDisk.layer)
 }

@@ -7,7 +7,7 @@ import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { persist } from "../src/internal/DurableWork.js"
 import { meters } from "../src/internal/RaftMeters.js"
 import { emptyContents, make } from "../src/MemoryRaftStore.js"
@@ -29,7 +29,7 @@ const writing = (reason: () => RaftStoreError["reason"] | undefined, isOver = ()
       over: () => told.push("over")
     }
     const write = persist({ ...store, persist: () => attempt }, meters(yield* Meters), {}, noSpace)
-    const fiber = yield* Effect.fork(write)
+    const fiber = yield* Effect.forkChild(write)
     yield* TestClock.adjust(0)
     return {
       told,

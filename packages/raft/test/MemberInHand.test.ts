@@ -209,8 +209,8 @@ describe("a member that is out", () => {
         ...store,
         persist: (write) =>
           write.entries?.[0]?.index === 2
-            ? Effect.zipRight(
-                Effect.async<void>((resume) => {
+            ? Effect.andThen(
+                Effect.callback<void>((resume) => {
                   written = () => resume(Effect.void)
                 }),
                 store.persist(write)

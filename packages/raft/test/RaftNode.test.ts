@@ -2,7 +2,7 @@
  * The node at work, over stores and a transport in memory.
  */
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { afterEach, describe, expect, it, onTestFinished, vi } from "vitest"
 import { Group, memberOf, until } from "./support/Group.js"
 
@@ -23,14 +23,14 @@ describe("a group of one", () => {
     const first = await one.start(1)
     await until(() => first.registry.told.includes("began 2"))
     expect(first.node.status()).toMatchObject({ role: "leader", term: 2, leaderId: 1 })
-    const indexes = ["a", "b", "c"].map((text) => Either.getOrThrow(first.node.propose(2, Buffer.from(text))))
+    const indexes = ["a", "b", "c"].map((text) => Result.getOrThrow(first.node.propose(2, Buffer.from(text))))
     expect(indexes).toEqual([3, 4, 5])
     await until(() => first.registry.texts.length === 3)
     expect(first.registry.told).toEqual(["began 2", "apply 3,4,5"])
     expect(await Effect.runPromise(first.node.readBarrier)).toBe(5)
     await first.stop()
     expect(first.registry.told.at(-1)).toBe("ended 2")
-    expect(Either.isLeft(first.node.propose(2, Buffer.from("late")))).toBe(true)
+    expect(Result.isFailure(first.node.propose(2, Buffer.from("late")))).toBe(true)
 
     const again = await one.start(1)
     await until(() => again.registry.texts.length === 3)
@@ -158,7 +158,7 @@ describe("a group of three", () => {
     const leader = await three.leader()
     three.hub.drops = ({ from, to }) => from === leader.nodeId || to === leader.nodeId
     await leader.stop()
-    expect(Either.isLeft(leader.node.propose(leader.node.status().term, Buffer.from("late")))).toBe(true)
+    expect(Result.isFailure(leader.node.propose(leader.node.status().term, Buffer.from("late")))).toBe(true)
   })
 
   it("takes a new member in as a learner and then as a voter, and lets one go", async () => {

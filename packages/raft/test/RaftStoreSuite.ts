@@ -21,7 +21,7 @@ const indexesOf = (stored: StoredRaft): ReadonlyArray<number> => stored.entries.
 
 const defectOf = async (effect: Effect.Effect<unknown, unknown>): Promise<string> => {
   const exit = await Effect.runPromise(Effect.exit(effect))
-  if (Exit.isSuccess(exit) || !Cause.isDie(exit.cause)) throw new Error("it did not die")
+  if (Exit.isSuccess(exit) || !Cause.hasDies(exit.cause)) throw new Error("it did not die")
   return String(Cause.squash(exit.cause))
 }
 
@@ -99,7 +99,7 @@ export const raftStoreSuite = (name: string, modelRuns: number, makePlace: () =>
     it("shows a snapshot when it is complete, not before", async () => {
       const chunks = chunksOf("one", "", "three")
       const snapshot = snapshotOf(4, 1, chunks)
-      await place.use((store) => Effect.zipRight(store.persist({ entries: commands(1, 6, 1) }), stage(store, snapshot, chunks)))
+      await place.use((store) => Effect.andThen(store.persist({ entries: commands(1, 6, 1) }), stage(store, snapshot, chunks)))
       expect((await stored()).snapshot).toBeUndefined()
       await place.use((store) =>
         Effect.gen(function* () {
@@ -149,7 +149,7 @@ export const raftStoreSuite = (name: string, modelRuns: number, makePlace: () =>
           yield* store.stageSnapshotChunk(snapshot, 1, chunks[1])
           yield* store.stageSnapshotChunk(snapshot, 2, chunks[2])
           const early = yield* Effect.exit(store.completeSnapshot(snapshot, "keep"))
-          expect(Exit.isFailure(early) && Cause.isDie(early.cause)).toBe(true)
+          expect(Exit.isFailure(early) && Cause.hasDies(early.cause)).toBe(true)
           yield* store.stageSnapshotChunk(snapshot, 0, chunks[0])
           yield* store.completeSnapshot(snapshot, "keep")
           const read = yield* Effect.forEach([0, 1, 2], (chunk) => store.readSnapshotChunk(2, chunk))
@@ -201,7 +201,7 @@ export const raftStoreSuite = (name: string, modelRuns: number, makePlace: () =>
         })
       )
       expect(indexesOf(await stored())).toEqual([5, 6, 7, 8, 9, 10, 11, 12])
-      await place.use((store) => Effect.zipRight(store.compact(3), store.compact(12)))
+      await place.use((store) => Effect.andThen(store.compact(3), store.compact(12)))
       expect(indexesOf(await stored())).toEqual([9, 10, 11, 12])
       await place.use((store) =>
         Effect.gen(function* () {
@@ -244,7 +244,7 @@ export const raftStoreSuite = (name: string, modelRuns: number, makePlace: () =>
 
     it("does what a plain model does, whatever comes and whenever it is opened again", async () => {
       await fc.assert(
-        fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 40 }), async (steps) => {
+        fc.property(fc.array(step, { minLength: 1, maxLength: 40 }), async (steps) => {
           const at = makePlace()
           try {
             await followModel(at, steps)

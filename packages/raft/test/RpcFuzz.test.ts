@@ -74,7 +74,7 @@ const started = (nodeId: number) =>
         SocketNodeTransport.layer({ nodeId, secret, listen: { host: "127.0.0.1", port: 0 }, handshakeTimeoutMs: 500 })
       ),
       Layer.provide(PrometheusMeters.layerMemory),
-      Layer.provide(Logger.remove(Logger.defaultLogger))
+      Layer.provide(Logger.layer([]))
     )
   )
 
@@ -108,7 +108,7 @@ describe(`fuzz of the port between members, seed ${seed}`, () => {
       const address = `127.0.0.1:${member.port}`
       const before = process.memoryUsage()
 
-      const stranger = Effect.async<void>((resume) => {
+      const stranger = Effect.callback<void>((resume) => {
         const socket = connectTcp({ port: member.port, host: "127.0.0.1" }, () => {
           socket.write(below(2) === 0 ? mutated(hello) : hello)
           // Behind the hello what only an insider may send.
@@ -123,7 +123,7 @@ describe(`fuzz of the port between members, seed ${seed}`, () => {
       expect(received).toBe(0)
 
       const insider = Context.get(yield* started(2), NodeTransport)
-      const spoken = Effect.async<void>((resume) => {
+      const spoken = Effect.callback<void>((resume) => {
         const talk = Effect.map(
           insider.connect({ nodeId: 1, address }, raftChannel, () => ({ onFrame: () => {}, onClose: () => resume(Effect.void) })),
           (link: NodeLink) => {

@@ -121,7 +121,7 @@ it("is not tried again at once where the state machine cannot make one", async (
   const snapshot = registry.snapshot.bind(registry)
   registry.snapshot = () => {
     tries++
-    return Effect.dieMessage("a bug")
+    return Effect.die(new Error("a bug"))
   }
   taking.applied(10, 0)
   await taken()

@@ -31,7 +31,7 @@ const change = async (group: SocketGroup, wanted: MembershipChange, made: (membe
     const { node } = await group.leader()
     const { membership } = node.status()
     if (made(membership) && membership.outgoingVoters.length === 0) return
-    await Effect.runPromise(Effect.either(node.changeMembership(wanted)))
+    await Effect.runPromise(Effect.result(node.changeMembership(wanted)))
     await new Promise((resolve) => setTimeout(resolve, 10))
   }
 }
@@ -102,7 +102,7 @@ describe("a group of three over sockets", () => {
     for (;;) {
       const { node, nodeId } = await three.leader()
       if (nodeId === 4) break
-      await Effect.runPromise(Effect.either(node.transferLeadership(4)))
+      await Effect.runPromise(Effect.result(node.transferLeadership(4)))
     }
     await three.put("without 3")
     await three.start(3)

@@ -13,7 +13,7 @@ import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
 import { SimulatedSqlite } from "@effectmq/testing/SimulatedSqlite"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { type HardState, RaftStoreError, type RaftStoreService } from "../src/RaftStore.js"
 import * as SqliteRaftStore from "../src/SqliteRaftStore.js"
@@ -122,7 +122,7 @@ const open = <A>(disk: SimulatedDisk, body: (store: RaftStoreService) => Effect.
     Effect.flatMap(body),
     Effect.scoped,
     Effect.provideService(Disk, disk),
-    Effect.either,
+    Effect.result,
     Effect.runPromise
   )
 }
@@ -160,13 +160,13 @@ const live = (disk: SimulatedDisk, ledger: Ledger, life: number) =>
       for (const change of changesFrom(ledger.state, life)) {
         const next = change.makes(ledger.state)
         ledger.pending = next
-        const done = yield* Effect.either(change.does(store))
-        if (Either.isLeft(done) && done.left.reason !== "full") {
+        const done = yield* Effect.result(change.does(store))
+        if (Result.isFailure(done) && done.failure.reason !== "full") {
           // The process ends with what it could not do, now in good order and now at once.
           if (disk.calls % 2 === 0) disk.crash()
           return
         }
-        if (Either.isLeft(done)) {
+        if (Result.isFailure(done)) {
           ledger.pending = undefined
           yield* change.does(store)
         }
@@ -182,7 +182,7 @@ const settleOn = async (
   then: (store: RaftStoreService) => Effect.Effect<void, RaftStoreError>
 ) => {
   const settled = await open(disk, (store) => Effect.andThen(settle(store, ledger), () => then(store)))
-  if (Either.isLeft(settled)) throw settled.left
+  if (Result.isFailure(settled)) throw settled.failure
 }
 
 /** It opens and holds what it must. What was once read is there for ever, however soon the power fails. */
@@ -302,7 +302,7 @@ describe("a whole store", () => {
     const filled = await open(disk, (store) =>
       store.persist({ hardState: { term: 1, votedFor: 1, commitIndex: 1 }, entries: large })
     )
-    expect(Either.isRight(filled)).toBe(true)
+    expect(Result.isSuccess(filled)).toBe(true)
     const calls = disk.calls
     const opened = (from: SimulatedDisk) => open(from, (store) => Effect.succeed(store.stored.entries.length))
     const whole = disk.restarted("kept")
@@ -312,7 +312,7 @@ describe("a whole store", () => {
       const failing = disk.restarted("kept")
       failing.failAt(call, { kind: "error", code: "EIO" })
       const outcome = await opened(failing)
-      if (Either.isLeft(outcome)) expect(outcome.left.reason, `call ${call}: ${outcome.left.message}`).toBe("io")
+      if (Result.isFailure(outcome)) expect(outcome.failure.reason, `call ${call}: ${outcome.failure.message}`).toBe("io")
       // It is whole nevertheless.
       failing.crash()
       expect(await opened(failing.restarted("kept")), `after call ${call}`).toMatchObject({ right: large.length })

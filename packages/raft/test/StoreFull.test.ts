@@ -35,9 +35,9 @@ const entry = (index: number) => command(index, 1, `${index} `.repeat(300))
 const writeUntilFull = (store: RaftStoreService, from: number) =>
   Effect.gen(function* () {
     for (let index = from; ; index++) {
-      const result = yield* Effect.either(store.persist({ entries: [entry(index)] }))
-      if (result._tag === "Right") continue
-      expect(result.left).toMatchObject({ reason: "full", message: expect.stringContaining("Free some space") })
+      const result = yield* Effect.result(store.persist({ entries: [entry(index)] }))
+      if (result._tag === "Success") continue
+      expect(result.failure).toMatchObject({ reason: "full", message: expect.stringContaining("Free some space") })
       return index - 1
     }
   })

@@ -18,7 +18,7 @@ type Needs = AdminServer | ServerSettings | Metadata | Controller | Authenticato
 
 const title = "the schema registry"
 
-export const layer: Layer.Layer<never, AdminListenError, Needs> = Layer.scopedDiscard(
+export const layer: Layer.Layer<never, AdminListenError, Needs> = Layer.effectDiscard(
   Effect.gen(function* () {
     const { gate, listen } = yield* AdminServer
     const { settings, sources } = (yield* ServerSettings).atStart

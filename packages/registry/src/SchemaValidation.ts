@@ -5,6 +5,7 @@
  * - A message must fit every binding that holds for it. Of those it fails, the strictest decides: refuse, dead-letter, count.
  * - While no binding exists, messages skip the pipeline and no schema library is loaded.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { callerClientId } from "@effectmq/admin/callers/CallerRights"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
@@ -23,7 +24,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import { headerFrameOf, isWholeFrame, schemaIdHeader } from "./Frame.js"
 import { mayDivert } from "./internal/bindingRights.js"
 import { DeadLetters, deadLetterClientId } from "./internal/DeadLetters.js"
@@ -38,10 +38,9 @@ export interface SchemaValidationService {
   counts(tenant: string): ReadonlyArray<SchemaCheckCount>
 }
 
-export class SchemaValidation extends Context.Tag("@effectmq/registry/SchemaValidation")<
-  SchemaValidation,
-  SchemaValidationService
->() {}
+export class SchemaValidation extends Context.Service<SchemaValidation, SchemaValidationService>()(
+  "@effectmq/registry/SchemaValidation"
+) {}
 
 const stepsPerWorkUnit = 32
 
@@ -50,7 +49,7 @@ const strictness = { count: 0, "dead-letter": 1, refuse: 2 } as const
 const make = Effect.gen(function* () {
   const metadata = yield* Metadata
   const meters = yield* Meters
-  const run = Runtime.runFork(yield* Effect.runtime<never>())
+  const run = Effect.runForkWith(yield* Effect.context<never>())
   const codecs = SchemaCodecs.of(metadata)
   const deadLetters = new DeadLetters()
   const lines = new ClientLines(() => performance.now())
@@ -100,7 +99,7 @@ const make = Effect.gen(function* () {
   // A composition without these ports has no users, and so no binding with an owner.
   const rights = yield* Effect.option(
     Effect.flatMap(
-      Effect.all([Effect.serviceOptional(Authenticator), Effect.serviceOptional(Authorizer)]),
+      Effect.all([Removed.serviceOptional(Authenticator), Removed.serviceOptional(Authorizer)]),
       ([authenticator, authorizer]) =>
         actorPorts.pipe(Effect.provideService(Authenticator, authenticator), Effect.provideService(Authorizer, authorizer))
     )
@@ -207,7 +206,7 @@ const make = Effect.gen(function* () {
 
 export const layer: Layer.Layer<SchemaValidation, never, Metadata | Meters> = Layer.provideMerge(
   Interceptor.layerEffect(Effect.map(SchemaValidation, ({ interceptor }) => interceptor)),
-  Layer.scoped(SchemaValidation, make)
+  Layer.effect(SchemaValidation, make)
 )
 
 /** Without it, a message that is to be dead-lettered fails as one that cannot be stored. */

@@ -50,7 +50,7 @@ const serve = (server: Server, connection: Connection): ConnectionHandler => {
 
 /** `load` runs an `import()` while the simulation stands still. */
 export const layer = (load: <A>(module: () => Promise<A>) => Promise<A>): Layer.Layer<never, ListenError, Needs> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const { atStart, live } = yield* ServerSettings
       const { settings } = atStart

@@ -18,7 +18,7 @@ import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import type { ParseError } from "effect/ParseResult"
+import type { SchemaError as ParseError } from "effect/Schema"
 import type * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { framed } from "./Frame.js"
@@ -77,7 +77,7 @@ type Needs = Metadata | Controller | BrokerPublisher | ShardEngines
 /** Fails with `IncompatibleSchema` where the Schema has changed in a way that the subject does not allow. */
 export const open = <A, I>(
   name: string,
-  schema: Schema.Schema<A, I>,
+  schema: Schema.Codec<A, I>,
   options: TypedTopicOptions<A> = {}
 ): Effect.Effect<TypedTopic<A>, RegistryError | MetadataError, Needs> =>
   Effect.gen(function* () {
@@ -104,7 +104,7 @@ export const open = <A, I>(
 
     const publish = (value: A) =>
       Effect.flatMap(encode(value), (json) =>
-        Effect.async<void, PublishFailed>((resume) => {
+        Effect.callback<void, PublishFailed>((resume) => {
           const payload = framing === "id" ? framed(id, json) : json
           const destination = { to: "topic", topic: name, key: key?.(value) } as const
           publisher.publish({ tenant, clientId: "$code" }, destination, { payload, headers: [], isDurable: true }, (failure) =>
@@ -128,7 +128,7 @@ export const open = <A, I>(
           onFailure: (error) =>
             onInvalid === undefined
               ? Effect.as(wait(record, error), "stop" as const)
-              : Effect.as(Effect.zipRight(onInvalid(record, error), ack), "skip" as const)
+              : Effect.as(Effect.andThen(onInvalid(record, error), ack), "skip" as const)
         })
       }
       return Stream.provideContext(subscription({ tenant, name, group, engine: settings.engine, ...reading }, deliver), context)

@@ -22,7 +22,7 @@ export interface RegistrySource {
   readonly isUrgent?: boolean
 }
 
-const orNull = <A, I>(schema: Schema.Schema<A, I>) => Schema.optional(Schema.NullOr(schema))
+const orNull = <A, I>(schema: Schema.Codec<A, I>) => Schema.optional(Schema.NullOr(schema))
 
 const Version = Schema.Struct({
   id: Schema.Int,
@@ -40,10 +40,10 @@ const Numbers = Schema.Array(Schema.Int)
 const requestsAtOnceMax = 8
 const urgentSubjectsMax = 100
 
-const read = <A, I>(source: RegistrySource, path: string, schema: Schema.Schema<A, I>): Effect.Effect<A | undefined, Error> =>
+const read = <A, I>(source: RegistrySource, path: string, schema: Schema.Codec<A, I>): Effect.Effect<A | undefined, Error> =>
   Effect.flatMap(Effect.tryPromise({ try: () => source.get(path), catch: (error) => error as Error }), (json) =>
     Effect.mapError(
-      Schema.decodeUnknown(Schema.UndefinedOr(schema))(json),
+      Schema.decodeUnknownEffect(Schema.UndefinedOr(schema))(json),
       () => new Error(`the answer to ${path} is not understood`)
     )
   )
@@ -102,7 +102,7 @@ export const copyRegistry = (source: RegistrySource): Effect.Effect<ReadonlyArra
     // A subject fails until the subjects that it refers to are copied, so the failed ones are repeated while there is progress.
     for (let left = subjects; ;) {
       const comparedCount = source.compared.size
-      const [failures] = yield* Effect.partition(
+      const [, failures] = yield* Effect.partition(
         left,
         (subject) =>
           Effect.mapError(copySubject(source, subject, usualLevel, skipsKnown), ({ message }) => ({ subject, message })),

@@ -14,7 +14,7 @@ import { bindingName, schemaBindings } from "@effectmq/schemas/metadata/Registry
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { frameOf, withHeaderFrame } from "./Frame.js"
 import { lengthOf } from "./internal/inspect.js"
 import { inThread } from "./internal/inThread.js"
@@ -73,7 +73,7 @@ export const recordCodecs = (metadata: MetadataService): RecordCodecs => {
     // The payload is a range of its batch, all of which would be sent to the thread.
     const shown = inThread("show", source, new Uint8Array(payload), start, isFramed, options?.message)
     return Effect.match(
-      Effect.locallyWith(shown, currentRequester, ({ address }) => ({ tenant, address })),
+      Effect.updateService(shown, currentRequester, ({ address }) => ({ tenant, address })),
       {
         onSuccess: (shown): DecodedValue => ({ schema, ...shown }),
         onFailure: ({ message }) => ({ schema, error: message })
@@ -117,12 +117,12 @@ export const recordCodecs = (metadata: MetadataService): RecordCodecs => {
     encode: (topic, subject, json) => {
       const binding = bindingOf(topic)
       try {
-        return Either.right(
+        return Result.succeed(
           codecs.encode(topic.tenant, parseExact(json.toString()), binding?.subject === subject ? binding : { subject })
         )
       } catch (error) {
-        if (error instanceof SyntaxError) return Either.left("the payload is not valid JSON")
-        if (error instanceof PayloadError) return Either.left(`schema ${subject}: ${error.message}`)
+        if (error instanceof SyntaxError) return Result.fail("the payload is not valid JSON")
+        if (error instanceof PayloadError) return Result.fail(`schema ${subject}: ${error.message}`)
         throw error
       }
     }

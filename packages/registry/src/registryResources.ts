@@ -1,7 +1,7 @@
 /**
  * `/schemas`, `/schema-config`, `/schema-bindings` and `/schema-checks` of the admin API.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import {
   AdminError,
   audited,

@@ -1,13 +1,13 @@
 /** The validator beside ajv, which earlier releases used, on random schemas. The peer tests run the JSON Schema Test Suite. */
 import { Ajv } from "ajv"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
 import { parseSchema } from "../src/parseSchema.js"
 
 const parse = (schema: unknown) => parseSchema({ type: "JSON", schema: JSON.stringify(schema), dependencies: [] })
 const accepts = (parsed: ReturnType<typeof parse>, value: unknown) =>
-  Either.isRight(Either.try(() => parsed.encode(value, false)))
+  Result.isSuccess(Result.try(() => parsed.encode(value, false)))
 
 const name = fc.constantFrom("a", "b", "ab")
 const count = fc.nat(3)
@@ -52,9 +52,9 @@ const { schema } = fc.letrec((tie) => {
   }
 })
 
-it("gives ajv's verdicts", () => {
+it("gives ajv's verdicts", async () => {
   const ajv = new Ajv({ strict: false, validateSchema: false, meta: false })
-  fc.assert(
+  await fc.assert(
     fc.property(schema, fc.array(value, { minLength: 20, maxLength: 20 }), (given, values) => {
       const [ours, theirs] = [parse(given), ajv.compile(given as object)]
       expect(values.map((one) => accepts(ours, one))).toEqual(values.map((one) => theirs(one)))

@@ -1,7 +1,7 @@
 /** The three formats: against other implementations, under bad input, and what counts as compatible. */
 import type { SchemaType } from "@effectmq/schemas/metadata/Registry"
 import avro from "avsc"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as fc from "fast-check"
 import protobuf from "protobufjs"
 import { describe, expect, it } from "vitest"
@@ -47,7 +47,7 @@ describe("Avro", () => {
     { name: "next", type: ["null", "R"] }
   )
 
-  it("writes and reads the bytes of avsc", () => {
+  it("writes and reads the bytes of avsc", async () => {
     const [ours, theirs] = [parse("AVRO", everything), avro.Type.forSchema(everything as avro.Schema)]
     const value = fc.record({
       boolean: fc.boolean(),
@@ -59,7 +59,7 @@ describe("Avro", () => {
       list: fc.array(fc.dictionary(fc.constantFrom("a", "b"), fc.oneof(fc.constant(null), fc.string(), fc.integer()))),
       colour: fc.constantFrom("RED", "BLUE")
     })
-    fc.assert(
+    await fc.assert(
       fc.property(value, value, (outer, inner) => {
         const whole = { ...outer, next: { ...inner, next: null } }
         expect(ours.encode(whole, false)).toEqual(theirs.toBuffer(whole))
@@ -180,11 +180,11 @@ describe("JSON Schema", () => {
     "(?<![0a])(1|a+?){2,}(?<=1)\\b|^😀.$",
     "^(a*)*(?=\\S)[^\\s1]",
     "^[\\S1]\\s.$"
-  ])("matches %s as JavaScript does", (pattern) => {
+  ])("matches %s as JavaScript does", async (pattern) => {
     const [schema, native] = [parse("JSON", { pattern }), new RegExp(pattern, "u")]
-    const isValid = (text: string) => Either.isRight(Either.try(() => schema.encode(text, false)))
+    const isValid = (text: string) => Result.isSuccess(Result.try(() => schema.encode(text, false)))
     const texts = fc.string({ unit: fc.constantFrom(..."0011.-a😀\u00a0\r"), maxLength: 7 })
-    fc.assert(
+    await fc.assert(
       fc.property(texts, (text) => isValid(text) === native.test(text)),
       { numRuns: 1000 }
     )

@@ -1,4 +1,5 @@
 /** The registry's API on a real socket. */
+import * as Latch from "effect/Latch"
 import { once } from "node:events"
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from "node:http"
 import { type AddressInfo, connect } from "node:net"
@@ -14,7 +15,7 @@ import "../src/internal/rest/restApp.js"
 import { restHandler } from "../src/internal/rest/restHandler.js"
 
 it("ends a request whose client disconnects before its body is read", async () => {
-  const isSynced = Effect.unsafeMakeLatch()
+  const isSynced = Latch.makeUnsafe()
   let isSyncing = false
   const sync = Effect.suspend(() => {
     isSyncing = true
@@ -38,6 +39,6 @@ it("ends a request whose client disconnects before its body is read", async () =
   await expect.poll(() => isSyncing).toBe(true)
   client.destroy()
   await new Promise((resolve) => request.once("close", resolve))
-  isSynced.unsafeOpen()
+  isSynced.openUnsafe()
   await expect.poll(() => response.statusCode).toBe(413)
 })

@@ -7,15 +7,14 @@ import type { BoundListener } from "@effectmq/network/Listener"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 
 const limits = (settings: Settings) => protocolLimits(settings, 16 * 1024 * 1024)
 
 /** It has no listeners while RocketMQ is turned off. */
-export class RocketMqServer extends Context.Tag("@effectmq/rocketmq/RocketMqServer")<
-  RocketMqServer,
-  { readonly listeners: ReadonlyArray<BoundListener> }
->() {}
+export class RocketMqServer extends Context.Service<RocketMqServer, { readonly listeners: ReadonlyArray<BoundListener> }>()(
+  "@effectmq/rocketmq/RocketMqServer"
+) {}
 
 /** gRPC clients insist on it. */
 const withHttp2 = (listener: ProtocolListener): ProtocolListener =>
@@ -26,8 +25,8 @@ export const registration = define({
   title: "RocketMQ",
   listeners: (atStart, open) =>
     atStart.settings["rocketmq.enabled"]
-      ? Either.map(protocolListeners("rocketmq", atStart, open, limits(atStart.settings)), (all) => all.map(withHttp2))
-      : Either.right<ReadonlyArray<ProtocolListener>>([]),
+      ? Result.map(protocolListeners("rocketmq", atStart, open, limits(atStart.settings)), (all) => all.map(withHttp2))
+      : Result.succeed<ReadonlyArray<ProtocolListener>>([]),
   limits,
   start: (live, listeners) =>
     Effect.gen(function* () {

@@ -26,12 +26,7 @@ const listOf = async <A>(count: number, ask: (nodes: Nodes) => Effect.Effect<Rea
   let lineCount = 0
   const list = await Effect.flatMap(makeNodes(1, clients as never, consumers as never, undefined as never), ask).pipe(
     Effect.scoped,
-    Effect.provide(
-      Logger.replace(
-        Logger.defaultLogger,
-        Logger.make(() => lineCount++)
-      )
-    ),
+    Effect.provide(Logger.layer([Logger.make(() => lineCount++)])),
     Effect.runPromise
   )
   return { list, lineCount }

@@ -4,7 +4,7 @@
 import { gzipSync } from "node:zlib"
 import { packRecord } from "@effectmq/topics/LogRecord"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { decodeCommand, MalformedCommand, signedText } from "../src/internal/codec/Command.js"
 import { DeliveryWriter } from "../src/internal/codec/DeliveryWriter.js"
@@ -55,9 +55,9 @@ describe("codecs", () => {
     expect(signedText({ b: "2", Signature: "x", AccessKey: "k", a: 1 })).toBe("k12")
   })
 
-  it("keep a message through its record, whatever its properties are called", () => {
+  it("keep a message through its record, whatever its properties are called", async () => {
     const name = fc.oneof(fc.string({ minLength: 1 }), fc.constantFrom("KEYS", "UNIQ_KEY", "message-id", "emq-retries", "user.a"))
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(name, fc.string())), fc.integer(), fc.nat(), (pairs, flag, retries) => {
         const message = { body: Buffer.from("x"), properties: new Map(pairs), flag, bornMs: 1, retries }
         expect(fromRecord(toRecord(message, 2))).toEqual(message)
@@ -66,7 +66,7 @@ describe("codecs", () => {
     )
   })
 
-  it("deliver any record as the message that it is read as", () => {
+  it("deliver any record as the message that it is read as", async () => {
     const special = [
       "KEYS",
       "UNIQ_KEY",
@@ -88,7 +88,7 @@ describe("codecs", () => {
       selector: ({ name }) => name.replace(/user\.|message-id/, (it) => (it === "user." ? "" : "UNIQ_KEY"))
     })
     const key = fc.option(fc.constantFrom("", "k"), { nil: undefined })
-    fc.assert(
+    await fc.assert(
       fc.property(headers, key, fc.constantFrom("t", "t".repeat(200)), (headers, key, topic) => {
         const record = {
           timestampMs: 2 ** 40,

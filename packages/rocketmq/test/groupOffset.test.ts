@@ -1,13 +1,13 @@
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { refused } from "../src/consumers/ConsumerPorts.js"
 import { groupOffset } from "../src/internal/remoting/consume.js"
 
 const askWith = (Position: () => Effect.Effect<number, unknown>) => {
   const broker = { topics: { readable: () => ({ partitions: 1 }) }, consumers: { Position } }
-  return Effect.fork(groupOffset({ broker, client: { group: String }, text: String, integer: () => 0 } as never))
+  return Effect.forkChild(groupOffset({ broker, client: { group: String }, text: String, integer: () => 0 } as never))
 }
 
 const offline = Effect.fail(refused("elsewhere", "no node serves the shard group"))

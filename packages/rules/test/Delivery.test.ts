@@ -1,3 +1,4 @@
+import * as Latch from "effect/Latch"
 import type { Content } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
@@ -204,10 +205,10 @@ const fillCopyRoom = () => {
   Object.assign(processMemory, { limitBytes: 2 ** 28, workingBytes: 2 ** 20, spareBytes: 0 })
   const none = Number.POSITIVE_INFINITY
   onTestFinished(() => void Object.assign(processMemory, { limitBytes: none, workingBytes: none, spareBytes: none }))
-  const answered = Effect.unsafeMakeLatch(false)
+  const answered = Latch.makeUnsafe(false)
   const send: Sink["send"] = ({ records }, outcomes) => Effect.map(answered.await, () => takes(records, outcomes))
   for (const _ of numbers(2)) void connector(takes, { send }).start(1, 0, Buffer.alloc(100_000))
-  return () => answered.unsafeOpen()
+  return () => answered.openUnsafe()
 }
 
 it("a stalled batch lets go of the buffer that its records came from, and is sent again unchanged", async () => {

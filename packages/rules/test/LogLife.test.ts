@@ -22,7 +22,7 @@ const livesOf = (engine: string, ...logs: ReadonlyArray<readonly [batches: strin
       for (const value of batches) {
         const builder = new RecordBatchBuilder()
         builder.append(1, undefined, Buffer.from(value))
-        yield* Effect.async<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
+        yield* Effect.callback<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
       }
       yield* shard.trim(start)
       ids.push((yield* LogLife.open(shard, () => ({ topicId: 1, createdAtMs: 5, engine }) as Topic, positions)).id)
@@ -51,7 +51,7 @@ it("a compacted log has its life for as long as the witness, whatever became of 
     const append = (shard: Shard, key: string, value?: string) => {
       const builder = new RecordBatchBuilder()
       builder.append(1, key, value === undefined ? undefined : Buffer.from(value))
-      return Effect.async<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
+      return Effect.callback<void>((resume) => void shard.append(builder.finish(), () => resume(Effect.void)))
     }
     const log = yield* open("log")
     for (const key of "ab") yield* append(log, key, "first")

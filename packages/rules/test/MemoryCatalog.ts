@@ -96,7 +96,7 @@ export class MemoryCatalog implements Catalog {
   }
 
   commit(change: TableChange) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { beforeCommit = Effect.void } = this
       this.beforeCommit = undefined
       yield* beforeCommit
@@ -119,7 +119,7 @@ export const memoryWarehouse = () => {
   const warehouse: Warehouse = {
     root: "memory://lake",
     write: (uri, bytes) => Effect.sync(() => files.set(uri, bytes)),
-    read: (uri) => Effect.mapError(Effect.fromNullable(files.get(uri)), () => new Outage(`${uri} is missing`)),
+    read: (uri) => Effect.mapError(Effect.fromNullishOr(files.get(uri)), () => new Outage(`${uri} is missing`)),
     remove: (uris) => Effect.sync(() => uris.map((uri) => files.delete(uri)))
   }
   return { files, warehouse }

@@ -24,7 +24,7 @@ type TestSink = Pick<Sink, "namesRecords" | "position" | "sharesIds" | "storedPo
 const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
   const scope = await run(Scope.make())
   onTestFinished(() => run(Scope.close(scope, Exit.void)))
-  const engine = await run(Scope.extend(MemoryEngine.make(), scope))
+  const engine = await run(Scope.provide(MemoryEngine.make(), scope))
   const table = await run(
     engine.open({ tenant: "default", topic: "p", partition: 0 }, { durability: "fsync", cleanup: "compact" })
   )

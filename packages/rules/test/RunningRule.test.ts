@@ -107,7 +107,7 @@ it.each([1, 3])("the backlogs of %i queues wait for room, and no message is publ
   const actions = [{ to: "topic", topic: "out" }] as const
   const rule = new RunningRule(job, new CompiledRule({ sql: 'SELECT payload.at AS at FROM "$queues/in"', actions, run: "a" }))
   const feeding = Effect.runFork(rule.connector(Array(queueCount).fill("in"), () => false).feed?.(() => {}) ?? Effect.void)
-  await vi.waitUntil(() => acknowledged.length === 20 * queueCount || feeding.unsafePoll() !== null)
+  await vi.waitUntil(() => acknowledged.length === 20 * queueCount || feeding.pollUnsafe() !== undefined)
   expect(published).toEqual(Array.from({ length: 20 * queueCount }, (_, at) => `{"at":${Math.floor(at / queueCount)}}`))
   await Effect.runPromise(Fiber.interrupt(feeding))
 })

@@ -1,3 +1,4 @@
+import * as Removed from "@effectmq/runtime/Removed"
 import type { Proposal } from "@effectmq/schemas/rpc/IcebergRpcs"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
@@ -25,7 +26,7 @@ const setUp = () => {
     ...rest
   })
   const table = () => catalog.table as Table
-  const commit = (...proposals: ReadonlyArray<Proposal>) => Effect.runPromise(Effect.merge(commitProposals(access, proposals)))
+  const commit = (...proposals: ReadonlyArray<Proposal>) => Effect.runPromise(Removed.merge(commitProposals(access, proposals)))
   const paths = async () => (await contentOf(warehouse, table())).paths
   return { access, catalog, commit, files, paths, proposal, table, warehouse }
 }

@@ -1,3 +1,4 @@
+import * as Removed from "@effectmq/runtime/Removed"
 import { expect, it } from "@effect/vitest"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -15,10 +16,10 @@ it.live("a connector that takes over a topic keeps a setting that is changed at 
     const name = { tenant: "default", name: "t" }
     const setting = { key: "max.message.bytes", value: "1000" }
     yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), ...name })
-    const change = yield* Effect.once(
+    const change = yield* Removed.once(
       controller.submit({ _tag: "ConfigureTopic", ...(yield* stamp), ...name, settings: [setting] })
     )
-    const submit: typeof controller.submit = (command) => Effect.zipRight(change, controller.submit(command))
+    const submit: typeof controller.submit = (command) => Effect.andThen(change, controller.submit(command))
 
     yield* createOwnTopic("default", "t", "c", "a/#").pipe(
       Effect.provideService(Controller, { ...controller, submit }),

@@ -1,7 +1,7 @@
+import * as Removed from "@effectmq/runtime/Removed"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as TestClock from "effect/TestClock"
-import * as TestContext from "effect/TestContext"
+import * as TestClock from "effect/testing/TestClock"
 import { expect, it } from "vitest"
 import { finishFirst } from "../src/internal/finishFirst.js"
 
@@ -13,25 +13,25 @@ it.each([
   const seen: Array<string> = []
   const note = (what: string) => Effect.map(TestClock.currentTimeMillis, (nowMs) => void seen.push(`${what} at ${nowMs}`))
   const send = Effect.sleep(answerMs).pipe(
-    Effect.zipRight(note("answered")),
+    Effect.andThen(note("answered")),
     Effect.onInterrupt(() => note("aborted"))
   )
   const scenario = Effect.gen(function* () {
-    const reader = yield* Effect.fork(
-      Effect.zipRight(
+    const reader = yield* Effect.forkChild(
+      Effect.andThen(
         finishFirst(send, () => isPointless),
         note("continued")
       )
     )
     yield* TestClock.adjust(0)
-    const stopping = yield* Effect.fork(Effect.zipRight(Fiber.interrupt(reader), note("stopped")))
+    const stopping = yield* Effect.forkChild(Effect.andThen(Fiber.interrupt(reader), note("stopped")))
     for (let step = 0; step < 6; step++) {
       yield* TestClock.adjust(500)
       // Further interruptions, such as a handover during a pause, do not shorten the wait.
-      yield* Fiber.interruptFork(reader)
+      yield* Removed.interruptFork(reader)
     }
     yield* Fiber.join(stopping)
   })
-  await Effect.runPromise(Effect.provide(scenario, TestContext.TestContext))
+  await Effect.runPromise(Effect.provide(scenario, TestClock.layer()))
   expect(seen).toEqual(events)
 })

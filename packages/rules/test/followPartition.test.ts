@@ -1,3 +1,4 @@
+import * as Latch from "effect/Latch"
 import { expect, it } from "@effect/vitest"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { systemTime } from "@effectmq/runtime/clock/Time"
@@ -15,7 +16,7 @@ import type { Sink } from "../src/internal/Connector.js"
 import { followPartition, type GroupPositions } from "../src/internal/followPartition.js"
 import type { Job } from "../src/internal/Job.js"
 
-it.scopedLive("a reader that has sent nothing asks its sink again after each disconnection", () =>
+it.live("a reader that has sent nothing asks its sink again after each disconnection", () =>
   Effect.gen(function* () {
     yield* (yield* Controller).submit({
       _tag: "CreateTopic",
@@ -54,13 +55,13 @@ it.scopedLive("a reader that has sent nothing asks its sink again after each dis
     } as Job
 
     const watched = yield* Queue.unbounded<void>()
-    let connection = { isAsked: false, ended: Effect.unsafeMakeLatch(false) }
+    let connection = { isAsked: false, ended: Latch.makeUnsafe(false) }
     const sink: Sink = {
       recordsMax: 1,
       bytesMax: 1,
       send: () => Effect.succeed(undefined),
       position: () => Effect.sync(() => void (connection.isAsked = true)),
-      disconnection: () => Effect.zipRight(watched.offer(undefined), connection.ended.await)
+      disconnection: () => Effect.andThen(watched.offer(undefined), connection.ended.await)
     }
     yield* followPartition(job, sink, topic, 0, group).pipe(
       Effect.provideService(ShardEngines.ShardEngines, ShardEngines.make([engine])),
@@ -70,7 +71,7 @@ it.scopedLive("a reader that has sent nothing asks its sink again after each dis
       yield* watched.take
       const { ended, isAsked } = connection
       expect(isAsked).toBe(true)
-      connection = { isAsked: false, ended: Effect.unsafeMakeLatch(false) }
+      connection = { isAsked: false, ended: Latch.makeUnsafe(false) }
       yield* ended.open
     }
   }).pipe(Effect.provide(MetadataStore.layerMemory()))

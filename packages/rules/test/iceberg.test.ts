@@ -75,7 +75,7 @@ const connector = Effect.gen(function* () {
     /** Appends a record with each of the times to every partition. */
     produce: (timesMs: ReadonlyArray<number>) =>
       Effect.forEach(shards, (shard) =>
-        Effect.async<unknown>((resume) => {
+        Effect.callback<unknown>((resume) => {
           const builder = new RecordBatchBuilder()
           for (const timeMs of timesMs) builder.append(timeMs, undefined, Buffer.from("v"), [])
           shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.die(error)))
@@ -94,10 +94,10 @@ const simulated = (name: string, test: Effect.Effect<void, unknown, Controller |
     const fiber = Effect.runFork(Effect.provide(Effect.scoped(test), MetadataStore.layerMemory()))
     onTestFinished(() => {
       vi.useRealTimers()
-      fiber.unsafeInterruptAsFork(fiber.id())
+      fiber.interruptUnsafe()
     })
-    while (fiber.unsafePoll() === null && vi.isFakeTimers()) await vi.advanceTimersByTimeAsync(clock.stepMs)
-    await Effect.runPromise(fiber.unsafePoll() ?? Effect.void)
+    while (fiber.pollUnsafe() === undefined && vi.isFakeTimers()) await vi.advanceTimersByTimeAsync(clock.stepMs)
+    await Effect.runPromise(fiber.pollUnsafe() ?? Effect.void)
   })
 
 const advanceUntil = (holds: () => boolean, stepMs = 200) =>
@@ -133,7 +133,7 @@ simulated(
   Effect.gen(function* () {
     const { catalog, entries, files, produce, shards, start, tallies, tally } = yield* connector
     catalog.failing = "commits"
-    yield* Effect.zipRight(produce([1]), start)
+    yield* Effect.andThen(produce([1]), start)
     yield* advanceUntil(() => tally.problems.size === 3)
     catalog.failing = "all"
     catalog.requests = 0
@@ -161,7 +161,7 @@ simulated(
   "writes the records again after the table was dropped",
   Effect.gen(function* () {
     const { catalog, entries, produce, start, tally } = yield* connector
-    yield* Effect.zipRight(produce([1, 2]), start)
+    yield* Effect.andThen(produce([1, 2]), start)
     yield* advanceUntil(() => tally.sent === 6)
     catalog.table = undefined
     yield* produce([3])
@@ -175,7 +175,7 @@ simulated(
   Effect.gen(function* () {
     const { entries, produce, shards, start, tally } = yield* connector
     shards.splice(1)
-    yield* Effect.zipRight(produce(Array.from({ length: 500 }, (_, at) => Math.max(199, at) * hourMs)), start)
+    yield* Effect.andThen(produce(Array.from({ length: 500 }, (_, at) => Math.max(199, at) * hourMs)), start)
     yield* advanceUntil(() => tally.sent === 500)
     expect((yield* entries).map(({ partition, record_count }) => [partition, record_count])).toEqual([
       [{}, 300],
@@ -190,7 +190,7 @@ simulated(
     yield* Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 9 })])
     const { catalog, entries, produce, shards, start, tally } = yield* connector
     shards.splice(1)
-    yield* Effect.zipRight(produce(Array.from({ length: 8 }, (_, at) => at * hourMs)), start)
+    yield* Effect.andThen(produce(Array.from({ length: 8 }, (_, at) => at * hourMs)), start)
     yield* advanceUntil(() => tally.sent === 8)
     expect([(yield* entries).length, catalog.table?.["partition-specs"].length]).toEqual([8, 1])
   })
@@ -204,7 +204,7 @@ simulated(
     const commit = catalog.commit.bind(catalog)
     catalog.commit = (change) =>
       JSON.stringify(change).includes("add-spec") ? Effect.fail(new Outage("refused")) : commit(change)
-    yield* Effect.zipRight(produce(Array.from({ length: 260 }, (_, at) => at * hourMs)), start)
+    yield* Effect.andThen(produce(Array.from({ length: 260 }, (_, at) => at * hourMs)), start)
     yield* advanceUntil(() => tally.sent === 260)
     expect(catalog.table?.snapshots.map(({ summary }) => summary?.["added-data-files"])).toEqual(["256", "4"])
   })

@@ -8,14 +8,14 @@ import { Budget } from "../src/core/Values.js"
 const call = (name: string, ...values: ReadonlyArray<unknown>) =>
   textFunctions[name].call(values, new Frame(undefined as never, undefined as never))
 
-it("finds what the engine's own search finds", () => {
+it("finds what the engine's own search finds", async () => {
   const letters = (maxLength: number) => fc.string({ unit: fc.constantFrom("a", "b"), minLength: 1, maxLength })
   const property = fc.property(letters(40), letters(5), (text, wanted) => {
     const starts = (where: "all" | "leading" | "trailing") => searchText(text, wanted, where, new Budget())
     expect(starts("all")).toEqual([...text.matchAll(new RegExp(wanted, "g"))].map(({ index }) => index))
     expect([starts("leading")[0] ?? -1, starts("trailing")[0] ?? -1]).toEqual([text.indexOf(wanted), text.lastIndexOf(wanted)])
   })
-  fc.assert(property, { seed: 1, numRuns: 500 })
+  await fc.assert(property, { seed: 1, numRuns: 500 })
 })
 
 /** With the engine's own search, each of these takes minutes. */

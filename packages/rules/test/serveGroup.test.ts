@@ -54,7 +54,7 @@ const start = async () => {
       Effect.provideService(Messaging, { spaces: () => [] } as never)
     )
   )
-  await Effect.runPromise(Scope.extend(served, scope))
+  await Effect.runPromise(Scope.provide(served, scope))
   return {
     reading,
     change: (version: number, ...deletedIds: ReadonlyArray<number>) => {

@@ -196,9 +196,9 @@ describe("statements", () => {
     expect(refusal(sql)).toContain(reason)
   })
 
-  it("fail only with a reason, whatever their words", () => {
+  it("fail only with a reason, whatever their words", async () => {
     const words = "payload topic x . , ( ) [ ] .. 1 'a' + - = AND NOT IN AS CASE WHEN THEN END abs( * DO INCASE".split(" ")
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom("SELECT", "FOREACH"), fc.array(fc.constantFrom(...words), { maxLength: 7 }), (verb, parts) => {
         try {
           expect(tried(`${verb} ${parts.join(" ")} FROM "t"`, data).reason ?? "").not.toMatch(/is not a function|Cannot read/)

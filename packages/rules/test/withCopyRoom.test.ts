@@ -16,7 +16,7 @@ const stall = async (limitBytes: number) => {
   Object.assign(processMemory, { limitBytes, workingBytes: 80 * mebibyte, spareBytes: 0 })
   const sent: Array<number> = []
   const request = (number: number) =>
-    Effect.zipRight(
+    Effect.andThen(
       Effect.sync(() => sent.push(number)),
       Effect.never
     )

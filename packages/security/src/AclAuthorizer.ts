@@ -267,7 +267,7 @@ class AclPermissions implements Permissions {
 }
 
 export const layer = (given: Options<AclAuthorizerOptions>): Layer.Layer<Authorizer, never, Metadata | Audit | Meters> =>
-  Layer.scoped(
+  Layer.effect(
     Authorizer,
     Effect.gen(function* () {
       const options = liveOf(given)

@@ -53,4 +53,4 @@ export interface AuditService {
   record(event: AuditEvent): void
 }
 
-export class Audit extends Context.Tag("@effectmq/security/Audit")<Audit, AuditService>() {}
+export class Audit extends Context.Service<Audit, AuditService>()("@effectmq/security/Audit") {}

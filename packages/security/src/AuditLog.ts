@@ -5,10 +5,10 @@
  * fill a disk; what was left out is counted, and said with the next line of its kind. Provide the logger beneath this Layer: it
  * writes with the one it was built with. Where there is an `AuditTrail` beneath it, that gets every event.
  */
+import * as Clock from "effect/Clock"
 import { Meters } from "@effectmq/metrics/Meters"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import { Audit, type AuditEvent, type AuditKind } from "./Audit.js"
 import { AuditTrail } from "./AuditTrail.js"
 import { TokenBucket } from "./core/TokenBucket.js"
@@ -31,9 +31,9 @@ export const layer = (options: AuditLogOptions = {}): Layer.Layer<Audit, never, 
     Effect.gen(function* () {
       const meters = yield* Meters
       const trail = yield* AuditTrail
-      const clock = yield* Effect.clock
-      const runtime = yield* Effect.runtime<never>()
-      const run = Runtime.runSync(runtime)
+      const clock = yield* Clock.Clock
+      const runtime = yield* Effect.context<never>()
+      const run = Effect.runSyncWith(runtime)
       const stateByKind = new Map(
         kinds.map((kind) => [
           kind,
@@ -53,7 +53,7 @@ export const layer = (options: AuditLogOptions = {}): Layer.Layer<Audit, never, 
           if (state === undefined) throw new Error(`audit: ${event.kind} is no kind of event`)
           state.events.value += 1
           trail?.recordEvent(event)
-          if (!isAlwaysWritten(event) && !state.bucket.tryTake(clock.unsafeCurrentTimeMillis(), 1)) {
+          if (!isAlwaysWritten(event) && !state.bucket.tryTake(clock.currentTimeMillisUnsafe(), 1)) {
             state.leftOut += 1
             state.leftOutEver.value += 1
             return

@@ -24,6 +24,6 @@ export interface AuditTrailService {
   summarise(): void
 }
 
-export class AuditTrail extends Context.Reference<AuditTrail>()("@effectmq/security/AuditTrail", {
+export class AuditTrail extends Context.Reference("@effectmq/security/AuditTrail", {
   defaultValue: (): AuditTrailService | undefined => undefined
 }) {}

@@ -143,4 +143,4 @@ export interface AuthenticatorService {
   readonly signOn?: SignOn<Principal> | undefined
 }
 
-export class Authenticator extends Context.Tag("@effectmq/security/Authenticator")<Authenticator, AuthenticatorService>() {}
+export class Authenticator extends Context.Service<Authenticator, AuthenticatorService>()("@effectmq/security/Authenticator") {}

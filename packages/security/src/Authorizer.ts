@@ -137,4 +137,4 @@ export interface AuthorizerService {
   readonly onChange?: FollowRights
 }
 
-export class Authorizer extends Context.Tag("@effectmq/security/Authorizer")<Authorizer, AuthorizerService>() {}
+export class Authorizer extends Context.Service<Authorizer, AuthorizerService>()("@effectmq/security/Authorizer") {}

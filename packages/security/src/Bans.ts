@@ -41,7 +41,7 @@ export interface BansService {
   banHere(ban: BanHere): void
 }
 
-export class Bans extends Context.Tag("@effectmq/security/Bans")<Bans, BansService>() {}
+export class Bans extends Context.Service<Bans, BansService>()("@effectmq/security/Bans") {}
 
 export interface BansOptions {
   /** The maximum number of bans that this node issues itself. Default 10,000. */
@@ -165,7 +165,7 @@ const make = (options: BansOptions) =>
   })
 
 export const layer = (options: BansOptions = {}): Layer.Layer<Bans, never, Metadata | Audit | Meters> =>
-  Layer.scoped(Bans, make(options))
+  Layer.effect(Bans, make(options))
 
 /** An empty list of bans, for compositions without metadata. */
 export const layerNone: Layer.Layer<Bans> = Layer.succeed(Bans, { banned: () => undefined, banHere: () => {} })

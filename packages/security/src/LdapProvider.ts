@@ -42,7 +42,7 @@ export interface LdapProviderOptions extends RemoteOptions {
   readonly loginMinutes?: number
 }
 
-export class LdapProvider extends Context.Tag("@effectmq/security/LdapProvider")<LdapProvider, IdentityProvider>() {}
+export class LdapProvider extends Context.Service<LdapProvider, IdentityProvider>()("@effectmq/security/LdapProvider") {}
 
 const membersPerSearchMax = 50
 /** Longer ones can make a server drop the connection, which would count as an outage. */

@@ -38,7 +38,7 @@ export class LoginRefused extends Data.TaggedError("LoginRefused")<{
  */
 export type WatchConnection = (subject: Subject, current?: () => Subject) => () => void
 
-export class ConnectionWatcher extends Context.Reference<ConnectionWatcher>()("@effectmq/security/Login/ConnectionWatcher", {
+export class ConnectionWatcher extends Context.Reference("@effectmq/security/Login/ConnectionWatcher", {
   defaultValue: (): WatchConnection | undefined => undefined
 }) {}
 
@@ -110,8 +110,8 @@ const notAuthorized = (tenant: string, message: string) => new LoginRefused({ re
 
 /** A bug in an adapter refuses one client. */
 const orUnavailable = <A>(tenant: string, effect: () => Effect.Effect<A, LoginRefused>): Effect.Effect<A, LoginRefused> =>
-  Effect.catchAllDefect(Effect.suspend(effect), (defect) =>
-    Effect.zipRight(
+  Effect.catchDefect(Effect.suspend(effect), (defect) =>
+    Effect.andThen(
       Effect.logError("a login failed", defect),
       Effect.fail(new LoginRefused({ reason: "unavailable", message: "authentication is temporarily unavailable", tenant }))
     )
@@ -130,7 +130,7 @@ const inNamedTenant = (given: Credentials, { hasUser, tenant }: NamedTenant): Cr
 
 /** Hashes and requests to a provider wait in the queue of the client's tenant and address. */
 const inFairTurn = <A, E>({ address, tenant }: Credentials, effect: Effect.Effect<A, E>): Effect.Effect<A, E> =>
-  Effect.locally(effect, currentRequester, requesterOf(tenant, address))
+  Effect.provideService(effect, currentRequester, requesterOf(tenant, address))
 
 export class Login {
   readonly onChange: FollowRights

@@ -31,9 +31,9 @@ export const layerNone: Layer.Layer<OptionalParts> = Layer.mergeAll(
  * above different parts and must not share one memoized result.
  */
 export const layerFallback = (): Layer.Layer<OptionalParts> =>
-  Layer.scopedContext(
+  Layer.effectContext(
     Effect.zipWith(Layer.build(layerNone), Effect.context<never>(), (none, given) => {
-      const chosen = [...none.unsafeMap].map(([key, service]) => [key, given.unsafeMap.get(key) ?? service] as const)
-      return Context.unsafeMake<OptionalParts>(new Map(chosen))
+      const chosen = [...none.mapUnsafe].map(([key, service]) => [key, given.mapUnsafe.get(key) ?? service] as const)
+      return Context.makeUnsafe<OptionalParts>(new Map(chosen))
     })
   )

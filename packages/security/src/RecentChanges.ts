@@ -4,6 +4,7 @@
  * `note` is synchronous and never fails. Adapters: `RecentChanges.layer`, in memory, and
  * `layerNone`; `RecentChanges.layerAudit` takes note of the changes that an audit records.
  */
+import * as Clock from "effect/Clock"
 import { ownPrefix } from "@effectmq/runtime/memory/OwnCopies"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -31,7 +32,7 @@ export interface RecentChangesService {
   all(): ReadonlyArray<RecentChange>
 }
 
-export class RecentChanges extends Context.Tag("@effectmq/security/RecentChanges")<RecentChanges, RecentChangesService>() {}
+export class RecentChanges extends Context.Service<RecentChanges, RecentChangesService>()("@effectmq/security/RecentChanges") {}
 
 /** Remembers nothing. */
 export const layerNone: Layer.Layer<RecentChanges> = Layer.succeed(RecentChanges, { note: () => {}, all: () => [] })
@@ -41,7 +42,7 @@ const textMax = 500
 
 export const layer: Layer.Layer<RecentChanges> = Layer.effect(
   RecentChanges,
-  Effect.map(Effect.clock, (clock) => {
+  Effect.map(Clock.Clock, (clock) => {
     /** Oldest first. */
     const changes: Array<RecentChange> = []
     return {
@@ -53,7 +54,7 @@ export const layer: Layer.Layer<RecentChanges> = Layer.effect(
         if (isSame) changes.pop()
         const count = isSame ? last.count + 1 : 1
         changes.push({
-          atMs: clock.unsafeCurrentTimeMillis(),
+          atMs: clock.currentTimeMillisUnsafe(),
           tenant,
           by,
           change,

@@ -4,6 +4,7 @@
  * `note` is synchronous and never fails. Adapters: `RecentErrors.layer`, in memory, and
  * `layerNone`; `RecentErrors.layerAudit` also takes note of what rules deny.
  */
+import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,18 +27,18 @@ export interface RecentErrorsService {
   all(tenant: string): ReadonlyArray<ClientErrors>
 }
 
-export class RecentErrors extends Context.Tag("@effectmq/security/RecentErrors")<RecentErrors, RecentErrorsService>() {}
+export class RecentErrors extends Context.Service<RecentErrors, RecentErrorsService>()("@effectmq/security/RecentErrors") {}
 
 /** Remembers nothing. */
 export const layerNone: Layer.Layer<RecentErrors> = Layer.succeed(RecentErrors, { note: () => {}, of: () => [], all: () => [] })
 
 export const layer: Layer.Layer<RecentErrors> = Layer.effect(
   RecentErrors,
-  Effect.map(Effect.clock, (clock) => {
+  Effect.map(Clock.Clock, (clock) => {
     const table = new ErrorTable()
     return {
       note: ({ address, clientId, tenant }, what, detail) =>
-        table.add(tenant, clientId, { atMs: clock.unsafeCurrentTimeMillis(), what, detail, address }),
+        table.add(tenant, clientId, { atMs: clock.currentTimeMillisUnsafe(), what, detail, address }),
       of: (tenant, clientId) => table.of(tenant, clientId),
       all: (tenant) => table.all(tenant)
     }

@@ -31,7 +31,7 @@ export interface TenancyService {
   readonly onChange?: FollowRights
 }
 
-export class Tenancy extends Context.Tag("@effectmq/security/Tenancy")<Tenancy, TenancyService>() {}
+export class Tenancy extends Context.Service<Tenancy, TenancyService>()("@effectmq/security/Tenancy") {}
 
 /** Every client is in the tenant of its listener. */
 export const layerNone: Layer.Layer<Tenancy> = Layer.succeed(Tenancy, { locate: (credentials) => credentials })

@@ -19,7 +19,7 @@ export interface TenantQuotasService {
   readonly clientLimits?: () => RateLimits
 }
 
-export class TenantQuotas extends Context.Tag("@effectmq/security/TenantQuotas")<TenantQuotas, TenantQuotasService>() {}
+export class TenantQuotas extends Context.Service<TenantQuotas, TenantQuotasService>()("@effectmq/security/TenantQuotas") {}
 
 const noQuota: TenantQuota = {}
 
@@ -52,7 +52,7 @@ export const layer = (
   defaultRates: Options<RateLimits> = {},
   clientRates: Options<RateLimits> = {}
 ): Layer.Layer<TenantQuotas, never, Metadata> =>
-  Layer.scoped(
+  Layer.effect(
     TenantQuotas,
     Effect.gen(function* () {
       const metadata = yield* Metadata

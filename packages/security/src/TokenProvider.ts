@@ -32,7 +32,7 @@ export interface TokenProviderOptions extends ClaimMapping, RemoteOptions {
   readonly signOn?: (OAuthClient & { readonly scope?: string }) | undefined
 }
 
-export class TokenProvider extends Context.Tag("@effectmq/security/TokenProvider")<TokenProvider, IdentityProvider>() {}
+export class TokenProvider extends Context.Service<TokenProvider, IdentityProvider>()("@effectmq/security/TokenProvider") {}
 
 /** By which the issuer's clock may be ahead. An expiry gets no grace. */
 const skewSeconds = 30

@@ -6,7 +6,7 @@ import { Meters } from "@effectmq/metrics/Meters"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as FastCheck from "fast-check"
+import * as fc from "fast-check"
 import * as AclAuthorizer from "../src/AclAuthorizer.js"
 import type { AuditEvent } from "../src/Audit.js"
 import * as AuditLog from "../src/AuditLog.js"
@@ -293,46 +293,44 @@ describe("AclRules", () => {
     expect(may("%c/#", "anna", "$SYS", "$SYS/broker")).toBe(false)
   })
 
-  const level = FastCheck.constantFrom("a", "b", "+", "%c", "%u", "$s")
-  const filter = FastCheck.tuple(FastCheck.array(level, { minLength: 1, maxLength: 3 }), FastCheck.boolean()).map(
-    ([levels, open]) => [...levels, ...(open ? ["#"] : [])].join("/")
-  )
-  const name = FastCheck.constantFrom("a", "b", "+", "#", "a/b", "$s", "anna")
-  const who = FastCheck.record(
-    { user: name, clientId: name, address: FastCheck.constantFrom("10.0.0.0/8", "10.1.1.1", "nonsense") },
+  const level = fc.constantFrom("a", "b", "+", "%c", "%u", "$s")
+  const filter = fc
+    .tuple(fc.array(level, { minLength: 1, maxLength: 3 }), fc.boolean())
+    .map(([levels, open]) => [...levels, ...(open ? ["#"] : [])].join("/"))
+  const name = fc.constantFrom("a", "b", "+", "#", "a/b", "$s", "anna")
+  const who = fc.record(
+    { user: name, clientId: name, address: fc.constantFrom("10.0.0.0/8", "10.1.1.1", "nonsense") },
     { requiredKeys: [] }
   )
-  const aclRule = FastCheck.record(
+  const aclRule = fc.record(
     {
-      tenant: FastCheck.constant("default"),
-      id: FastCheck.constant("r"),
-      position: FastCheck.constant(0),
-      effect: FastCheck.constantFrom("allow" as const, "deny" as const),
+      tenant: fc.constant("default"),
+      id: fc.constant("r"),
+      position: fc.constant(0),
+      effect: fc.constantFrom("allow" as const, "deny" as const),
       who,
-      action: FastCheck.constantFrom("publish" as const, "subscribe" as const, "all" as const),
-      retain: FastCheck.boolean(),
+      action: fc.constantFrom("publish" as const, "subscribe" as const, "all" as const),
+      retain: fc.boolean(),
       filter
     },
     { requiredKeys: ["tenant", "id", "position", "effect", "who", "action", "filter"] }
-  ) as FastCheck.Arbitrary<AclRule>
-  const client = FastCheck.record({
-    user: FastCheck.option(name, { nil: undefined }),
+  ) as fc.Arbitrary<AclRule>
+  const client = fc.record({
+    user: fc.option(name, { nil: undefined }),
     clientId: name,
-    address: FastCheck.constantFrom("10.1.1.1", "10.2.2.2", "192.0.2.1")
+    address: fc.constantFrom("10.1.1.1", "10.2.2.2", "192.0.2.1")
   })
-  const topic = FastCheck.array(FastCheck.constantFrom("a", "b", "c", "$s"), { minLength: 1, maxLength: 4 }).map((levels) =>
-    levels.join("/")
-  )
+  const topic = fc.array(fc.constantFrom("a", "b", "c", "$s"), { minLength: 1, maxLength: 4 }).map((levels) => levels.join("/"))
 
-  it("a subscription that is let in never matches a topic that an earlier rule denies", () => {
+  it("a subscription that is let in never matches a topic that an earlier rule denies", async () => {
     // Reading is judged per topic by the same rules as a subscription to that one topic.
-    FastCheck.assert(
-      FastCheck.property(
-        FastCheck.array(aclRule, { maxLength: 6 }),
+    await fc.assert(
+      fc.property(
+        fc.array(aclRule, { maxLength: 6 }),
         client,
         filter,
         topic,
-        FastCheck.boolean(),
+        fc.boolean(),
         (rules, who, wanted, t, byDefault) => {
           const mine = new AclRules(rules).of(who)
           const subscription = wanted.replace(/%[cu]/g, "a")
@@ -344,41 +342,35 @@ describe("AclRules", () => {
     )
   })
 
-  it("the rules of a client are those that a plain walk over all rules finds, in order", () => {
-    FastCheck.assert(
-      FastCheck.property(
-        FastCheck.array(aclRule, { maxLength: 12 }),
-        client,
-        topic,
-        FastCheck.boolean(),
-        (rules, who, t, retain) => {
-          const plain = (): boolean => {
-            for (const one of rules) {
-              if (one.who.user !== undefined && one.who.user !== who.user) continue
-              if (one.who.clientId !== undefined && one.who.clientId !== who.clientId) continue
-              if (one.who.address === "nonsense" && one.effect === "allow") continue
-              if (one.who.address === "10.0.0.0/8" && !who.address.startsWith("10.")) continue
-              if (one.who.address === "10.1.1.1" && who.address !== "10.1.1.1") continue
-              if (one.action === "subscribe" || (one.retain ?? retain) !== retain) continue
-              const own = substitute(one.filter, who)
-              if (own !== undefined && matches(own, t)) return one.effect === "allow"
-              if (own !== undefined || one.effect === "allow") continue
-              const levels = one.filter.split("/").map((level) => substitute(level, who))
-              const known = levels.slice(0, levels.indexOf(undefined))
-              if (known.length === 0 || matches([...known, "#"].join("/"), t)) return false
-            }
-            return false
+  it("the rules of a client are those that a plain walk over all rules finds, in order", async () => {
+    await fc.assert(
+      fc.property(fc.array(aclRule, { maxLength: 12 }), client, topic, fc.boolean(), (rules, who, t, retain) => {
+        const plain = (): boolean => {
+          for (const one of rules) {
+            if (one.who.user !== undefined && one.who.user !== who.user) continue
+            if (one.who.clientId !== undefined && one.who.clientId !== who.clientId) continue
+            if (one.who.address === "nonsense" && one.effect === "allow") continue
+            if (one.who.address === "10.0.0.0/8" && !who.address.startsWith("10.")) continue
+            if (one.who.address === "10.1.1.1" && who.address !== "10.1.1.1") continue
+            if (one.action === "subscribe" || (one.retain ?? retain) !== retain) continue
+            const own = substitute(one.filter, who)
+            if (own !== undefined && matches(own, t)) return one.effect === "allow"
+            if (own !== undefined || one.effect === "allow") continue
+            const levels = one.filter.split("/").map((level) => substitute(level, who))
+            const known = levels.slice(0, levels.indexOf(undefined))
+            if (known.length === 0 || matches([...known, "#"].join("/"), t)) return false
           }
-          expect(judgePublish(new AclRules(rules).of(who), t, retain, false).allowed).toBe(plain())
+          return false
         }
-      ),
+        expect(judgePublish(new AclRules(rules).of(who), t, retain, false).allowed).toBe(plain())
+      }),
       { numRuns: 5000 }
     )
   })
 
-  it("a name put into a filter never matches more than the name's own level", () => {
-    FastCheck.assert(
-      FastCheck.property(filter, FastCheck.string({ maxLength: 4 }), topic, (template, clientId, t) => {
+  it("a name put into a filter never matches more than the name's own level", async () => {
+    await fc.assert(
+      fc.property(filter, fc.string({ maxLength: 4 }), topic, (template, clientId, t) => {
         const own = substitute(template, { user: clientId, clientId, address: "" })
         if (own === undefined) return
         expect(own.split("/").length).toBe(template.split("/").length)

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
+import * as fc from "fast-check"
 import { BlockList } from "node:net"
 import { blockHolds, parseAddress, parseAddressBlock } from "../src/core/Address.js"
 
@@ -63,15 +63,13 @@ describe("Address", () => {
   })
 
   it("agrees with Node's own block list", () => {
-    const near = (base: FastCheck.Arbitrary<string>) => FastCheck.tuple(base, base)
-    const v4 = FastCheck.tuple(FastCheck.constantFrom(10, 11, 192), FastCheck.nat(3), FastCheck.nat(255), FastCheck.nat(255)).map(
-      (parts) => parts.join(".")
-    )
-    const group = FastCheck.constantFrom("0", "1", "ff", "8000")
-    const v6 = FastCheck.array(group, { minLength: 7, maxLength: 7 }).map((groups) => ["2001", ...groups].join(":"))
-    const check = (family: "ipv4" | "ipv6", bitsMax: number, pair: FastCheck.Arbitrary<[string, string]>) =>
-      FastCheck.assert(
-        FastCheck.property(pair, FastCheck.integer({ min: 0, max: bitsMax }), ([network, address], bits) => {
+    const near = (base: fc.Arbitrary<string>) => fc.tuple(base, base)
+    const v4 = fc.tuple(fc.constantFrom(10, 11, 192), fc.nat(3), fc.nat(255), fc.nat(255)).map((parts) => parts.join("."))
+    const group = fc.constantFrom("0", "1", "ff", "8000")
+    const v6 = fc.array(group, { minLength: 7, maxLength: 7 }).map((groups) => ["2001", ...groups].join(":"))
+    const check = (family: "ipv4" | "ipv6", bitsMax: number, pair: fc.Arbitrary<[string, string]>) =>
+      fc.assert(
+        fc.property(pair, fc.integer({ min: 0, max: bitsMax }), ([network, address], bits) => {
           const list = new BlockList()
           list.addSubnet(network, bits, family)
           expect(blockHolds(parseAddressBlock(`${network}/${bits}`)!, parseAddress(address)!)).toBe(list.check(address, family))

@@ -4,7 +4,7 @@ import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { Audit, type AuditEvent } from "../src/Audit.js"
 import * as AuditLog from "../src/AuditLog.js"
 

@@ -60,7 +60,7 @@ const world = (answers: Readonly<Partial<Record<"first" | "second" | "issuer", A
     return { asked, audit, chain, logIn, metadata }
   })
 
-it.scoped.each<[Answer, Answer, string]>([
+it.effect.each<[Answer, Answer, string]>([
   [undefined, ann, "second"],
   [down, ann, "second"],
   [down, undefined, "unavailable"],
@@ -77,7 +77,7 @@ it.scoped.each<[Answer, Answer, string]>([
   })
 )
 
-it.scoped("a listener has its own chain, or its protocol's", () =>
+it.effect("a listener has its own chain, or its protocol's", () =>
   Effect.gen(function* () {
     const { logIn } = yield* world({ first: ann, second: ann })
     const outcomes = yield* Effect.forEach(["mqtt.tcp", "kafka.tcp", "kafka.tls"], (listener) => logIn({ listener }))
@@ -85,7 +85,7 @@ it.scoped("a listener has its own chain, or its protocol's", () =>
   })
 )
 
-it.scoped("passwords and tokens go only to their own providers, and an empty password to none", () =>
+it.effect("passwords and tokens go only to their own providers, and an empty password to none", () =>
   Effect.gen(function* () {
     const { asked, logIn } = yield* world({})
     yield* Effect.forEach([{ password: Buffer.alloc(0) }, { username: "oauth2" }, {}], logIn)
@@ -93,7 +93,7 @@ it.scoped("passwords and tokens go only to their own providers, and an empty pas
   })
 )
 
-it.scopedLive("a new user of the broker ends the login of whoever had its name", () =>
+it.live("a new user of the broker ends the login of whoever had its name", () =>
   Effect.gen(function* () {
     const { chain, metadata } = yield* world({})
     const principal = { ...ann, superuser: false, external: { provider: "first", groups: [], roles: [] } }

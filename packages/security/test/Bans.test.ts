@@ -6,7 +6,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import * as FastCheck from "fast-check"
+import * as fc from "fast-check"
 import type { AuditEvent } from "../src/Audit.js"
 import * as AuditLog from "../src/AuditLog.js"
 import { type BanQuestion, Bans, layer as bansLayer } from "../src/Bans.js"
@@ -81,14 +81,11 @@ describe("Bans", () => {
 
   it.effect("the log names the setting when a ban of this node ends early", () => {
     const lines: Array<unknown> = []
-    const logger = Logger.replace(
-      Logger.defaultLogger,
-      Logger.make(({ message }) => lines.push(String(message)))
-    )
+    const logger = Logger.layer([Logger.make(({ message }) => lines.push(String(message)))])
     return Effect.gen(function* () {
       const bans = yield* Bans
       for (const clientId of ["a", "b", "c"]) bans.banHere({ tenant: "default", clientId, reason: "r", untilMs: 1000 })
-      yield* Effect.yieldNow()
+      yield* Effect.yieldNow
       expect(lines).toEqual([expect.stringContaining("see auth.localBansMax")])
     }).pipe(Effect.provide(baseLayer(new TestMetadata(), [], 1)), Effect.provide(logger))
   })
@@ -114,13 +111,11 @@ describe("Bans", () => {
 })
 
 describe("BanTable", () => {
-  it("a pattern matches as its regular expression does", () => {
-    const piece = FastCheck.array(FastCheck.constantFrom("a", "b", "*", "?", "."), { maxLength: 8 }).map((parts) =>
-      parts.join("")
-    )
-    const subject = FastCheck.array(FastCheck.constantFrom("a", "b", "."), { maxLength: 10 }).map((parts) => parts.join(""))
-    FastCheck.assert(
-      FastCheck.property(piece, subject, (pattern, text) => {
+  it("a pattern matches as its regular expression does", async () => {
+    const piece = fc.array(fc.constantFrom("a", "b", "*", "?", "."), { maxLength: 8 }).map((parts) => parts.join(""))
+    const subject = fc.array(fc.constantFrom("a", "b", "."), { maxLength: 10 }).map((parts) => parts.join(""))
+    await fc.assert(
+      fc.property(piece, subject, (pattern, text) => {
         const source = pattern.replace(/\./g, "\\.").replace(/\*/g, ".*").replace(/\?/g, ".")
         expect(matchesPattern(pattern, text)).toBe(new RegExp(`^${source}$`).test(text))
       }),
@@ -128,27 +123,27 @@ describe("BanTable", () => {
     )
   })
 
-  it("puts, replaces, deletes and prunes as a list does", () => {
-    const kind = FastCheck.constantFrom("user" as const, "clientId" as const, "pattern" as const, "address" as const)
-    const value = FastCheck.constantFrom("a", "a*", "10.0.0.1", "10.0.0.0/8", "::ffff:10.0.0.1", "::1")
-    const ban = FastCheck.record({
+  it("puts, replaces, deletes and prunes as a list does", async () => {
+    const kind = fc.constantFrom("user" as const, "clientId" as const, "pattern" as const, "address" as const)
+    const value = fc.constantFrom("a", "a*", "10.0.0.1", "10.0.0.0/8", "::ffff:10.0.0.1", "::1")
+    const ban = fc.record({
       kind,
       value,
-      reason: FastCheck.constant("r"),
-      untilMs: FastCheck.option(FastCheck.nat(10), { nil: undefined })
+      reason: fc.constant("r"),
+      untilMs: fc.option(fc.nat(10), { nil: undefined })
     })
-    const step = FastCheck.oneof(
-      FastCheck.record({ put: ban }),
-      FastCheck.record({ delete: FastCheck.record({ kind, value }) }),
-      FastCheck.record({ pruneMs: FastCheck.nat(10) })
+    const step = fc.oneof(
+      fc.record({ put: ban }),
+      fc.record({ delete: fc.record({ kind, value }) }),
+      fc.record({ pruneMs: fc.nat(10) })
     )
-    const asked = FastCheck.record({
-      user: FastCheck.constantFrom("a", undefined),
-      clientId: FastCheck.constantFrom("a", "ab", undefined),
-      address: FastCheck.constantFrom("10.0.0.1", "10.0.0.2", "::1", "::2")
+    const asked = fc.record({
+      user: fc.constantFrom("a", undefined),
+      clientId: fc.constantFrom("a", "ab", undefined),
+      address: fc.constantFrom("10.0.0.1", "10.0.0.2", "::1", "::2")
     })
-    FastCheck.assert(
-      FastCheck.property(FastCheck.array(step, { maxLength: 15 }), asked, (steps, subject) => {
+    await fc.assert(
+      fc.property(fc.array(step, { maxLength: 15 }), asked, (steps, subject) => {
         const table = new BanTable()
         const plain = new Map<string, { kind: string; value: string; untilMs: number | undefined }>()
         for (const one of steps) {
@@ -189,24 +184,21 @@ describe("FlappingTable", () => {
     expect([104, 105, 106, 50, 51].map((nowMs) => table.connected("a", nowMs))).toEqual([false, false, false, false, false])
   })
 
-  it("never bans a client that keeps to the limit, and stays bounded", () => {
-    FastCheck.assert(
-      FastCheck.property(
-        FastCheck.array(FastCheck.tuple(FastCheck.constantFrom("a", "b", "c", "d", "e"), FastCheck.nat(30)), { maxLength: 60 }),
-        (connects) => {
-          const table = new FlappingTable({ connectsMax: 2, windowMs: 50, clientsMax: 3 })
-          const timesByClient = new Map<string, Array<number>>()
-          let nowMs = 0
-          for (const [client, laterMs] of connects) {
-            nowMs += laterMs
-            const times = timesByClient.get(client) ?? []
-            timesByClient.set(client, [...times, nowMs])
-            const within = [...times, nowMs].filter((atMs) => nowMs - atMs < 50)
-            if (table.connected(client, nowMs)) expect(within.length).toBeGreaterThan(2)
-            expect(table.size).toBeLessThanOrEqual(3)
-          }
+  it("never bans a client that keeps to the limit, and stays bounded", async () => {
+    await fc.assert(
+      fc.property(fc.array(fc.tuple(fc.constantFrom("a", "b", "c", "d", "e"), fc.nat(30)), { maxLength: 60 }), (connects) => {
+        const table = new FlappingTable({ connectsMax: 2, windowMs: 50, clientsMax: 3 })
+        const timesByClient = new Map<string, Array<number>>()
+        let nowMs = 0
+        for (const [client, laterMs] of connects) {
+          nowMs += laterMs
+          const times = timesByClient.get(client) ?? []
+          timesByClient.set(client, [...times, nowMs])
+          const within = [...times, nowMs].filter((atMs) => nowMs - atMs < 50)
+          if (table.connected(client, nowMs)) expect(within.length).toBeGreaterThan(2)
+          expect(table.size).toBeLessThanOrEqual(3)
         }
-      )
+      })
     )
   })
 })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
+import * as fc from "fast-check"
 import { covers, intersects, matches } from "../src/core/FilterRelation.js"
 
 /** Every list of 1 to `lengthMax` of the letters. */
@@ -49,16 +49,18 @@ describe("FilterRelation", () => {
     expect(wrong).toEqual([])
   })
 
-  it("holds the laws of sets for filters of any depth", () => {
-    const level = FastCheck.constantFrom("a", "b", "+", "", "$x")
-    const filter = FastCheck.tuple(FastCheck.array(level, { minLength: 1, maxLength: 8 }), FastCheck.boolean())
+  it("holds the laws of sets for filters of any depth", async () => {
+    const level = fc.constantFrom("a", "b", "+", "", "$x")
+    const filter = fc
+      .tuple(fc.array(level, { minLength: 1, maxLength: 8 }), fc.boolean())
       .map(([levels, open]) => [...levels, ...(open ? ["#"] : [])].join("/"))
       .filter((text) => text !== "")
-    const topic = FastCheck.array(FastCheck.constantFrom("a", "b", "", "$x", "c"), { minLength: 1, maxLength: 8 })
+    const topic = fc
+      .array(fc.constantFrom("a", "b", "", "$x", "c"), { minLength: 1, maxLength: 8 })
       .map((levels) => levels.join("/"))
       .filter((text) => text !== "")
-    FastCheck.assert(
-      FastCheck.property(filter, filter, filter, topic, (a, b, c, t) => {
+    await fc.assert(
+      fc.property(filter, filter, filter, topic, (a, b, c, t) => {
         expect(covers(a, a)).toBe(true)
         expect(intersects(a, b)).toBe(intersects(b, a))
         if (covers(a, b)) expect(intersects(a, b)).toBe(true)

@@ -81,8 +81,8 @@ describe("a password file of Mosquitto", () => {
       // While another has the only turn, only what is remembered is answered.
       const isKnown = (text: string, hash: string | undefined) =>
         Effect.gen(function* () {
-          const fiber = yield* Effect.fork(passwords.hash(bytes("x")))
-          yield* Effect.yieldNow()
+          const fiber = yield* Effect.forkChild(passwords.hash(bytes("x")))
+          yield* Effect.yieldNow
           const known = yield* Effect.isSuccess(passwords.verify(bytes(text), hash ?? ""))
           yield* fiber.await
           return known

@@ -1,3 +1,4 @@
+import * as Removed from "@effectmq/runtime/Removed"
 import { LiveCell } from "@effectmq/schemas/config/Live"
 import { pbkdf2Sync } from "node:crypto"
 import type { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
@@ -5,7 +6,7 @@ import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as FastCheck from "fast-check"
+import * as fc from "fast-check"
 import { formatScrypt, parseScrypt } from "../src/core/PhcString.js"
 import { keysOf } from "../src/core/Scram.js"
 import { createHook } from "node:async_hooks"
@@ -102,8 +103,8 @@ describe("PasswordHash", () => {
       )
       expect(exits.filter(Exit.isSuccess)).toHaveLength(4)
       // What was refused left no trace, and neither does what is interrupted while it waits.
-      const fibers = yield* Effect.all(Array.from({ length: 4 }, () => Effect.fork(passwords.hash(bytes("x")))))
-      yield* Effect.yieldNow()
+      const fibers = yield* Effect.all(Array.from({ length: 4 }, () => Effect.forkChild(passwords.hash(bytes("x")))))
+      yield* Effect.yieldNow
       yield* Fiber.interruptAll(fibers)
       expect(yield* passwords.hash(bytes("x"))).toContain("$scrypt$")
     })
@@ -118,12 +119,12 @@ describe("PasswordHash", () => {
         }
       }).enable()
       const passwords = PasswordHash.make({ costLog2: 15, concurrencyMax: 2 })
-      const fibers = yield* Effect.all(Array.from({ length: 100 }, () => Effect.fork(passwords.hash(bytes("x")))))
+      const fibers = yield* Effect.all(Array.from({ length: 100 }, () => Effect.forkChild(passwords.hash(bytes("x")))))
       // As a storm of logins ends: the first to come has waited longest, and is the first to give up.
       for (const fiber of fibers) {
-        yield* Effect.yieldNow()
-        yield* Effect.yieldNow()
-        yield* Fiber.interruptFork(fiber)
+        yield* Effect.yieldNow
+        yield* Effect.yieldNow
+        yield* Removed.interruptFork(fiber)
       }
       yield* Fiber.awaitAll(fibers)
       hook.disable()
@@ -132,13 +133,13 @@ describe("PasswordHash", () => {
     })
   )
 
-  it("a hash text comes back as it went, and parameters beyond the bounds do not", () => {
-    FastCheck.assert(
-      FastCheck.property(
-        FastCheck.integer({ min: 1, max: 16 }),
-        FastCheck.integer({ min: 1, max: 16 }),
-        FastCheck.uint8Array({ minLength: 8, maxLength: 64 }),
-        FastCheck.uint8Array({ minLength: 16, maxLength: 64 }),
+  it("a hash text comes back as it went, and parameters beyond the bounds do not", async () => {
+    await fc.assert(
+      fc.property(
+        fc.integer({ min: 1, max: 16 }),
+        fc.integer({ min: 1, max: 16 }),
+        fc.uint8Array({ minLength: 8, maxLength: 64 }),
+        fc.uint8Array({ minLength: 16, maxLength: 64 }),
         (costLog2, parallelism, salt, hash) => {
           const parsed = parseScrypt(formatScrypt({ costLog2, blockSize: 8, parallelism, salt, hash }))
           expect(parsed).toMatchObject({ costLog2, blockSize: 8, parallelism })

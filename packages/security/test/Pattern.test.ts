@@ -27,8 +27,8 @@ const texts = fc.array(fc.string({ unit: fc.constantFrom(..."aaabz.1 \n\r\u00a0\
   minLength: 8
 })
 
-it("finds what RegExp finds", () => {
-  fc.assert(
+it("finds what RegExp finds", async () => {
+  await fc.assert(
     fc.property(sourceOf(atoms, ["(", "(?:"]), texts, (source, all) => {
       const pattern = Pattern.of(source)
       for (const text of pattern === undefined ? [] : all) expect(pattern?.test(text)).toBe(new RegExp(source).test(text))
@@ -37,8 +37,8 @@ it("finds what RegExp finds", () => {
   )
 })
 
-it("with lookaround and back references it also captures what RegExp captures", () => {
-  fc.assert(
+it("with lookaround and back references it also captures what RegExp captures", async () => {
+  await fc.assert(
     fc.property(sourceOf([...atoms, "\\1", "\\2"], ["(", "(", "(?=", "(?!", "(?<=", "(?<!"]), texts, (inner, all) => {
       const source = `(?=)${inner}`
       const pattern = Pattern.of(source)

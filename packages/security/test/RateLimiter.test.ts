@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
+import * as fc from "fast-check"
 import { RateLimiter } from "../src/core/RateLimiter.js"
 import { TokenBucket } from "../src/core/TokenBucket.js"
 
@@ -15,11 +15,11 @@ describe("TokenBucket", () => {
     expect(bucket.tryTake(12_100, 1)).toBe(true)
   })
 
-  it("a client that waits as told never gets more than burst plus rate", () => {
-    FastCheck.assert(
-      FastCheck.property(
-        FastCheck.integer({ min: 1, max: 1000 }),
-        FastCheck.array(FastCheck.tuple(FastCheck.nat(200), FastCheck.integer({ min: 1, max: 50 })), {
+  it("a client that waits as told never gets more than burst plus rate", async () => {
+    await fc.assert(
+      fc.property(
+        fc.integer({ min: 1, max: 1000 }),
+        fc.array(fc.tuple(fc.nat(200), fc.integer({ min: 1, max: 50 })), {
           minLength: 1,
           maxLength: 50
         }),

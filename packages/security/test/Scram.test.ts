@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import * as FastCheck from "fast-check"
+import * as fc from "fast-check"
 import { pbkdf2Sync } from "node:crypto"
 import { saslPrep } from "../src/core/SaslPrep.js"
 import {
@@ -151,9 +151,9 @@ describe("Scram", () => {
     expect(parseServerFirst("mine", "r=mine1,s=AAAA,i=4096")).toMatchObject({ nonce: "mine1", iterations: 4096 })
   })
 
-  it("survives any text, and lets no random text in", () => {
-    FastCheck.assert(
-      FastCheck.property(FastCheck.string({ unit: "binary" }), FastCheck.nat(), (text, at) => {
+  it("survives any text, and lets no random text in", async () => {
+    await fc.assert(
+      fc.property(fc.string({ unit: "binary" }), fc.nat(), (text, at) => {
         parseClientFirst(text)
         parseServerFirst("n", text)
         const mutated = good.slice(0, at % good.length) + text + good.slice(at % good.length)
@@ -163,10 +163,10 @@ describe("Scram", () => {
     )
   })
 
-  it("any user name comes through", () => {
-    const user = FastCheck.string({ unit: "binary", minLength: 1, maxLength: 50 })
-    FastCheck.assert(
-      FastCheck.property(user, (name) => {
+  it("any user name comes through", async () => {
+    const user = fc.string({ unit: "binary", minLength: 1, maxLength: 50 })
+    await fc.assert(
+      fc.property(user, (name) => {
         expect(parseClientFirst(clientFirst(name, "12345678"))).toMatchObject({ user: name })
       })
     )

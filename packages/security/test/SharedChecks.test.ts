@@ -5,7 +5,8 @@ import * as Fiber from "effect/Fiber"
 import { SharedChecks } from "../src/internal/SharedChecks.js"
 import * as PasswordHash from "../src/PasswordHash.js"
 
-const started = <A, E>(effect: Effect.Effect<A, E>) => Effect.zipLeft(Effect.fork(effect), Effect.repeatN(Effect.yieldNow(), 3))
+const started = <A, E>(effect: Effect.Effect<A, E>) =>
+  Effect.tap(Effect.forkChild(effect), Effect.repeat(Effect.yieldNow, { times: 3 }))
 
 it.live("a shared check outlives the client that began it, and ends with the last client", () =>
   Effect.gen(function* () {

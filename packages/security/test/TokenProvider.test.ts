@@ -1,4 +1,5 @@
 /** What a JWT must be, and how its keys are kept. Real providers are in test/clients/logins. */
+import * as Removed from "@effectmq/runtime/Removed"
 import { once } from "node:events"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
@@ -32,7 +33,7 @@ const world = (options: Partial<TokenProvider.TokenProviderOptions> = {}) => {
   const others = { tenant: "default", clientId: "c", address: "", username: undefined, certificateCommonName: undefined }
   const identify = async (token: string | Promise<string>) =>
     Effect.runPromise(
-      Effect.merge(
+      Removed.merge(
         Effect.mapError(provider.identify({ ...others, password: Buffer.from(await token) }), ({ message }) => message)
       )
     )

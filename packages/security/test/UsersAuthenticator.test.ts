@@ -3,7 +3,7 @@ import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { LiveCell, type Options } from "@effectmq/schemas/config/Live"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import type { AuditEvent } from "../src/Audit.js"
 import * as AuditLog from "../src/AuditLog.js"
@@ -64,7 +64,7 @@ const addUser = (metadata: TestMetadata, name: string, password: string, superus
   })
 
 const outcome = <A>(attempt: Effect.Effect<A, AuthenticationFailed>) =>
-  Effect.map(Effect.either(attempt), (result) => (Either.isLeft(result) ? result.left.reason : result.right))
+  Effect.map(Effect.result(attempt), (result) => (Result.isFailure(result) ? result.failure.reason : result.success))
 
 const anonymous = { tenant: "default", user: undefined, superuser: false }
 
@@ -125,7 +125,7 @@ describe("UsersAuthenticator", () => {
           expect(meters.snapshot().get('effectmq_authentications_total{result="accepted"}')).toBe(2)
           expect(meters.snapshot().get('effectmq_authentications_total{result="bad-credentials"}')).toBe(6)
         }),
-      (metadata) => Effect.zipRight(addUser(metadata, "anna", "right"), addUser(metadata, "root", "toor", true))
+      (metadata) => Effect.andThen(addUser(metadata, "anna", "right"), addUser(metadata, "root", "toor", true))
     )
   )
 

@@ -3,12 +3,12 @@ import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 
 describe("WaitingLine", () => {
-  it("lets in no more than may work, in the order of coming, whoever goes away meanwhile", () => {
+  it("lets in no more than may work, in the order of coming, whoever goes away meanwhile", async () => {
     const step = fc.oneof(
       fc.constant({ kind: "enter" as const }),
       fc.record({ kind: fc.constant("leave" as const), which: fc.nat(20) })
     )
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.integer({ min: 1, max: 3 }),
         fc.nat(5),

@@ -92,7 +92,7 @@ export const make = (engine: ShardEngineService) =>
 
 /** The engine of another Layer, encrypted. A tier goes inside. */
 export const layer = <E, R>(engine: Layer.Layer<ShardEngine, E, R>): Layer.Layer<ShardEngine, E | StorageError, R | Keyring> =>
-  Layer.scoped(
+  Layer.effect(
     ShardEngine,
     Effect.flatMap(Layer.build(Layer.fresh(engine)), (context) => make(Context.get(context, ShardEngine)))
   )

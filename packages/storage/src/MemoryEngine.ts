@@ -219,9 +219,9 @@ export const make = (given: Options<MemoryEngineOptions> = {}) =>
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     const pause = Effect.suspend(() => Effect.sleep(passPauseMs(options.cleanIntervalMs ?? 5000, log.shardsByName.size)))
     const pass = Effect.promise(() => log.clean("due"))
-    yield* Effect.zipRight(pause, pass).pipe(Effect.forever, Effect.forkScoped)
+    yield* Effect.andThen(pause, pass).pipe(Effect.forever, Effect.forkScoped)
     return service(log)
   })
 
 export const layer = (options: Options<MemoryEngineOptions> = {}): Layer.Layer<ShardEngine> =>
-  Layer.scoped(ShardEngine, make(options))
+  Layer.effect(ShardEngine, make(options))

@@ -1,6 +1,7 @@
 /**
  * An object store in memory: for tests, and gone with the process. As in S3, equal bytes have equal versions.
  */
+import * as Clock from "effect/Clock"
 import { createHash } from "node:crypto"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -26,7 +27,7 @@ const absent = (key: string) => new ObjectStoreError({ reason: "absent", message
 const isMet = (held: Held | undefined, condition: PutCondition | undefined): boolean =>
   condition === undefined || (condition === "absent" ? held === undefined : held?.version === condition.version)
 
-export const make: Effect.Effect<ObjectStoreService> = Effect.map(Effect.clock, (clock) => {
+export const make: Effect.Effect<ObjectStoreService> = Effect.map(Clock.Clock, (clock) => {
   const heldByKey = new Map<string, Held>()
 
   const put = (key: string, bytes: Uint8Array, condition?: PutCondition) =>
@@ -36,7 +37,7 @@ export const make: Effect.Effect<ObjectStoreService> = Effect.map(Effect.clock, 
       if (!isMet(heldByKey.get(key), condition))
         return Effect.fail(new ObjectStoreError({ reason: "conflict", message: `the object ${key} was changed concurrently` }))
       const version = createHash("md5").update(bytes).digest("hex")
-      heldByKey.set(key, { bytes: Buffer.from(bytes), version, modifiedMs: clock.unsafeCurrentTimeMillis() })
+      heldByKey.set(key, { bytes: Buffer.from(bytes), version, modifiedMs: clock.currentTimeMillisUnsafe() })
       return Effect.succeed(version)
     })
 

@@ -83,7 +83,7 @@ export interface ObjectStoreService {
   deleteMany(keys: ReadonlyArray<string>): Effect.Effect<void, ObjectStoreError>
 }
 
-export class ObjectStore extends Context.Tag("@effectmq/storage/ObjectStore")<ObjectStore, ObjectStoreService>() {}
+export class ObjectStore extends Context.Service<ObjectStore, ObjectStoreService>()("@effectmq/storage/ObjectStore") {}
 
 /** Why `key` names no object; undefined where it does. */
 export const keyProblem = (key: string): string | undefined => {

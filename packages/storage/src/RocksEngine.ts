@@ -4,6 +4,7 @@
  *
  * It needs the package @nxtedition/rocksdb, which is loaded when the engine is opened.
  */
+import * as Semaphore from "effect/Semaphore"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { existsSync } from "node:fs"
 import { join } from "node:path"
@@ -141,11 +142,11 @@ export const make = (given: Options<RocksEngineOptions>) =>
       }
       await log.settled()
     }
-    const oneClean = yield* Effect.makeSemaphore(1)
+    const oneClean = yield* Semaphore.make(1)
     const cleaned = (which: "due" | "all") =>
       oneClean.withPermits(1)(Effect.tryPromise({ try: () => clean(which), catch: failed("cleaning") }))
     yield* cleaned("due").pipe(
-      Effect.catchAll((error) => Effect.logError("retention or compaction failed", error)),
+      Effect.catch((error) => Effect.logError("retention or compaction failed", error)),
       Effect.delay(options.cleanIntervalMs ?? 30_000),
       Effect.forever,
       Effect.forkScoped
@@ -186,7 +187,7 @@ export const make = (given: Options<RocksEngineOptions>) =>
   })
 
 export const layer = (options: Options<RocksEngineOptions>): Layer.Layer<ShardEngine, StorageError> =>
-  Layer.scoped(ShardEngine, make(options))
+  Layer.effect(ShardEngine, make(options))
 
 /** The same, opened when the first shard is made; at the start where the directory has a database. */
 export const layerOnDemand = (options: Options<RocksEngineOptions>): Layer.Layer<ShardEngine, StorageError> =>

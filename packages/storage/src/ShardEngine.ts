@@ -110,4 +110,4 @@ export interface ShardEngineService {
   rewrite?(rewrite: Rewrite): Effect.Effect<Rewritten, StorageError>
 }
 
-export class ShardEngine extends Context.Tag("@effectmq/storage/ShardEngine")<ShardEngine, ShardEngineService>() {}
+export class ShardEngine extends Context.Service<ShardEngine, ShardEngineService>()("@effectmq/storage/ShardEngine") {}

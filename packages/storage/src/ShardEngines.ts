@@ -6,7 +6,6 @@ import type { Options } from "@effectmq/schemas/config/Live"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import * as FileEngine from "./FileEngine.js"
 import { ShardMoves } from "./topics/internal/ShardMoves.js"
 import * as MemoryEngine from "./MemoryEngine.js"
@@ -28,7 +27,7 @@ export interface ShardEnginesService {
   historyOf?(topicId: number, partition: number): PartitionHistory | undefined
 }
 
-export class ShardEngines extends Context.Tag("@effectmq/storage/ShardEngines")<ShardEngines, ShardEnginesService>() {}
+export class ShardEngines extends Context.Service<ShardEngines, ShardEnginesService>()("@effectmq/storage/ShardEngines") {}
 
 /** Says what there is instead, and where to look. */
 export const noEngine = (name: EngineName, present: ReadonlyArray<EngineName>): StorageError =>
@@ -68,13 +67,13 @@ export const make = (
 
 /** The engines of these layers, whatever adapters they are. */
 export const layerOf = <E, R>(engines: ReadonlyArray<Layer.Layer<ShardEngine, E, R>>): Layer.Layer<ShardEngines, E, R> =>
-  Layer.scoped(
+  Layer.effect(
     ShardEngines,
     Effect.gen(function* () {
       const built = yield* Effect.forEach(engines, (engine) =>
         Effect.map(Layer.build(Layer.fresh(engine)), Context.get(ShardEngine))
       )
-      const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+      const runFork = Effect.runForkWith(yield* Effect.context<never>())
       const scope = yield* Effect.scope
       return make(built, (effect) => void runFork(Effect.forkIn(effect, scope)))
     })
@@ -86,7 +85,7 @@ export const layerOf = <E, R>(engines: ReadonlyArray<Layer.Layer<ShardEngine, E,
  *     ShardEngines.lazy(async () => (await import("@effectmq/storage/RocksEngine")).layer({ directory }))
  */
 export const lazy = <E, R>(load: () => Promise<Layer.Layer<ShardEngine, E, R>>): Layer.Layer<ShardEngine, E | StorageError, R> =>
-  Layer.unwrapEffect(
+  Layer.unwrap(
     Effect.tryPromise({
       try: load,
       catch: (cause) =>

@@ -64,7 +64,7 @@ const keysOf = (keyring: KeyringService, store: KeyStore, rewrite: EncryptedStor
     yield* keyring.register({ name: "tier", isShared: true, rewrite })
     publish = shared
     return shared
-  }).pipe(Scope.extend(scope), inTurns(1))
+  }).pipe(Scope.provide(scope), inTurns(1))
   return { keyring, share: Effect.suspend(() => (publish === undefined ? first : Effect.succeed(publish))) }
 }
 
@@ -76,7 +76,7 @@ export const make = (inner: ShardEngineService, given: Options<SharedTierOptions
     assert(writers !== undefined, "a shared tier needs a TieredEngine with writers below it")
     const [store, clock, scope] = [yield* ObjectStore, yield* nodeClock, yield* Effect.scope]
     const calls = yield* Effect.acquireRelease(
-      Effect.map(Effect.runtime<never>(), (runtime) => new StoreCalls(new StoreAvailability(store, scope).store, runtime)),
+      Effect.map(Effect.context<never>(), (runtime) => new StoreCalls(new StoreAvailability(store, scope).store, runtime)),
       (calls) => Effect.sync(() => calls.stop())
     )
     const keyStore = keepingOriginalKeys(storedKeys(calls), () => tier.isCopy())
@@ -107,7 +107,7 @@ export const layer = <E, R>(
   engine: Layer.Layer<ShardEngine, E, R>,
   options: Options<SharedTierOptions> = {}
 ): Layer.Layer<ShardEngine, E | StorageError, R | ObjectStore> =>
-  Layer.scoped(
+  Layer.effect(
     ShardEngine,
     Effect.flatMap(Layer.build(Layer.fresh(engine)), (context) => make(Context.get(context, ShardEngine), options))
   )

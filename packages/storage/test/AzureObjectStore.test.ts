@@ -33,7 +33,7 @@ const against = async (replies: Array<Reply>, act: (store: ObjectStoreService) =
   const credentials = { source: "key", accountKey: "a2V5" } as const
   const layer = AzureObjectStore.layer({ endpoint, container: "c", credentials, attemptsMax: 2, retryMs: 1 })
   const acted = Effect.provide(Effect.flatMap(ObjectStore, act), layer)
-  return { result: await Effect.runPromise(Effect.catchAll(acted, ({ reason }) => Effect.succeed(reason))), urls }
+  return { result: await Effect.runPromise(Effect.catch(acted, ({ reason }) => Effect.succeed(reason))), urls }
 }
 
 const error = (status: number, code: string): Reply => [status, { "x-ms-error-code": code }]

@@ -408,7 +408,7 @@ describe("on this machine's disk", () => {
   it("can be held before anything in it is opened", async () => {
     const directory = join(temporary(), "data")
     const once = Effect.scoped(Layer.build(DirectoryLock.layer(directory)))
-    const twice = Effect.scoped(Effect.zipRight(Layer.build(DirectoryLock.layer(directory)), Effect.flip(once)))
+    const twice = Effect.scoped(Effect.andThen(Layer.build(DirectoryLock.layer(directory)), Effect.flip(once)))
     const message = `the directory ${directory} is in use by process ${process.pid}`
     expect(await run(twice)).toMatchObject({ reason: "locked", message })
     await run(once)

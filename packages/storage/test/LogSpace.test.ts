@@ -2,8 +2,7 @@
  * On a disk with little room, the engine searches for active segments whose records are all trimmed. With very many shards it searches only after a trim.
  */
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/TestClock"
-import * as TestContext from "effect/TestContext"
+import * as TestClock from "effect/testing/TestClock"
 import { expect, it } from "vitest"
 import type { Reserve } from "../src/disk/DiskReserve.js"
 import type { FileLog } from "../src/internal/file/FileLog.js"
@@ -31,12 +30,12 @@ it("searches very many shards only after a trim, while a seal fails, and once a 
   }
   const reserve = { add: () => () => {}, isLow: () => true }
   const pass = (seconds: number) =>
-    Effect.repeatN(
-      Effect.zipRight(
+    Effect.repeat(
+      Effect.andThen(
         Effect.promise(() => new Promise(setImmediate)),
         TestClock.adjust(1000)
       ),
-      seconds - 1
+      { times: seconds - 1 }
     )
 
   await Effect.gen(function* () {
@@ -49,5 +48,5 @@ it("searches very many shards only after a trim, while a seal fails, and once a 
     expect(counts).toEqual({ looks: 4, seals: 2 })
     yield* pass(60)
     expect(counts).toEqual({ looks: 5, seals: 2 })
-  }).pipe(Effect.scoped, Effect.provide(TestContext.TestContext), Effect.runPromise)
+  }).pipe(Effect.scoped, Effect.provide(TestClock.layer()), Effect.runPromise)
 })

@@ -1,6 +1,7 @@
 /**
  * What the suites of the object engine share: small objects, and a store that fails when it is told to.
  */
+import * as References from "effect/References"
 import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import { ObjectStore, ObjectStoreError, type ObjectStoreService } from "@effectmq/storage/ObjectStore"
@@ -8,8 +9,6 @@ import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 
 /** So small that a few kilobytes exercise every path. */
 export const smallObjects = {
@@ -31,7 +30,7 @@ export const engineOver = (
 ): Layer.Layer<ShardEngine, StorageError> =>
   ObjectEngine.layer({ ...smallObjects, ...options }).pipe(
     Layer.provide(Layer.succeed(ObjectStore, store)),
-    Layer.provide(Logger.minimumLogLevel(LogLevel.None))
+    Layer.provide(Layer.succeed(References.MinimumLogLevel, "None"))
   )
 
 /**
@@ -57,11 +56,11 @@ export const faultyStore = () => {
     Effect.suspend((): Effect.Effect<A, E | ObjectStoreError> => {
       const fault = self.fault(++self.callCount)
       // Others get their turn in every call, as over a network.
-      const slow = Effect.zipRight(Effect.yieldNow(), call)
+      const slow = Effect.andThen(Effect.yieldNow, call)
       if (fault === undefined) return slow
       if (fault === "throttled") return Effect.fail(new ObjectStoreError({ reason: "throttled", message: "slow down" }))
       if (fault === "error") return Effect.fail(unreachable)
-      if (fault === "lost") return Effect.zipRight(Effect.ignore(slow), Effect.fail(unreachable))
+      if (fault === "lost") return Effect.andThen(Effect.ignore(slow), Effect.fail(unreachable))
       setImmediate(() => setImmediate(() => Effect.runFork(Effect.ignore(call))))
       return Effect.fail(unreachable)
     })

@@ -53,10 +53,10 @@ export class ObjectNode {
 
   /** Runs a task in the node's process. The driver continues in its own process. */
   async run<A>(task: () => Promise<A>): Promise<A> {
-    const exit = await this.process.run(Effect.either(Effect.tryPromise({ try: task, catch: (error) => error })))
+    const exit = await this.process.run(Effect.result(Effect.tryPromise({ try: task, catch: (error) => error })))
     if (Exit.isFailure(exit)) throw new Error(`${this.process.name} was killed`)
-    if (exit.value._tag === "Left") throw exit.value.left
-    return exit.value.right
+    if (exit.value._tag === "Failure") throw exit.value.failure
+    return exit.value.success
   }
 
   /** Must be called in the node's process. */
@@ -93,7 +93,7 @@ export class ObjectWorld {
   objects(): ReadonlyMap<string, string> {
     const found = new Map<string, string>()
     for (let after: string | undefined = ""; after !== undefined;) {
-      const page: Effect.Effect.Success<ReturnType<ObjectStoreService["list"]>> = Effect.runSync(this.inner.list("", { after }))
+      const page: Effect.Success<ReturnType<ObjectStoreService["list"]>> = Effect.runSync(this.inner.list("", { after }))
       for (const { key } of page.objects) found.set(key, Effect.runSync(this.inner.get(key)).bytes.toString("latin1"))
       after = page.next
     }
@@ -113,7 +113,7 @@ export class ObjectWorld {
   storeOf(node: ObjectNode): ObjectStoreService {
     const { inner, server } = this
     const send = <A, E>(verb: StoreRequest["verb"], key: string, call: Effect.Effect<A, E>) =>
-      Effect.async<A, E | ObjectStoreError>((resume) => {
+      Effect.callback<A, E | ObjectStoreError>((resume) => {
         if (!node.process.alive) return
         const treatment = this.treat({ node, verb, key })
         const answer = (result: Effect.Effect<A, E | ObjectStoreError>) => node.process.post(() => resume(result), 5)

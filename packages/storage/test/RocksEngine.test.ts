@@ -41,7 +41,7 @@ it("has after a start what it had: where shards begin, how large they are, and n
     for (const shard of [kept, emptied, removed]) await append(shard, [{ key: "k", value: `${index}`.padEnd(200) }])
   }
   await Effect.runPromise(running.engine.remove(removed.id))
-  await Effect.runPromise(Effect.zipRight(kept.trim(25), emptied.trim(40)))
+  await Effect.runPromise(Effect.andThen(kept.trim(25), emptied.trim(40)))
   const before = [kept.startOffset(), kept.sizeBytes(), emptied.startOffset(), emptied.sizeBytes()]
   await running.close()
   running = await start(layer)

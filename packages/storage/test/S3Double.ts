@@ -111,7 +111,7 @@ export class S3Double {
     const key = decodeURIComponent(pathname).replace(/^\/bucket\/?/, "")
     const replying = this.act(request, key, searchParams, body)
     return Effect.runPromise(
-      Effect.catchAll(replying, ({ reason }) => {
+      Effect.catch(replying, ({ reason }) => {
         const [status, code] = statusOf[reason]
         return Effect.succeed(errorReply(status, code))
       })

@@ -44,7 +44,7 @@ objectStoreSuite(
 describe("an object store in S3", () => {
   const scope = Effect.runSync(Scope.make())
   const open = (changes: Partial<S3ObjectStore.S3ObjectStoreOptions> = {}): Promise<ObjectStoreService> =>
-    run(S3ObjectStore.make({ ...options(), ...changes }).pipe(Scope.extend(scope), Effect.provide(NodeDisk.layer)))
+    run(S3ObjectStore.make({ ...options(), ...changes }).pipe(Scope.provide(scope), Effect.provide(NodeDisk.layer)))
   afterAll(() => Effect.runPromise(Scope.close(scope, Exit.void)))
 
   /** Fails the nth request from now on, and only that. */

@@ -2,8 +2,7 @@
  * A start with many segments leaves their files to an audit that runs while the log is in use.
  */
 import * as Effect from "effect/Effect"
-import * as TestClock from "effect/TestClock"
-import * as TestContext from "effect/TestContext"
+import * as TestClock from "effect/testing/TestClock"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { DiskError } from "../src/disk/Disk.js"
 import type { FileLogOptions } from "../src/internal/file/FileLogOptions.js"
@@ -87,7 +86,7 @@ it("the engine finds a missing segment and removes a leftover file by itself", a
     yield* TestClock.adjust(10_000)
     yield* Effect.promise(() => until(() => !disk.paths().includes(pathOf("9-0-0.log"))))
     expect(engine.damage?.()).toMatchObject([{ id: { topic: "a" }, message: expect.stringContaining("is missing") }])
-  }).pipe(Effect.provide(fileLayer(disk, deferred)), Effect.provide(TestContext.TestContext), Effect.runPromise)
+  }).pipe(Effect.provide(fileLayer(disk, deferred)), Effect.provide(TestClock.layer()), Effect.runPromise)
 })
 
 it.each([

@@ -1,4 +1,5 @@
 /** Shards that are moved to another engine while they are in use. */
+import * as References from "effect/References"
 import { batchLayout, sealBatch } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
@@ -9,8 +10,6 @@ import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import * as fc from "fast-check"
 import { afterEach, expect, it } from "vitest"
 import { MovableShard } from "../src/topics/internal/MovableShard.js"
@@ -84,7 +83,7 @@ it("refuses a topic of which a part lies in an engine that is not here", async (
     ...next,
     open: (id, options) => (id.topic === "a" ? Effect.never : next.open(id, options))
   } as ShardEngineService
-  const fibers: Array<Fiber.RuntimeFiber<void>> = []
+  const fibers: Array<Fiber.Fiber<void>> = []
   const moved = { ...plainOptions, formerEngines: ["old"] }
   await openIn(
     ShardEngines.make([old, broken], (effect) => void fibers.push(Effect.runFork(effect))),
@@ -167,12 +166,12 @@ it("loses and doubles nothing, whenever it is moved, stopped and started", async
     move
   ]
   await fc.assert(
-    fc.asyncProperty(fc.array(command, { maxLength: 40, size: "max" }), async (commands) => {
+    fc.property(fc.array(command, { maxLength: 40, size: "max" }), async (commands) => {
       const names = ["one", "two", "three"]
       const stored = [await memory("one"), await memory("two"), await memory("three")]
-      let fibers: Array<Fiber.RuntimeFiber<void>> = []
+      let fibers: Array<Fiber.Fiber<void>> = []
       const run = (effect: Effect.Effect<void>) =>
-        void fibers.push(Effect.runFork(Logger.withMinimumLogLevel(effect, LogLevel.None)))
+        void fibers.push(Effect.runFork(Effect.provideService(effect, References.MinimumLogLevel, "None")))
       let engines = ShardEngines.make(stored, run)
       let at = 0
       let formerEngines: ReadonlyArray<string> = []

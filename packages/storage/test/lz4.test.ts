@@ -2,7 +2,7 @@
  * The decoder of plain lz4 frames, against the library's.
  */
 import { readFileSync } from "node:fs"
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { compressFrameSync, decompressFrameSync } from "lz4-napi"
 import { expect, it } from "vitest"
 import wabt from "wabt"

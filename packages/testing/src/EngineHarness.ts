@@ -64,9 +64,9 @@ export const recordsOf = (batches: ReadonlyArray<Uint8Array>): Array<StoredRecor
 
 /** Runs an effect; rejects with its error itself. */
 export const run = async <A, E>(effect: Effect.Effect<A, E>): Promise<A> => {
-  const result = await Effect.runPromise(Effect.either(effect))
-  if (result._tag === "Left") throw result.left
-  return result.right
+  const result = await Effect.runPromise(Effect.result(effect))
+  if (result._tag === "Failure") throw result.failure
+  return result.success
 }
 
 export interface ReadAllOptions {

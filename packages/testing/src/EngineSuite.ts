@@ -9,7 +9,7 @@ import type { ShardEngine } from "@effectmq/storage/ShardEngine"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
-import * as fc from "effect/FastCheck"
+import * as fc from "fast-check"
 import { afterEach, describe, expect, it } from "vitest"
 import {
   append,
@@ -395,7 +395,7 @@ export const suite = (name: string, makeStore: () => Store, { compaction = true,
         { weight: 1, arbitrary: fc.record({ kind: fc.constant("start" as const) }) }
       )
       await fc.assert(
-        fc.asyncProperty(
+        fc.property(
           fc.array(command, { maxLength: 60, size: "max" }),
           fc.constantFrom(...(["fsync", "interval", "os"] as const)),
           async (commands, durability) => {

@@ -110,7 +110,7 @@ export class ManualShard implements Shard {
     const now = Effect.suspend(() => this.readNow(fromOffset, options))
     if (!this.slowReads) return now
     return Effect.flatMap(
-      Effect.async<void>((resume) => void this.waitingReads.push(() => resume(Effect.void))),
+      Effect.callback<void>((resume) => void this.waitingReads.push(() => resume(Effect.void))),
       () => now
     )
   }

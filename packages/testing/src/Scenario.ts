@@ -2,7 +2,7 @@
  * What happens to a simulated cluster, as plain data: its size, and a list of faults. The seed decides all the rest.
  */
 import type { NodeRole } from "@effectmq/schemas/metadata/Node"
-import * as FastCheck from "effect/FastCheck"
+import * as fc from "fast-check"
 import { SeededRandom } from "./SeededRandom.js"
 
 export const faultKinds = [
@@ -150,7 +150,7 @@ export const plannedScenarioOf = (seed: number): Scenario => {
 }
 
 /** A scenario that fails shrinks to fewer faults. */
-export const scenarios: FastCheck.Arbitrary<Scenario> = FastCheck.noShrink(FastCheck.noBias(FastCheck.nat())).chain((seed) => {
+export const scenarios: fc.Arbitrary<Scenario> = fc.noShrink(fc.noBias(fc.nat())).chain((seed) => {
   const scenario = scenarioOf(seed)
-  return FastCheck.noBias(FastCheck.subarray([...scenario.faults])).map((faults) => ({ ...scenario, faults }))
+  return fc.noBias(fc.subarray([...scenario.faults])).map((faults) => ({ ...scenario, faults }))
 })

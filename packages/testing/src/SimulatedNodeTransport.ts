@@ -29,7 +29,7 @@ export class SimulatedNodes {
 
   /** A node's transport for one start of its process, until the scope closes. */
   layer(process: VirtualProcess, nodeId: number, address = `node-${nodeId}:1`): Layer.Layer<NodeTransport> {
-    return Layer.scoped(
+    return Layer.effect(
       NodeTransport,
       Effect.acquireRelease(
         Effect.sync(() => {

@@ -1,8 +1,8 @@
 /** The real SQLite on simulated disks: what it stores, what its machine gives it, and what is left when that stops. */
 import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import type { SqlClient } from "@effect/sql/SqlClient"
-import * as SqlClientTag from "@effect/sql/SqlClient"
-import type { SqlError } from "@effect/sql/SqlError"
+import type { SqlClient } from "effect/sql/SqlClient"
+import * as SqlClientTag from "effect/sql/SqlClient"
+import type { SqlError } from "effect/sql/SqlError"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
@@ -54,12 +54,12 @@ describe("SQLite on a simulated disk", () => {
       { n: Number.MIN_SAFE_INTEGER, text: "0", bytes: Buffer.from("0"), real: 3 }
     ]
     await use(machine, (sql) =>
-      Effect.zipRight(
+      Effect.andThen(
         inWal(sql),
         Effect.forEach(rows, (row) => sql`INSERT INTO numbers VALUES (${row.n}, ${row.text}, ${row.bytes}, ${row.real})`)
       )
     )
-    const read = await use(machine, (sql) => Effect.zipRight(inWal(sql), sql`SELECT * FROM numbers`))
+    const read = await use(machine, (sql) => Effect.andThen(inWal(sql), sql`SELECT * FROM numbers`))
     expect(read).toEqual(rows.toSorted((one, other) => one.n - other.n))
   })
 
@@ -84,7 +84,7 @@ describe("SQLite on a simulated disk", () => {
             yield* add(sql, n)
             if (n % 20 === 0) yield* sql`PRAGMA wal_checkpoint(RESTART)`
             if (other !== undefined)
-              yield* Effect.promise(() => use(machineOf(other, n), (beside) => Effect.zipRight(inWal(beside), add(beside, n))))
+              yield* Effect.promise(() => use(machineOf(other, n), (beside) => Effect.andThen(inWal(beside), add(beside, n))))
           }
           // The log is gone when the database is closed.
           yield* sql`PRAGMA wal_checkpoint(PASSIVE)`
@@ -109,7 +109,7 @@ describe("SQLite on a simulated disk", () => {
         expect(codeOf(other)).toBe("SQLITE_BUSY")
       })
     )
-    expect(await use(machine, (sql) => Effect.zipRight(inWal(sql), count(sql)))).toBe(1)
+    expect(await use(machine, (sql) => Effect.andThen(inWal(sql), count(sql)))).toBe(1)
   })
 
   it("has after a power loss what was committed, and nothing of what was not", async () => {
@@ -127,7 +127,7 @@ describe("SQLite on a simulated disk", () => {
         })
       )
       await expect(work).rejects.toThrow()
-      const after = await use(machineOf(disk.restarted("lost")), (sql) => Effect.zipRight(inWal(sql), count(sql)))
+      const after = await use(machineOf(disk.restarted("lost")), (sql) => Effect.andThen(inWal(sql), count(sql)))
       expect([acknowledged, acknowledged + 1]).toContain(after)
     }
   })
@@ -185,8 +185,8 @@ describe("SQLite on a simulated disk", () => {
         yield* count(sql)
         expect(waits).toEqual([1, 0])
         disk.crash()
-        const fiber = yield* Effect.fork(add(sql, 2))
-        yield* Effect.yieldNow()
+        const fiber = yield* Effect.forkChild(add(sql, 2))
+        yield* Effect.yieldNow
         expect(yield* Fiber.poll(fiber)).toEqual(expect.objectContaining({ _tag: "None" }))
         yield* Fiber.interrupt(fiber)
       })
@@ -199,10 +199,10 @@ describe("SQLite on a simulated disk", () => {
     for (let n = 0; n < 30; n++) {
       const disk = diskOf(n)
       const layer = sqlite.openOn(machineOf(disk))("/data/one.sqlite")
-      const opened = Effect.flatMap(SqlClientTag.SqlClient, (sql) => Effect.zipRight(inWal(sql), add(sql, 1)))
+      const opened = Effect.flatMap(SqlClientTag.SqlClient, (sql) => Effect.andThen(inWal(sql), add(sql, 1)))
       // Nobody closes it: the process is gone.
       await Effect.runPromise(
-        Effect.forkIn(Effect.provide(Effect.zipRight(opened, Effect.never), layer), scope).pipe(Effect.zipLeft(Effect.sleep(1)))
+        Effect.forkIn(Effect.provide(Effect.andThen(opened, Effect.never), layer), scope).pipe(Effect.tap(Effect.sleep(1)))
       )
       disk.crash()
       expect(sqlite.openDatabases).toBeLessThanOrEqual(before + 1)

@@ -232,10 +232,10 @@ describe("VirtualWorld", () => {
   })
 
   it("builds Layers in a process; a stop releases them, a kill does not", async () => {
-    class Thing extends Context.Tag("Thing")<Thing, { readonly bornMs: number }>() {}
+    class Thing extends Context.Service<Thing, { readonly bornMs: number }>()("Thing") {}
     const world = new VirtualWorld({ seed: 1, startMs: 0 })
     const seen: Array<string> = []
-    const thing = Layer.scoped(
+    const thing = Layer.effect(
       Thing,
       Effect.gen(function* () {
         yield* Effect.logWarning("making it")

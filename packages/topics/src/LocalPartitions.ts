@@ -45,7 +45,7 @@ const readsAtOnceMax = (): number => Math.max(1, processMemory.capped(64, 1 / 8 
 const waitingFetches = new WaitingRequests()
 
 const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Effect.Effect<void, StorageError> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     if (isReady()) return resume(Effect.void)
     if (waitingFetches.isFull)
       return resume(Effect.fail(definiteError({ reason: "full", message: "the node has no memory for more waiting reads" })))
@@ -165,9 +165,9 @@ export const localPartitions = Effect.gen(function* () {
           if (topic !== undefined && group !== undefined) {
             const known = group.shardsByTopic.get(topic)?.[partition]
             if (known === undefined && !storedByGroup.has(group))
-              storedByGroup.set(group, yield* Effect.zipLeft(usedPartitions(group.engines, topic), pause))
+              storedByGroup.set(group, yield* Effect.tap(usedPartitions(group.engines, topic), pause))
             const isUnused = storedByGroup.get(group)?.has(partition) === false
-            found = known ?? (isUnused ? undefined : yield* Effect.zipLeft(openOrReason(group, topic, partition), pause))
+            found = known ?? (isUnused ? undefined : yield* Effect.tap(openOrReason(group, topic, partition), pause))
             const isShared = known === undefined && isInSharedStore(group.engines, topic)
             const doubts = doubtsByGroup.get(group) ?? new Map<boolean, string | undefined>()
             doubtsByGroup.set(group, doubts)

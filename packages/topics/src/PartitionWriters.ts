@@ -93,7 +93,7 @@ export class PartitionWriters {
   }
 
   appendOne(topic: Topic, partition: number, record: LogRecord, sourceId?: SourceId): Effect.Effect<void, StorageError> {
-    return Effect.async((resume) =>
+    return Effect.callback((resume) =>
       this.append(topic, partition, [record], (error) => resume(error === undefined ? Effect.void : Effect.fail(error)), sourceId)
     )
   }

@@ -93,8 +93,8 @@ export class RemoteShard implements SourcedShard {
     if (this.waitingBytes + batch.length > waitingBytesMax) {
       const error = definiteError({ reason: "full", message: "too many messages are waiting for another node" })
       this.run(
-        Effect.zipRight(
-          Effect.yieldNow(),
+        Effect.andThen(
+          Effect.yieldNow,
           Effect.sync(() => done(error, -1))
         )
       )
@@ -104,7 +104,7 @@ export class RemoteShard implements SourcedShard {
     this.waiting.push({ batch, done, sourceIds })
     if (!this.isSending) {
       this.isSending = true
-      this.run(Effect.zipRight(Effect.yieldNow(), this.sendAll))
+      this.run(Effect.andThen(Effect.yieldNow, this.sendAll))
     }
     return -1
   }
@@ -125,7 +125,7 @@ export class RemoteShard implements SourcedShard {
     return this.calls.offsetForTimestamp(timestampMs)
   }
 
-  private readonly sendAll: Effect.Effect<void> = Effect.gen(this, function* () {
+  private readonly sendAll: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     while (this.waiting.length > 0) {
       let bytes = 0
       let count = 0
@@ -138,18 +138,18 @@ export class RemoteShard implements SourcedShard {
       }
       const sent = this.waiting.splice(0, count)
       const sourceIds = sent.some((one) => one.sourceIds !== undefined) ? sent.map((one) => one.sourceIds ?? []) : undefined
-      const answer = yield* Effect.either(
+      const answer = yield* Effect.result(
         this.calls.append(
           sent.map(({ batch }) => batch),
           sourceIds
         )
       )
       this.waitingBytes -= bytes
-      if (answer._tag === "Left") {
-        const failsAlone = count === 1 && answer.left.reason === "too-large"
+      if (answer._tag === "Failure") {
+        const failsAlone = count === 1 && answer.failure.reason === "too-large"
         if (!failsAlone) this.waitingBytes = 0
-        for (const { done } of failsAlone ? sent : [...sent, ...this.waiting.splice(0)]) done(answer.left, -1)
-      } else for (const [index, { done }] of sent.entries()) done(undefined, answer.right[index] as number)
+        for (const { done } of failsAlone ? sent : [...sent, ...this.waiting.splice(0)]) done(answer.failure, -1)
+      } else for (const [index, { done }] of sent.entries()) done(undefined, answer.success[index] as number)
     }
     this.isSending = false
   })

@@ -79,7 +79,7 @@ export class ShardFollower {
         this.rest(0)
       })
     ),
-    Effect.catchAll((error) =>
+    Effect.catch((error) =>
       Effect.logError("what was appended to a shard cannot be read for its subscribers; retrying").pipe(
         Effect.annotateLogs({ shard: this.shard.id.topic, from: this.position, reason: error.reason, error: error.message }),
         Effect.andThen(Effect.sync(() => this.rest(retryMs)))

@@ -188,7 +188,7 @@ export class TopicReader {
 
   /** Some records from `from` on; it does not wait for more. Before the start of the partition it fails with `OffsetOutOfRange`. */
   read(from: number, limits: ReadLimits = {}): Effect.Effect<RecordsRead, StorageError | OffsetOutOfRange, ShardEngines> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       let { source } = this
       if (source === undefined || (this.shard === undefined && !this.hasMore(from))) {
         const shard = yield* shardOf(this.topic, this.partition)

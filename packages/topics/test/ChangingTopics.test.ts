@@ -1,6 +1,7 @@
 /**
  * Readers and writers of a topic that changes while they use it.
  */
+import * as Latch from "effect/Latch"
 import { expect, it } from "@effect/vitest"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { topicOf } from "@effectmq/metadata/core/Image"
@@ -30,7 +31,7 @@ const keepForEver = Effect.gen(function* () {
 
 const node = Effect.provide([ShardEngines.layer({}), MetadataStore.layerMemory()])
 
-it.scopedLive("a reader does not bring back the retention that the topic had when the reader began", () =>
+it.live("a reader does not bring back the retention that the topic had when the reader began", () =>
   Effect.gen(function* () {
     const reader = new TopicReader(yield* create, 0)
     const topic = yield* keepForEver
@@ -43,7 +44,7 @@ it.scopedLive("a reader does not bring back the retention that the topic had whe
   }).pipe(node)
 )
 
-it.scopedLive("a writer does not bring back the retention of an earlier version of the topic", () =>
+it.live("a writer does not bring back the retention of an earlier version of the topic", () =>
   Effect.gen(function* () {
     const before = yield* create
     const engines = yield* ShardEngines.ShardEngines
@@ -54,11 +55,11 @@ it.scopedLive("a writer does not bring back the retention of an earlier version 
   }).pipe(node)
 )
 
-it.scopedLive("an append does not overtake one that was made before the topic changed", () =>
+it.live("an append does not overtake one that was made before the topic changed", () =>
   Effect.gen(function* () {
     const [before, after] = [yield* create, yield* keepForEver]
     const shard: Shard = yield* openPartition(yield* ShardEngines.ShardEngines, after, 0)
-    const isReachable = yield* Effect.makeLatch()
+    const isReachable = yield* Latch.make()
     const writers = new PartitionWriters(
       (topic) => Effect.as(topic === before ? isReachable.await : Effect.void, shard),
       (effect) => void Effect.runFork(effect)
@@ -71,7 +72,7 @@ it.scopedLive("an append does not overtake one that was made before the topic ch
   }).pipe(node)
 )
 
-it.scopedLive("an append with an earlier version of the topic does not overtake one with the current version", () =>
+it.live("an append with an earlier version of the topic does not overtake one with the current version", () =>
   Effect.gen(function* () {
     const [before, after] = [yield* create, yield* keepForEver]
     const writers = yield* makePartitionWriters

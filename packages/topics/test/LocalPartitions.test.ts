@@ -19,11 +19,11 @@ const withTopic = Effect.gen(function* () {
 
 const node = Effect.provide([ShardEngines.layer({}), MetadataStore.layerMemory()])
 
-it.scopedLive("a fetch at the end of a partition waits for the next record", () =>
+it.live("a fetch at the end of a partition waits for the next record", () =>
   Effect.gen(function* () {
     const { local, request, topic } = yield* withTopic
     expect(yield* local.Fetch(request)).toMatchObject({ batches: [], nextOffset: 0, endOffset: 0 })
-    const waiting = yield* Effect.fork(local.Fetch({ ...request, waitMs: 3_600_000 }))
+    const waiting = yield* Effect.forkChild(local.Fetch({ ...request, waitMs: 3_600_000 }))
     const record = { timestampMs: Date.now(), key: undefined, value: Buffer.from("first"), headers: [] }
     yield* (yield* makePartitionWriters).appendOne(topic, 0, record)
     const { batches, nextOffset } = yield* waiting
@@ -36,7 +36,7 @@ it.scopedLive("a fetch at the end of a partition waits for the next record", () 
   }).pipe(node)
 )
 
-it.scopedLive("a read is refused for another topic of the same name, and for a partition that does not exist", () =>
+it.live("a read is refused for another topic of the same name, and for a partition that does not exist", () =>
   Effect.gen(function* () {
     const { local, request, topic } = yield* withTopic
     for (const wrong of [{ topicId: topic.topicId + 1 }, { partition: topic.partitions }]) {

@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import { vi } from "vitest"
 import { activateSources } from "../src/internal/PartitionSources.js"
 
-it.scopedLive("the deletion of a topic removes its source ids without a look at those of other topics", () =>
+it.live("the deletion of a topic removes its source ids without a look at those of other topics", () =>
   Effect.gen(function* () {
     const [controller, metadata, engines] = [yield* Controller, yield* Metadata, yield* ShardEngines.ShardEngines]
     const listings = vi.spyOn(SourceTable.prototype, "destinations")

@@ -12,7 +12,7 @@ it("stores nothing that waited behind an append that fails, and goes on afterwar
     )
   let calls = 0
   const remote = {
-    append: () => (++calls === 1 ? Effect.zipRight(Effect.sync(append), Effect.fail(error)) : Effect.succeed([7])),
+    append: () => (++calls === 1 ? Effect.andThen(Effect.sync(append), Effect.fail(error)) : Effect.succeed([7])),
     read: () => Effect.fail(error),
     offsetForTimestamp: () => Effect.fail(error)
   }

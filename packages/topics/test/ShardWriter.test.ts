@@ -6,13 +6,13 @@ import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 import { ShardWriter } from "../src/ShardWriter.js"
 
-it.scopedLive("refuses only the item that exceeds the engine's limit by itself", () =>
+it.live("refuses only the item that exceeds the engine's limit by itself", () =>
   Effect.gen(function* () {
     const id = { tenant: "default", topic: "t", partition: 0 }
     const shard = yield* (yield* ShardEngine).open(id, { durability: "fsync", cleanup: "delete" })
     const sizes = [10, 5000, 3000, 3001, 20, 3002]
     const outcomesBySize = new Map<number, string | number>()
-    yield* Effect.async<void>((resume) => {
+    yield* Effect.callback<void>((resume) => {
       const writer = new ShardWriter<number>(
         shard,
         systemTime,

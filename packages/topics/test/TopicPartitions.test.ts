@@ -65,7 +65,7 @@ it.live.each([
     const appender = (yield* TopicPartitions.TopicPartitions).appender(topic, 0, () => needsOutcome)
     const builder = new RecordBatchBuilder()
     builder.append(1, "key", Buffer.from("value"))
-    const answer = yield* Effect.async<number | string>((resume) => {
+    const answer = yield* Effect.callback<number | string>((resume) => {
       appender.append(builder.finish(), (error, offset) =>
         resume(Effect.succeed(error?.isOutcomeUnknown === true ? "unknown" : offset))
       )
@@ -105,7 +105,7 @@ it.live.each([
       const appender = (yield* TopicPartitions.TopicPartitions).appender(topic, 0, undefined, () => passedMs < awaitedFromMs)
       const builder = new RecordBatchBuilder()
       builder.append(1, "key", Buffer.from("value"))
-      const answer = yield* Effect.async<number | string>((resume) => {
+      const answer = yield* Effect.callback<number | string>((resume) => {
         appender.append(builder.finish(), (error, offset) => resume(Effect.succeed(error === undefined ? offset : "failed")))
       })
       expect(answer).toBe(outcome)

@@ -3,6 +3,7 @@
  * `POST /rules/<id>/move` changes the order.
  * `POST /try` answers whether somebody may do something, `POST /try/rule` whom a rule would shut out; neither changes anything.
  */
+import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { AclAction, AclRule, AclWho } from "../metadata/AclRule.js"
 import { AclEffect } from "../metadata/Tenant.js"
@@ -11,7 +12,7 @@ export const AclView = Schema.Struct({
   /** What holds where no rule matches. */
   default: AclEffect,
   /** Whether the default was set here (`acl`) or comes from the configuration. */
-  defaultFrom: Schema.Literal("acl", "configuration"),
+  defaultFrom: Schema.Literals(["acl", "configuration"]),
   /** In the order in which they are tried. */
   rules: Schema.Array(AclRule)
 })
@@ -21,7 +22,7 @@ export const PutAclBody = Schema.Struct({
   /** Absent: after all others. */
   position: Schema.optional(Schema.Int),
   effect: AclEffect,
-  who: Schema.optionalWith(AclWho, { default: () => ({}) }),
+  who: AclWho.pipe(Schema.withDecodingDefaultType(Effect.succeed({}))),
   action: AclAction,
   retain: Schema.optional(Schema.Boolean),
   filter: Schema.String,
@@ -44,13 +45,13 @@ export const PutAclDefaultBody = Schema.Struct({ effect: Schema.NullOr(AclEffect
 
 /** "May alice publish to a/b?" */
 export const TryAclBody = Schema.Struct({
-  action: Schema.Literal("publish", "subscribe", "configure"),
+  action: Schema.Literals(["publish", "subscribe", "configure"]),
   /** A topic, a topic filter, or with `isName` the name of an exchange or queue. */
-  target: Schema.String.pipe(Schema.minLength(1)),
-  isName: Schema.optionalWith(Schema.Boolean, { default: () => false }),
+  target: Schema.String.check(Schema.isMinLength(1)),
+  isName: Schema.Boolean.pipe(Schema.withDecodingDefaultType(Effect.succeed(false))),
   /** A routing key (publish) or binding key (subscribe); `target` is a topic exchange then. */
   key: Schema.optional(Schema.String),
-  retain: Schema.optionalWith(Schema.Boolean, { default: () => false }),
+  retain: Schema.Boolean.pipe(Schema.withDecodingDefaultType(Effect.succeed(false))),
   /** Absent: a client without a user name. */
   user: Schema.optional(Schema.String),
   /** As its token or LDAP would name them. */
@@ -66,7 +67,7 @@ export type TryAclBody = typeof TryAclBody.Type
 export const AclVerdict = Schema.Struct({
   allowed: Schema.Boolean,
   /** `superuser`: no rule applies to the user. `default`: no rule decided. */
-  by: Schema.Literal("rule", "default", "superuser"),
+  by: Schema.Literals(["rule", "default", "superuser"]),
   rule: Schema.NullOr(AclRule),
   /** Whom it was judged for. */
   user: Schema.NullOr(Schema.String),

@@ -1,12 +1,13 @@
 /**
  * `/api/v1/amqp`: queues, exchanges, bindings and policies of a tenant's virtual host, and the import of a RabbitMQ definitions file.
  */
+import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 
 /** Arguments as JSON: whole numbers are integers on the wire. */
-export const AmqpArguments = Schema.Record({ key: Schema.String, value: Schema.Unknown })
-const given = Schema.optionalWith(AmqpArguments, { default: () => ({}) })
-const flag = (fallback: boolean) => Schema.optionalWith(Schema.Boolean, { default: () => fallback })
+export const AmqpArguments = Schema.Record(Schema.String, Schema.Unknown)
+const given = AmqpArguments.pipe(Schema.withDecodingDefaultType(Effect.succeed({})))
+const flag = (fallback: boolean) => Schema.Boolean.pipe(Schema.withDecodingDefaultType(Effect.succeed(fallback)))
 
 export const AmqpQueueSummary = Schema.Struct({
   name: Schema.String,
@@ -41,7 +42,7 @@ export const AmqpExchangeSummary = Schema.Struct({
 export type AmqpExchangeSummary = typeof AmqpExchangeSummary.Type
 export const AmqpExchangeList = Schema.Array(AmqpExchangeSummary)
 export const PutAmqpExchangeBody = Schema.Struct({
-  type: Schema.optionalWith(Schema.String, { default: () => "direct" }),
+  type: Schema.String.pipe(Schema.withDecodingDefaultType(Effect.succeed("direct"))),
   durable: flag(true),
   autoDelete: flag(false),
   internal: flag(false),
@@ -51,19 +52,19 @@ export const PutAmqpExchangeBody = Schema.Struct({
 export const AmqpBindingBody = Schema.Struct({
   source: Schema.String,
   destination: Schema.String,
-  destinationKind: Schema.optionalWith(Schema.Literal("queue", "exchange"), { default: () => "queue" }),
-  routingKey: Schema.optionalWith(Schema.String, { default: () => "" }),
+  destinationKind: Schema.Literals(["queue", "exchange"]).pipe(Schema.withDecodingDefaultType(Effect.succeed("queue"))),
+  routingKey: Schema.String.pipe(Schema.withDecodingDefaultType(Effect.succeed(""))),
   arguments: given
 })
 export type AmqpBindingBody = typeof AmqpBindingBody.Type
 export const AmqpBindingList = Schema.Array(AmqpBindingBody)
 
-export const AmqpPolicyTarget = Schema.Literal("all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams")
+export const AmqpPolicyTarget = Schema.Literals(["all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams"])
 export const PutAmqpPolicyBody = Schema.Struct({
   /** A regular expression that finds names. */
   pattern: Schema.String,
-  appliesTo: Schema.optionalWith(AmqpPolicyTarget, { default: () => "all" }),
-  priority: Schema.optionalWith(Schema.Int, { default: () => 0 }),
+  appliesTo: AmqpPolicyTarget.pipe(Schema.withDecodingDefaultType(Effect.succeed("all"))),
+  priority: Schema.Int.pipe(Schema.withDecodingDefaultType(Effect.succeed(0))),
   definition: AmqpArguments
 })
 export const AmqpPolicySummary = Schema.Struct({ name: Schema.String, ...PutAmqpPolicyBody.fields })
@@ -71,7 +72,7 @@ export const AmqpPolicyList = Schema.Array(AmqpPolicySummary)
 
 /** What an import did: how many of each kind, and what cannot act here, each with its reason. */
 export const AmqpImportReport = Schema.Struct({
-  imported: Schema.Record({ key: Schema.String, value: Schema.Number }),
+  imported: Schema.Record(Schema.String, Schema.Number),
   skipped: Schema.Array(Schema.String),
   /** The lines of `skipped` about entries that were imported, but do not act as they did in RabbitMQ. Absent if there are none. */
   warnings: Schema.optional(Schema.Array(Schema.String)),

@@ -17,7 +17,7 @@ export const AmqpHostSummary = Schema.Struct({
 export type AmqpHostSummary = typeof AmqpHostSummary.Type
 
 /** An absent limit stays, and null removes it. */
-const limitChange = Schema.optional(Schema.NullOr(Schema.NonNegativeInt))
+const limitChange = Schema.optional(Schema.NullOr(Schema.Natural))
 
 export const PatchAmqpHostLimitsBody = Schema.Struct({ queuesMax: limitChange })
 export const PatchAmqpUserLimitsBody = Schema.Struct({ connectionsMax: limitChange, channelsMax: limitChange })

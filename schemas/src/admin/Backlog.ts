@@ -5,7 +5,7 @@ import * as Schema from "effect/Schema"
 
 export const BacklogEntry = Schema.Struct({
   /** An MQTT session, a queue of AMQP, or a consumer group of Kafka or RocketMQ. */
-  kind: Schema.Literal("session", "queue", "group", "rocketmq-group"),
+  kind: Schema.Literals(["session", "queue", "group", "rocketmq-group"]),
   name: Schema.String,
   messages: Schema.Number
 })

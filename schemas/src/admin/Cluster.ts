@@ -6,14 +6,14 @@ import * as Schema from "effect/Schema"
 import { NodeRole } from "../metadata/Node.js"
 import { isNodeAddress } from "../config/ClusterNodes.js"
 
-export const ClusterRole = Schema.Literal("leader", "follower", "candidate", "learner", "observer")
+export const ClusterRole = Schema.Literals(["leader", "follower", "candidate", "learner", "observer"])
 export type ClusterRole = typeof ClusterRole.Type
 
 /**
  * `starting`: or stopping. `joining`: its log does not name it yet. `takenOut`: it was in the cluster and is not any more. `noSpace`: it
  * waits for space on its disk. `fault`: it takes part no more.
  */
-export const NodeStanding = Schema.Literal("alive", "starting", "joining", "takenOut", "noSpace", "fault")
+export const NodeStanding = Schema.Literals(["alive", "starting", "joining", "takenOut", "noSpace", "fault"])
 export type NodeStanding = typeof NodeStanding.Type
 
 /** What a node says of itself. */
@@ -44,7 +44,7 @@ export const NodeReport = Schema.Struct({
 export type NodeReport = typeof NodeReport.Type
 
 /** `outgoing`: it votes until the change of membership that is under way is done. */
-export const NodePart = Schema.Literal("voter", "outgoing", "learner", "observer")
+export const NodePart = Schema.Literals(["voter", "outgoing", "learner", "observer"])
 export type NodePart = typeof NodePart.Type
 
 export const ClusterNode = Schema.Struct({
@@ -95,9 +95,9 @@ export type ClusterStatus = typeof ClusterStatus.Type
 
 /** Body of `POST /cluster/nodes`: the node is taken in as a learner and, where `voter`, gets a vote once it has caught up. */
 export const AddNodeBody = Schema.Struct({
-  nodeId: Schema.Int.pipe(Schema.between(1, 2147483647)),
-  address: Schema.String.pipe(
-    Schema.filter((text) => isNodeAddress(text) || `expected host:port of the node's RPC listener, got ${text}`)
+  nodeId: Schema.Int.check(Schema.isBetween({ minimum: 1, maximum: 2147483647 })),
+  address: Schema.String.check(
+    Schema.makeFilter((text) => isNodeAddress(text) || `expected host:port of the node's RPC listener, got ${text}`)
   ),
   voter: Schema.Boolean
 })

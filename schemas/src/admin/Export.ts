@@ -3,7 +3,7 @@
  */
 import * as Schema from "effect/Schema"
 
-export const ExportFormat = Schema.Literal("parquet", "arrow", "jsonl")
+export const ExportFormat = Schema.Literals(["parquet", "arrow", "jsonl"])
 export type ExportFormat = typeof ExportFormat.Type
 
 /** With these as parameters, an export gives the same file again. */

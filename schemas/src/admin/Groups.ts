@@ -5,7 +5,7 @@
 import * as Schema from "effect/Schema"
 
 /** `preparing`: its members join. `completing`: its partitions are being shared out. */
-export const GroupStanding = Schema.Literal("empty", "preparing", "completing", "stable")
+export const GroupStanding = Schema.Literals(["empty", "preparing", "completing", "stable"])
 export type GroupStanding = typeof GroupStanding.Type
 
 export const UnavailablePartition = Schema.Struct({ topic: Schema.String, partition: Schema.Int, reason: Schema.String })
@@ -15,7 +15,7 @@ export const GroupSummary = Schema.Struct({
   tenant: Schema.String,
   group: Schema.String,
   /** `consumer`: the protocol of KIP-848. Absent in the answers of releases before 0.6.0, which have only `classic`. */
-  type: Schema.optional(Schema.Literal("classic", "consumer", "share")),
+  type: Schema.optional(Schema.Literals(["classic", "consumer", "share"])),
   state: GroupStanding,
   members: Schema.Int,
   /** Records that it has not read, of all partitions that it has committed something of. */
@@ -63,16 +63,16 @@ export const GroupView = Schema.Struct({
 })
 export type GroupView = typeof GroupView.Type
 
-const offset = Schema.Int.pipe(Schema.nonNegative())
+const offset = Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))
 
 /** Exactly one of `to`, `timeMs` and `shift` is given. An offset outside of a partition becomes its first or its end offset. */
 export const ResetGroupBody = Schema.Struct({
   /** Only this topic, even if the group has not read it yet. Absent: all topics that the group has offsets in. */
   topic: Schema.optional(Schema.String),
   /** Limits the reset to a part of `topic`. */
-  only: Schema.optional(Schema.Struct({ partitions: Schema.Array(offset).pipe(Schema.minItems(1)) })),
+  only: Schema.optional(Schema.Struct({ partitions: Schema.Array(offset).check(Schema.isMinLength(1)) })),
   /** An offset, or the first or next record. */
-  to: Schema.optional(Schema.Union(Schema.Literal("earliest", "latest"), offset)),
+  to: Schema.optional(Schema.Union([Schema.Literals(["earliest", "latest"]), offset])),
   /** The first record that is not older than this time, in milliseconds since 1970. */
   timeMs: Schema.optional(offset),
   /** Is added to each committed offset. A partition without one is left out. */

@@ -1,12 +1,13 @@
 /**
  * `/api/v1/mirrors`.
  */
+import * as Struct from "effect/Struct"
 import * as Schema from "effect/Schema"
 import { DivergentRange, MirrorDifference, MirrorOptions, PartitionSeal } from "../metadata/ClusterMirror.js"
 
 export const MirroredTopicView = Schema.Struct({
   name: Schema.String,
-  state: Schema.Literal("checking", "copying", "stopped", "promoting", "promoted"),
+  state: Schema.Literals(["checking", "copying", "stopped", "promoting", "promoted"]),
   partitions: Schema.Int,
   /** Partitions whose lag is not known, because their owner has not answered or has not reached the source. */
   unknownPartitions: Schema.Int,
@@ -21,7 +22,7 @@ export const MirroredTopicView = Schema.Struct({
   isResumable: Schema.optional(Schema.Boolean),
   divergent: Schema.Array(DivergentRange),
   /** After a failover: the partitions that are known or suspected to lack records, and those with aborted transactions. */
-  losses: Schema.Array(Schema.Struct({ partition: Schema.Int, ...PartitionSeal.omit("isPending").fields })),
+  losses: Schema.Array(Schema.Struct({ partition: Schema.Int, ...PartitionSeal.mapFields(Struct.omit(["isPending"])).fields })),
   /** After a failover: records that the source received after this time may be missing. */
   lastContactAtMs: Schema.optional(Schema.Int)
 })
@@ -29,7 +30,7 @@ export type MirroredTopicView = typeof MirroredTopicView.Type
 
 export const MirrorView = Schema.Struct({
   name: Schema.String,
-  state: Schema.Literal("copying", "promoting", "promoted", "deleting"),
+  state: Schema.Literals(["copying", "promoting", "promoted", "deleting"]),
   /** Secrets are replaced by `***`. */
   options: MirrorOptions,
   /** What fails now and is retried. */
@@ -48,7 +49,7 @@ export const ResumeMirrorBody = Schema.Struct({ topic: Schema.String })
 
 export const PromoteMirrorBody = Schema.Struct({
   /** How long to wait for the copy to catch up. Default: 20. */
-  timeoutSeconds: Schema.optional(Schema.Int.pipe(Schema.between(1, 300))),
+  timeoutSeconds: Schema.optional(Schema.Int.check(Schema.isBetween({ minimum: 1, maximum: 300 }))),
   /** Promotes even if clients that the source refuses are allowed here, and leaves the ACL default as it is. */
   acceptsOpenRights: Schema.optional(Schema.Boolean)
 })

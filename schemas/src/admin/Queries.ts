@@ -1,6 +1,8 @@
 /**
  * What requests may ask for behind the `?`: one schema per shape, shared by the routes that check it and the document that tells of it.
  */
+import * as Effect from "effect/Effect"
+import { NumberText } from "../internal/fields.js"
 import { ConnectionProtocol } from "./Connections.js"
 import { watchesMax } from "./Events.js"
 import { traceSecondsMax } from "./Trace.js"
@@ -9,12 +11,14 @@ import * as Schema from "effect/Schema"
 
 /** How many at most. */
 const limit = (fallback: number, max: number) =>
-  Schema.optionalWith(Schema.NumberFromString.pipe(Schema.int(), Schema.between(1, max)), { default: () => fallback })
+  NumberText.check(Schema.isInt(), Schema.isBetween({ minimum: 1, maximum: max })).pipe(
+    Schema.withDecodingDefaultType(Effect.succeed(fallback))
+  )
 
 const namesMax = 10_000
 
 /** Of everything that lives in a tenant. */
-const tenant = Schema.optionalWith(Schema.String, { default: () => defaultTenant as string })
+const tenant = Schema.String.pipe(Schema.withDecodingDefaultType(Effect.succeed(defaultTenant as string)))
 
 export const TenantQuery = Schema.Struct({ tenant })
 
@@ -22,7 +26,7 @@ export const RemovalQuery = Schema.Struct({
   /** Has no effect. Clients may add it to every request. */
   tenant: Schema.optional(Schema.String),
   /** `accept`: removes the node at once, whatever is lost. `refuse`: also protects the data of a node that is down. */
-  loss: Schema.optional(Schema.Literal("accept", "refuse"))
+  loss: Schema.optional(Schema.Literals(["accept", "refuse"]))
 })
 
 export const TraceQuery = Schema.Struct({ client: Schema.NonEmptyString, seconds: limit(60, traceSecondsMax) })
@@ -38,7 +42,7 @@ const page = {
 export const NamesQuery = Schema.Struct({
   tenant,
   ...page,
-  limit: Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.between(1, namesMax)))
+  limit: Schema.optional(NumberText.check(Schema.isInt(), Schema.isBetween({ minimum: 1, maximum: namesMax })))
 })
 
 export const TopicGroupsQuery = Schema.Struct({
@@ -52,15 +56,15 @@ export const TopicDetailsQuery = Schema.Struct({
   ...page,
   limit: limit(100, 1000),
   /** `size` and `rate` put the highest first, and have no further pages. */
-  order: Schema.optional(Schema.Literal("name", "size", "rate"))
+  order: Schema.optional(Schema.Literals(["name", "size", "rate"]))
 })
 
 export const SessionsQuery = Schema.Struct({
   tenant,
   ...page,
   limit: limit(100, namesMax),
-  prefix: Schema.optionalWith(Schema.String, { default: () => "" }),
-  connected: Schema.optional(Schema.Literal("true", "false")),
+  prefix: Schema.String.pipe(Schema.withDecodingDefaultType(Effect.succeed(""))),
+  connected: Schema.optional(Schema.Literals(["true", "false"])),
   /** `traffic`: connected clients with the most messages first, and no further pages. */
   order: Schema.optional(Schema.Literal("traffic"))
 })
@@ -79,7 +83,7 @@ export const ClientErrorsQuery = Schema.Struct({ tenant, contains: page.contains
 
 export const RetainedQuery = Schema.Struct({
   tenant,
-  filter: Schema.optionalWith(Schema.String, { default: () => "#" }),
+  filter: Schema.String.pipe(Schema.withDecodingDefaultType(Effect.succeed("#"))),
   limit: limit(100, namesMax)
 })
 
@@ -100,26 +104,24 @@ export const BindingsQuery = Schema.Struct({
   tenant,
   source: Schema.optional(Schema.String),
   destination: Schema.optional(Schema.String),
-  limit: Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.between(1, namesMax)))
+  limit: Schema.optional(NumberText.check(Schema.isInt(), Schema.isBetween({ minimum: 1, maximum: namesMax })))
 })
 
-const offset = Schema.NumberFromString.pipe(Schema.int(), Schema.between(0, Number.MAX_SAFE_INTEGER))
+const offset = NumberText.check(Schema.isInt(), Schema.isBetween({ minimum: 0, maximum: Number.MAX_SAFE_INTEGER }))
 
 export const RecordsQuery = Schema.Struct({
   tenant,
-  partition: Schema.optionalWith(offset, { default: () => 0 }),
-  from: Schema.optionalWith(offset, { default: () => 0 }),
+  partition: offset.pipe(Schema.withDecodingDefaultType(Effect.succeed(0))),
+  from: offset.pipe(Schema.withDecodingDefaultType(Effect.succeed(0))),
   /** The newest so many, in place of `from`. */
-  last: Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.between(1, 1000))),
+  last: Schema.optional(NumberText.check(Schema.isInt(), Schema.isBetween({ minimum: 1, maximum: 1000 }))),
   /** Only records whose key fits: `+` is any part of it, `#` all that follow. */
   key: Schema.optional(Schema.String),
   limit: limit(100, 1000)
 })
 
 /** An offset for each partition, as an earlier answer has them. */
-const cursor = Schema.optional(
-  Schema.String.pipe(Schema.pattern(/^[\d,]*$/, { message: () => "expected offsets such as 10,0,7" }))
-)
+const cursor = Schema.optional(Schema.String.check(Schema.isPattern(/^[\d,]*$/, { message: "expected offsets such as 10,0,7" })))
 
 export const BrowseQuery = Schema.Struct({
   tenant,
@@ -131,15 +133,15 @@ export const BrowseQuery = Schema.Struct({
   sinceMs: Schema.optional(offset),
   to: cursor,
   /** The end of the range that is read. */
-  end: Schema.optionalWith(Schema.Literal("newest", "oldest"), { default: () => "newest" as const }),
+  end: Schema.Literals(["newest", "oldest"]).pipe(Schema.withDecodingDefaultType(Effect.succeed("newest" as const))),
   /** Text in the key, a header or the value, decoded or not. */
   contains: page.contains,
   /** Only records with exactly this key, as text or decoded to JSON. A record may match `keyHex` instead. */
   key: Schema.optional(Schema.String),
   /** Only records with exactly one of these keys, in hexadecimal and separated by commas. */
   keyHex: Schema.optional(
-    Schema.String.pipe(
-      Schema.pattern(/^([0-9a-f]{2})+(,([0-9a-f]{2})+){0,7}$/i, { message: () => "expected up to 8 keys in hexadecimal" })
+    Schema.String.check(
+      Schema.isPattern(/^([0-9a-f]{2})+(,([0-9a-f]{2})+){0,7}$/i, { message: "expected up to 8 keys in hexadecimal" })
     )
   ),
   /** The page has one record, and nothing of it is cut. */
@@ -160,19 +162,19 @@ const backupBytesPerSecondDefault = 50_000_000
 
 export const BackupQuery = Schema.Struct({
   /** How the first process of a node asks another one for its part of the archive. */
-  process: Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.greaterThan(1))),
+  process: Schema.optional(NumberText.check(Schema.isInt(), Schema.isGreaterThan(1))),
   /** Concurrent requests to several nodes with the same id are captured together. */
-  backupId: Schema.optional(Schema.String.pipe(Schema.pattern(/^[\w-]{1,64}$/))),
+  backupId: Schema.optional(Schema.String.check(Schema.isPattern(/^[\w-]{1,64}$/))),
   /** Exactly one of those requests lists all their nodes, such as `1,2,3`. Its node coordinates the capture. */
-  nodeIds: Schema.optional(Schema.String.pipe(Schema.pattern(/^\d{1,10}(,\d{1,10}){0,999}$/))),
-  bytesPerSecond: Schema.optionalWith(Schema.NumberFromString.pipe(Schema.int(), Schema.between(1, 1e12)), {
-    default: () => backupBytesPerSecondDefault
-  })
+  nodeIds: Schema.optional(Schema.String.check(Schema.isPattern(/^\d{1,10}(,\d{1,10}){0,999}$/))),
+  bytesPerSecond: NumberText.check(Schema.isInt(), Schema.isBetween({ minimum: 1, maximum: 1e12 })).pipe(
+    Schema.withDecodingDefaultType(Effect.succeed(backupBytesPerSecondDefault))
+  )
 })
 
 /** Below `/api/v1`, for instance `/alarms`. */
-const WatchedPath = Schema.String.pipe(Schema.startsWith("/"))
+const WatchedPath = Schema.String.check(Schema.isStartingWith("/"))
 
 export const EventsQuery = Schema.Struct({
-  watch: Schema.Union(WatchedPath, Schema.Array(WatchedPath).pipe(Schema.maxItems(watchesMax)))
+  watch: Schema.Union([WatchedPath, Schema.Array(WatchedPath).check(Schema.isMaxLength(watchesMax))])
 })

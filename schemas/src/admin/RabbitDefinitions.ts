@@ -1,21 +1,29 @@
 /**
  * A definitions file of RabbitMQ 3.x and 4.x, as far as an import reads it. The import lists the fields that are not named here.
  */
+import * as SchemaTransformation from "effect/SchemaTransformation"
+import * as Effect from "effect/Effect"
+import { nullAsAbsent, nullAsDefault } from "../internal/fields.js"
 import * as Schema from "effect/Schema"
 
-const text = Schema.optionalWith(Schema.String, { default: () => "", nullable: true })
-const flag = Schema.optionalWith(Schema.Boolean, { default: () => false })
-const durable = Schema.optionalWith(Schema.Boolean, { default: () => true })
-const record = Schema.Record({ key: Schema.String, value: Schema.Unknown })
+const text = nullAsDefault(Schema.String, "")
+const flag = Schema.Boolean.pipe(Schema.withDecodingDefaultType(Effect.succeed(false)))
+const durable = Schema.Boolean.pipe(Schema.withDecodingDefaultType(Effect.succeed(true)))
+const record = Schema.Record(Schema.String, Schema.Unknown)
 /** `rabbitmqctl` exports some tables as lists of pairs. */
-const pairs = Schema.transform(Schema.Array(Schema.Tuple(Schema.String, Schema.Unknown)), record, {
-  decode: (entries) => Object.fromEntries(entries),
-  encode: (fields) => Object.entries(fields)
-})
-const table = Schema.optionalWith(Schema.Union(record, pairs), { default: () => ({}), nullable: true })
+const pairs = Schema.Array(Schema.Tuple([Schema.String, Schema.Unknown])).pipe(
+  Schema.decodeTo(
+    record,
+    SchemaTransformation.transform({
+      decode: (entries) => Object.fromEntries(entries),
+      encode: (fields) => Object.entries(fields)
+    })
+  )
+)
+const table = nullAsDefault(Schema.Union([record, pairs]), {})
 /** Of a definitions file of a single virtual host the objects do not name it. */
 const vhost = Schema.optional(Schema.String)
-const list = <A, I>(item: Schema.Schema<A, I>) => Schema.optionalWith(Schema.Array(item), { default: () => [] })
+const list = <A, I>(item: Schema.Codec<A, I>) => Schema.Array(item).pipe(Schema.withDecodingDefaultType(Effect.succeed([])))
 
 export const RabbitUser = Schema.Struct({
   name: Schema.String,
@@ -25,9 +33,9 @@ export const RabbitUser = Schema.Struct({
   password: text,
   limits: table,
   /** Text with commas up to 3.8, a list since. */
-  tags: Schema.optionalWith(Schema.Union(Schema.String, Schema.Array(Schema.String)), {
-    default: () => [] as ReadonlyArray<string>
-  })
+  tags: Schema.Union([Schema.String, Schema.Array(Schema.String)]).pipe(
+    Schema.withDecodingDefaultType(Effect.succeed([] as ReadonlyArray<string>))
+  )
 })
 export const RabbitPermission = Schema.Struct({
   user: Schema.String,
@@ -57,7 +65,7 @@ export const RabbitBinding = Schema.Struct({
   source: Schema.String,
   vhost,
   destination: Schema.String,
-  destination_type: Schema.Literal("queue", "exchange"),
+  destination_type: Schema.Literals(["queue", "exchange"]),
   routing_key: text,
   arguments: table
 })
@@ -66,7 +74,7 @@ export const RabbitPolicy = Schema.Struct({
   vhost,
   pattern: Schema.String,
   "apply-to": text,
-  priority: Schema.optionalWith(Schema.Int, { default: () => 0 }),
+  priority: Schema.Int.pipe(Schema.withDecodingDefaultType(Effect.succeed(0))),
   definition: table
 })
 /** Of a plugin, or the limits of a virtual host (component `vhost-limits`). */
@@ -75,7 +83,7 @@ export const RabbitParameter = Schema.Struct({ name: text, vhost, component: tex
 /** Releases differ in where they put the default queue type. The file of a single virtual host has these at its top. */
 const hostFields = {
   default_queue_type: text,
-  metadata: Schema.optionalWith(Schema.Struct({ default_queue_type: text }), { nullable: true }),
+  metadata: nullAsAbsent(Schema.Struct({ default_queue_type: text })),
   limits: table
 }
 

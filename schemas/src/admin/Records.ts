@@ -60,21 +60,19 @@ export type RecordPage = typeof RecordPage.Type
 export const contentFields = {
   payload: Schema.optional(Schema.String),
   /** In place of `payload`. */
-  payloadBase64: Schema.optional(
-    Schema.String.pipe(Schema.pattern(/^[A-Za-z0-9+/]*={0,2}$/, { message: () => "invalid Base64" }))
-  ),
-  headers: Schema.optional(Schema.Record({ key: Schema.String, value: Schema.String }))
+  payloadBase64: Schema.optional(Schema.String.check(Schema.isPattern(/^[A-Za-z0-9+/]*={0,2}$/, { message: "invalid Base64" }))),
+  headers: Schema.optional(Schema.Record(Schema.String, Schema.String))
 }
 
 /** Without a payload it is a tombstone. */
 export const ProduceBody = Schema.Struct({
   key: Schema.optional(Schema.String),
   /** Absent: the key chooses the partition. */
-  partition: Schema.optional(Schema.NonNegativeInt),
+  partition: Schema.optional(Schema.Natural),
   ...contentFields,
   /** The payload is JSON, and is encoded by the latest schema of this subject. */
   subject: Schema.optional(Schema.String)
 })
 
 /** Deletes the records of a partition whose offsets are below `beforeOffset`. */
-export const TrimBody = Schema.Struct({ partition: Schema.NonNegativeInt, beforeOffset: Schema.NonNegativeInt })
+export const TrimBody = Schema.Struct({ partition: Schema.Natural, beforeOffset: Schema.Natural })

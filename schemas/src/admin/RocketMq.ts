@@ -1,6 +1,7 @@
 /**
  * `/api/v1/rocketmq-groups` and `/api/v1/access-keys`, which exist while RocketMQ is turned on.
  */
+import * as Struct from "effect/Struct"
 import * as Schema from "effect/Schema"
 import { RocketMqGroup } from "../metadata/RocketMqGroup.js"
 
@@ -21,7 +22,7 @@ export type RocketMqGroupView = typeof RocketMqGroupView.Type
 export const RocketMqGroupList = Schema.Array(RocketMqGroupView)
 
 /** What is left out stays as it is. */
-export const PutRocketMqGroupBody = Schema.partial(RocketMqGroup)
+export const PutRocketMqGroupBody = RocketMqGroup.mapFields(Struct.map(Schema.optional))
 
 /** `valid` is false once the user is deleted or has another password. */
 export const AccessKeySummary = Schema.Struct({

@@ -17,10 +17,10 @@ export interface RouteWords {
   readonly scope?: "tenant" | "caller" | "cluster"
   /** Also opens it to users without a role who have this tag or a higher one. The route must check their permissions itself. */
   readonly tag?: ManagementTag
-  readonly query?: Schema.Schema.Any
-  readonly body?: Schema.Schema.Any
+  readonly query?: Schema.Top
+  readonly body?: Schema.Top
   /** Absent: there is nothing to say. */
-  readonly answer?: Schema.Schema.Any
+  readonly answer?: Schema.Top
   /** Where the answer is no JSON. */
   readonly contentType?: string
 }

@@ -6,12 +6,12 @@ import * as Schema from "effect/Schema"
 import { contentFields } from "./Records.js"
 
 const optional = Schema.optional
-const name = Schema.String.pipe(Schema.maxLength(1024))
+const name = Schema.String.check(Schema.isMaxLength(1024))
 
 /** As in `POST /acl/try`. */
 const publisherFields = {
   user: optional(name),
-  groups: optional(Schema.Array(name).pipe(Schema.maxItems(100))),
+  groups: optional(Schema.Array(name).check(Schema.isMaxLength(100))),
   clientId: optional(name),
   address: optional(name)
 }
@@ -25,9 +25,9 @@ export type TrialPublisher = typeof TrialPublisher.Type
 
 /** Without a payload, what depends on it is reported as `unknown`. */
 export const TryRouteBody = Schema.Struct({
-  protocol: Schema.Literal("mqtt", "kafka", "amqp", "rocketmq"),
+  protocol: Schema.Literals(["mqtt", "kafka", "amqp", "rocketmq"]),
   /** The MQTT, Kafka or RocketMQ topic, or the exchange. */
-  destination: Schema.String.pipe(Schema.maxLength(65_535)),
+  destination: Schema.String.check(Schema.isMaxLength(65_535)),
   /** The key of the record, or the routing key. */
   key: optional(name),
   retain: optional(Schema.Boolean),
@@ -39,13 +39,13 @@ export type TryRouteBody = typeof TryRouteBody.Type
 export const RouteStep = Schema.Struct({
   /** A step follows from the last one before it with a lower depth. */
   depth: Schema.Int,
-  kind: Schema.Literal(
+  kind: Schema.Literals([
     ...(["mqtt-topic", "topic", "exchange", "queue", "client", "shared-subscription", "rocketmq-group"] as const),
     ...(["rule", "connector", "acl", "check", "note"] as const)
-  ),
+  ]),
   name: Schema.String,
   /** `receives`: it gets the message. `skips`: it does not, and stops nobody else. */
-  verdict: Schema.Literal("passes", "receives", "skips", "stops", "unknown"),
+  verdict: Schema.Literals(["passes", "receives", "skips", "stops", "unknown"]),
   detail: Schema.String,
   /** An earlier step stops the message before it gets here. */
   isBlocked: optional(Schema.Boolean)
@@ -76,8 +76,8 @@ export type Subscribers = typeof Subscribers.Type
 export const AmqpTrial = Schema.Struct({
   exchange: Schema.String,
   routingKey: Schema.String,
-  headers: Schema.Record({ key: Schema.String, value: Schema.String }),
-  payloadBytes: Schema.NonNegativeInt,
+  headers: Schema.Record(Schema.String, Schema.String),
+  payloadBytes: Schema.Natural,
   /** Absent: rights are not checked. */
   publisher: optional(TrialPublisher),
   /** The message comes from this MQTT topic. */

@@ -5,14 +5,14 @@ import * as Schema from "effect/Schema"
 import { AnyConnectorOptions, ConnectorOptions, connectorTypes } from "../metadata/Connector.js"
 import { type RuleAction, ruleFields } from "../metadata/Rule.js"
 
-const count = Schema.Int.pipe(Schema.nonNegative())
+const count = Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))
 
 /** Where the partitions of a stored topic are first read. Given for one that exists, it starts anew there. */
-export const StartAt = Schema.Union(
-  Schema.Literal("earliest", "latest"),
+export const StartAt = Schema.Union([
+  Schema.Literals(["earliest", "latest"]),
   Schema.Struct({ offset: count }),
   Schema.Struct({ timeMs: count })
-)
+])
 export type StartAt = typeof StartAt.Type
 
 const start = Schema.optional(StartAt)
@@ -48,13 +48,13 @@ export type PutRuleBody = typeof PutRuleBody.Type
 export const RuleView = Schema.Struct({ name: Schema.String, ...ruleFields, status: JobStatus })
 export type RuleView = typeof RuleView.Type
 
-export const PutConnectorBody = Schema.Union(
+export const PutConnectorBody = Schema.Union([
   ...connectorTypes.map((type) => Schema.Struct({ ...type.fields, start }))
-) as unknown as Schema.Schema<ConnectorOptions & { readonly start?: StartAt | undefined }>
+]) as unknown as Schema.Codec<ConnectorOptions & { readonly start?: StartAt | undefined }>
 
-export const PutAnyConnectorBody = Schema.Union(
+export const PutAnyConnectorBody = Schema.Union([
   ...AnyConnectorOptions.members.map((type) => Schema.Struct({ ...type.fields, start }))
-) as unknown as Schema.Schema<AnyConnectorOptions & { readonly start?: StartAt | undefined }>
+]) as unknown as Schema.Codec<AnyConnectorOptions & { readonly start?: StartAt | undefined }>
 
 /** Secrets in `options` are replaced by `***`. */
 export const ConnectorView = Schema.Struct({
@@ -82,7 +82,7 @@ export const TryRuleBody = Schema.Struct({
   payloadBase64: Schema.optional(Schema.String),
   clientId: Schema.optional(Schema.String),
   username: Schema.optional(Schema.String),
-  headers: Schema.optional(Schema.Record({ key: Schema.String, value: Schema.String }))
+  headers: Schema.optional(Schema.Record(Schema.String, Schema.String))
 })
 export type TryRuleBody = typeof TryRuleBody.Type
 

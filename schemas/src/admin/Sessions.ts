@@ -3,6 +3,7 @@
  * `POST /<clientId>/kick` ends its connection, `POST /<clientId>/clear` drops what waits for it. `GET /api/v1/subscriptions` lists
  * subscriptions (`clientId`, `filter`, `limit`), `GET /api/v1/client-errors` what went wrong for clients of late.
  */
+import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 
 /** Messages from and to a client, and the bytes of their payloads. */
@@ -31,9 +32,9 @@ export const SessionSummary = Schema.Struct({
   /** Waiting to be sent, in memory or in the log. After a restart the log is counted anew, which may take a moment. */
   queued: Schema.Int,
   /** Messages that did not reach the client since the session or the broker began, other than by their expiry. */
-  dropped: Schema.optionalWith(Schema.Int, { default: () => 0 }),
+  dropped: Schema.Int.pipe(Schema.withDecodingDefaultType(Effect.succeed(0))),
   /** Publishes of the client that were refused since then: not allowed, too many, malformed. */
-  refused: Schema.optionalWith(Schema.Int, { default: () => 0 }),
+  refused: Schema.Int.pipe(Schema.withDecodingDefaultType(Effect.succeed(0))),
   /** Since it connected; absent while it is offline. */
   traffic: Schema.optional(Traffic),
   /** The same per second, since an earlier request for this client; 0 at the first. */
@@ -68,7 +69,7 @@ export const InflightMessage = Schema.Struct({
   topic: Schema.NullOr(Schema.String),
   payloadBytes: Schema.Int,
   /** `unsent`: it goes out (again) as soon as it can. `received`: the client has it, and the exchange of QoS 2 goes on. */
-  state: Schema.Literal("unsent", "sent", "received"),
+  state: Schema.Literals(["unsent", "sent", "received"]),
   /** It was sent on an earlier connection. */
   duplicate: Schema.Boolean,
   publishedAtMs: Schema.NullOr(Schema.Number)
@@ -98,9 +99,9 @@ export const SessionView = Schema.Struct({
   ...SessionSummary.fields,
   subscriptionList: Schema.Array(SubscriptionSummary),
   /** The first of them, in the order in which they were given an identifier. */
-  inflightList: Schema.optionalWith(Schema.Array(InflightMessage), { default: () => [] }),
+  inflightList: Schema.Array(InflightMessage).pipe(Schema.withDecodingDefaultType(Effect.succeed([]))),
   /** Newest first. */
-  errors: Schema.optionalWith(Schema.Array(ClientError), { default: () => [] })
+  errors: Schema.Array(ClientError).pipe(Schema.withDecodingDefaultType(Effect.succeed([])))
 })
 export type SessionView = typeof SessionView.Type
 

@@ -26,7 +26,7 @@ const progressFields = {
 export const GroupProgress = Schema.Struct({ groupId: Schema.Int, ...progressFields })
 export type GroupProgress = typeof GroupProgress.Type
 
-const GroupState = Schema.Literal("online", "moving", "degraded", "recovering", "offline")
+const GroupState = Schema.Literals(["online", "moving", "degraded", "recovering", "offline"])
 
 export const GroupStatus = Schema.Struct({
   groupId: Schema.Int,
@@ -62,7 +62,9 @@ export const DrainBody = Schema.Struct({ nodeId: Schema.Int, cancel: Schema.opti
 export const BalanceBody = Schema.Struct({ dryRun: Schema.optional(Schema.Boolean) })
 
 /** Body of `POST /cluster/replicate`. */
-export const ReplicateBody = Schema.Struct({ replicas: Schema.Int.pipe(Schema.between(1, 7)) })
+export const ReplicateBody = Schema.Struct({
+  replicas: Schema.Int.check(Schema.isBetween({ minimum: 1, maximum: 7 }))
+})
 
 /** The MQTT connections of a broker, and the number that it would have if they were even. */
 export const ConnectionShare = Schema.Struct({ nodeId: Schema.Int, connections: Schema.Int, share: Schema.Int })
@@ -74,7 +76,7 @@ export const GroupMoves = Schema.Struct({
     Schema.Struct({ groupId: Schema.Int, from: nodeIds, to: nodeIds, fromOwner: Schema.Int, toOwner: Schema.Int })
   ),
   /** Of `balance`. `partitions`: the cluster is quiet, or a broker has not reported its traffic. */
-  weighedBy: Schema.optional(Schema.Literal("traffic", "partitions")),
+  weighedBy: Schema.optional(Schema.Literals(["traffic", "partitions"])),
   /** Of `balance`. Empty if the connections are even enough. */
   connections: Schema.optional(Schema.Array(ConnectionShare))
 })

@@ -19,17 +19,17 @@ export const SignOnBegun = Schema.Struct({
 })
 export type SignOnBegun = typeof SignOnBegun.Type
 
-const short = Schema.String.pipe(Schema.maxLength(8192))
+const short = Schema.String.check(Schema.isMaxLength(8192))
 
 export const SignOnAnswer = Schema.Struct({ redirectUri: short, code: short, nonce: short, verifier: short })
 export type SignOnAnswer = typeof SignOnAnswer.Type
 
 /** The admin token, the name and password of a user who has a role (`tenant:user` outside the default tenant), or the answer of an identity provider. */
-export const SignInBody = Schema.Union(
+export const SignInBody = Schema.Union([
   Schema.Struct({ token: Schema.String }),
   Schema.Struct({ user: Schema.String, password: Schema.String }),
   SignOnAnswer
-)
+])
 
 export const Caller = Schema.Struct({
   role: AdminRole,

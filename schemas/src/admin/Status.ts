@@ -4,7 +4,7 @@
 import * as Schema from "effect/Schema"
 
 /** `starting`: not yet serving. `draining`: takes no new clients and ends the ones it has. */
-export const Phase = Schema.Literal("starting", "serving", "draining")
+export const Phase = Schema.Literals(["starting", "serving", "draining"])
 export type Phase = typeof Phase.Type
 
 export const ListenerAddress = Schema.Struct({
@@ -16,7 +16,7 @@ export const ListenerAddress = Schema.Struct({
 export type ListenerAddress = typeof ListenerAddress.Type
 
 /** How clients are let in. `open`: nothing is configured, clients of this machine only. */
-export const AuthenticationMode = Schema.Literal("open", "users", "anonymous")
+export const AuthenticationMode = Schema.Literals(["open", "users", "anonymous"])
 export type AuthenticationMode = typeof AuthenticationMode.Type
 
 export const Status = Schema.Struct({
@@ -37,7 +37,7 @@ export const Status = Schema.Struct({
   listeners: Schema.Array(ListenerAddress),
   residentMemoryBytes: Schema.Number,
   /** Every current value of the meters: name with labels to number. */
-  meters: Schema.Record({ key: Schema.String, value: Schema.Number })
+  meters: Schema.Record(Schema.String, Schema.Number)
 })
 export type Status = typeof Status.Type
 

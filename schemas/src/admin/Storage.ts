@@ -8,7 +8,7 @@ export const OpenedTopic = Schema.Struct({
   name: Schema.String,
   engine: Schema.String,
   /** `known`: the cluster has such a topic, which stays as it is. */
-  state: Schema.Literal("opened", "known", "refused"),
+  state: Schema.Literals(["opened", "known", "refused"]),
   /** Why it was refused. */
   reason: Schema.optional(Schema.String)
 })

@@ -8,9 +8,9 @@ export const traceSecondsMax = 600
 export const TracedPacket = Schema.Struct({
   atMs: Schema.Number,
   nodeId: Schema.Number,
-  protocol: Schema.Literal("mqtt", "kafka", "amqp"),
+  protocol: Schema.Literals(["mqtt", "kafka", "amqp"]),
   /** `in`: from the client. */
-  direction: Schema.Literal("in", "out"),
+  direction: Schema.Literals(["in", "out"]),
   /** With the port, which tells connections apart. */
   address: Schema.String,
   sizeBytes: Schema.Number,
@@ -19,7 +19,7 @@ export const TracedPacket = Schema.Struct({
 })
 export type TracedPacket = typeof TracedPacket.Type
 
-export const TraceLine = Schema.Union(
+export const TraceLine = Schema.Union([
   /** The first line: these nodes record from now on. */
   Schema.Struct({ event: Schema.Literal("started"), nodeIds: Schema.Array(Schema.Number) }),
   Schema.Struct({ event: Schema.Literal("packet"), ...TracedPacket.fields }),
@@ -28,5 +28,5 @@ export const TraceLine = Schema.Union(
   Schema.Struct({ event: Schema.Literal("unreachable"), nodeId: Schema.Number }),
   /** The last line: the time is over. */
   Schema.Struct({ event: Schema.Literal("ended") })
-)
+])
 export type TraceLine = typeof TraceLine.Type

@@ -5,7 +5,7 @@
  * which may have been of another version or started with other settings. So every node judges anew, and leaves aside, with a
  * word, what is no key of its own or does not fit: it never fails over it.
  */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { atStartReason } from "./AtStart.js"
 import { ConfigError } from "./ConfigError.js"
 import type { ConfigProblem, Source } from "./ConfigError.js"
@@ -29,14 +29,14 @@ export interface Overlaid {
 export const storedOf = (value: unknown): StoredValue =>
   typeof value === "string" || typeof value === "number" || typeof value === "boolean" ? value : JSON.stringify(value)
 
-const judged = (name: string, stored: unknown): Either.Either<unknown, ConfigProblem> => {
+const judged = (name: string, stored: unknown): Result.Result<unknown, ConfigProblem> => {
   const definition = keyNamed(name)
-  if (definition === undefined) return Either.left(unknownKey(name, dynamicSource, stored))
+  if (definition === undefined) return Result.fail(unknownKey(name, dynamicSource, stored))
   const reason = atStartReason(name)
   if (reason !== undefined) {
     const expected = `no value in the metadata: the key is read at startup, because ${reason}`
     const value = definition.secret ? mask : stored
-    return Either.left({ key: name, source: dynamicSource, value, expected, suggestion: undefined })
+    return Result.fail({ key: name, source: dynamicSource, value, expected, suggestion: undefined })
   }
   const value = typeof stored === "string" ? valueOfText(definition, stored) : stored
   return resolveOne(name as KeyName, value, dynamicSource)
@@ -61,8 +61,8 @@ export const overlay = (start: Resolved, stored: Iterable<readonly [string, Stor
   const waiting = new Map<string, unknown>()
   for (const [name, value] of stored) {
     const result = judged(name, value)
-    if (Either.isLeft(result)) ignored.push(result.left)
-    else waiting.set(name, result.right)
+    if (Result.isFailure(result)) ignored.push(result.failure)
+    else waiting.set(name, result.success)
   }
   const all = withValues(start, waiting)
   if (clashes(all).length === 0) return { resolved: all, ignored }
@@ -102,22 +102,22 @@ export const judgeChange = (
   clashes: Clashes,
   name: string,
   value: unknown
-): Either.Either<StoredValue | undefined, ConfigError | ReadAtStart> => {
+): Result.Result<StoredValue | undefined, ConfigError | ReadAtStart> => {
   const reason = atStartReason(name)
-  if (reason !== undefined && value !== undefined) return Either.left({ _tag: "ReadAtStart", reason })
+  if (reason !== undefined && value !== undefined) return Result.fail({ _tag: "ReadAtStart", reason })
   const after = new Map(stored)
   const problemsBefore = overlay(start, after, clashes).ignored
   after.delete(name)
   let kept: StoredValue | undefined
   if (value !== undefined) {
     const result = judged(name, value)
-    if (Either.isLeft(result)) return Either.left(new ConfigError({ problems: [result.left] }))
-    kept = storedOf(result.right)
+    if (Result.isFailure(result)) return Result.fail(new ConfigError({ problems: [result.failure] }))
+    kept = storedOf(result.success)
     after.set(name, kept)
   }
   // What was left aside already is no reason to refuse a change.
   const problems = overlay(start, after, clashes).ignored.filter(
     (problem) => problem.key === name || !problemsBefore.some(({ key }) => key === problem.key)
   )
-  return problems.length > 0 ? Either.left(new ConfigError({ problems })) : Either.right(kept)
+  return problems.length > 0 ? Result.fail(new ConfigError({ problems })) : Result.succeed(kept)
 }

@@ -2,9 +2,9 @@
  * One configuration key: its type, default, unit and words. The table in Keys.ts is made of these, and everything that has
  * to do with configuration (parsing, errors, `effectmq config show`, the documentation) is driven by that table.
  */
-import * as ParseResult from "effect/ParseResult"
+import { issuesOf } from "../internal/issuesOf.js"
 import * as Schema from "effect/Schema"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { EngineName, engineNames } from "../Ids.js"
 import { type DurationUnit, parseDuration, parseSize } from "../Units.js"
 
@@ -12,7 +12,7 @@ import { type DurationUnit, parseDuration, parseSize } from "../Units.js"
 export type TextForm = "verbatim" | "json" | "comma-list"
 
 export interface Key<A> {
-  readonly schema: Schema.Schema<A, unknown>
+  readonly schema: Schema.Codec<A, unknown>
   readonly fallback: A
   /** What a right value looks like; completes "expected ...". */
   readonly expected: string
@@ -34,8 +34,8 @@ interface Words<A> {
   readonly unit?: string
 }
 
-const key = <A, I>(schema: Schema.Schema<A, I>, expected: string, form: TextForm, words: Words<A>): Key<A> => ({
-  schema: schema as unknown as Schema.Schema<A, unknown>,
+const key = <A, I>(schema: Schema.Codec<A, I>, expected: string, form: TextForm, words: Words<A>): Key<A> => ({
+  schema: schema as unknown as Schema.Codec<A, unknown>,
   fallback: words.fallback,
   expected,
   unit: words.unit ?? "",
@@ -55,10 +55,10 @@ const unitsOf = (unit: string) => {
 }
 
 /** Hundreds of keys share a few dozen ranges, and every start would build a schema for each. */
-const integersByRange = new Map<string, Schema.Schema<number>>()
+const integersByRange = new Map<string, Schema.Codec<number>>()
 
-const integerBetween = (min: number, max: number): Schema.Schema<number> => {
-  const schema = integersByRange.get(`${min} ${max}`) ?? Schema.Int.pipe(Schema.between(min, max))
+const integerBetween = (min: number, max: number): Schema.Codec<number> => {
+  const schema = integersByRange.get(`${min} ${max}`) ?? Schema.Int.check(Schema.isBetween({ minimum: min, maximum: max }))
   integersByRange.set(`${min} ${max}`, schema)
   return schema
 }
@@ -73,7 +73,12 @@ export const integer = (words: Words<number> & { readonly min: number; readonly 
 
 /** Any number within bounds. */
 export const decimal = (words: Words<number> & { readonly min: number; readonly max: number }): Key<number> =>
-  key(Schema.Number.pipe(Schema.between(words.min, words.max)), `a number from ${words.min} to ${words.max}`, "json", words)
+  key(
+    Schema.Number.check(Schema.isBetween({ minimum: words.min, maximum: words.max })),
+    `a number from ${words.min} to ${words.max}`,
+    "json",
+    words
+  )
 
 /** A TCP port; 0 lets the system choose. */
 export const port = (words: Words<number>): Key<number> => integer({ ...words, min: 0, max: 65535 })
@@ -92,8 +97,8 @@ export const flag = (words: Words<boolean>): Key<boolean> => ({
   spelled: (value) => (typeof value === "string" ? (flagByWord.get(value.trim().toLowerCase()) ?? value) : value)
 })
 
-const Text = Schema.String.pipe(Schema.minLength(1))
-const OptionalText = Schema.UndefinedOr(Text) as Schema.Schema<string | undefined, unknown>
+const Text = Schema.String.check(Schema.isMinLength(1))
+const OptionalText = Schema.UndefinedOr(Text) as Schema.Codec<string | undefined, unknown>
 
 export const text = (words: Words<string>): Key<string> => key(Text, "a non-empty string", "verbatim", words)
 
@@ -112,7 +117,7 @@ export const longSecret = (
   words: Omit<Words<string>, "fallback"> & { readonly lengthMin: number; readonly how: string }
 ): Key<string | undefined> => ({
   ...secretText(words),
-  schema: Schema.UndefinedOr(Schema.String.pipe(Schema.minLength(words.lengthMin))) as unknown as Schema.Schema<
+  schema: Schema.UndefinedOr(Schema.String.check(Schema.isMinLength(words.lengthMin))) as unknown as Schema.Codec<
     string | undefined,
     unknown
   >,
@@ -123,7 +128,12 @@ export const oneOf = <const Values extends readonly [string, ...Array<string>]>(
   values: Values,
   words: Words<Values[number]>
 ): Key<Values[number]> => ({
-  ...key(Schema.Literal(...values) as unknown as Schema.Schema<Values[number]>, `one of ${values.join(", ")}`, "verbatim", words),
+  ...key(
+    Schema.Literals([...values]) as unknown as Schema.Codec<Values[number]>,
+    `one of ${values.join(", ")}`,
+    "verbatim",
+    words
+  ),
   spelled: (value) =>
     typeof value === "string" ? (values.find((one) => one.toLowerCase() === value.trim().toLowerCase()) ?? value) : value
 })
@@ -133,7 +143,7 @@ export const oneOfNumbers = <const Values extends readonly [number, ...Array<num
   values: Values,
   words: Words<Values[number]>
 ): Key<Values[number]> =>
-  key(Schema.Literal(...values) as unknown as Schema.Schema<Values[number]>, `one of ${values.join(", ")}`, "json", words)
+  key(Schema.Literals([...values]) as unknown as Schema.Codec<Values[number]>, `one of ${values.join(", ")}`, "json", words)
 
 /** The name of a storage engine. */
 export const engineName = (words: Words<string>): Key<string> =>
@@ -149,7 +159,7 @@ export const someOf = <Value extends string>(
   words: Words<ReadonlyArray<Value>>
 ): Key<ReadonlyArray<Value>> =>
   key(
-    Schema.Array(Schema.Literal(...values)).pipe(Schema.minItems(1)),
+    Schema.Array(Schema.Literals([...values])).check(Schema.isMinLength(1)),
     `one or more of ${values.join(", ")}`,
     "comma-list",
     words
@@ -157,9 +167,9 @@ export const someOf = <Value extends string>(
 
 /** A list of objects. `expected` shows one. */
 export const list = <A, I>(
-  item: Schema.Schema<A, I>,
+  item: Schema.Codec<A, I>,
   words: Words<ReadonlyArray<A>> & { readonly expected: string; readonly countMax: number }
-): Key<ReadonlyArray<A>> => key(Schema.Array(item).pipe(Schema.maxItems(words.countMax)), words.expected, "json", words)
+): Key<ReadonlyArray<A>> => key(Schema.Array(item).check(Schema.isMaxLength(words.countMax)), words.expected, "json", words)
 
 /** What the text of an environment variable or flag stands for; the schema judges it afterwards. */
 export const valueOfText = (definition: Key<unknown>, value: string): unknown => {
@@ -172,11 +182,11 @@ export const valueOfText = (definition: Key<unknown>, value: string): unknown =>
 }
 
 /** Checks a value. Left is a detail to add to `expected`, such as the position of the fault in a list, or "" if there is none. */
-export const judge = <A>(definition: Key<A>, value: unknown): Either.Either<A, string> =>
-  Either.mapLeft(
-    Schema.decodeUnknownEither(definition.schema, { onExcessProperty: "error" })(definition.spelled?.(value) ?? value),
+export const judge = <A>(definition: Key<A>, value: unknown): Result.Result<A, string> =>
+  Result.mapError(
+    Schema.decodeUnknownResult(definition.schema, { onExcessProperty: "error" })(definition.spelled?.(value) ?? value),
     (error) => {
-      const first = ParseResult.ArrayFormatter.formatErrorSync(error)[0]
+      const first = issuesOf(error)[0]
       if (first !== undefined && first.path.length > 0) return `at ${first.path.join(".")}: ${first.message}`
       return typeof value === "string" ? (unitsOf(definition.unit)?.hint ?? "") : ""
     }

@@ -1,18 +1,19 @@
 /**
  * Keys of what the broker offers beyond the MQTT specifications.
  */
+import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { flag, integer, list } from "./Key.js"
 
 /** Rewrites the topics of publishes or the filters of subscriptions; the last rule whose source matches decides. */
 export const RewriteRule = Schema.Struct({
-  action: Schema.Literal("publish", "subscribe", "all"),
+  action: Schema.Literals(["publish", "subscribe", "all"]),
   /** Filter that the topic must match. */
-  source: Schema.String.pipe(Schema.minLength(1)),
+  source: Schema.String.check(Schema.isMinLength(1)),
   /** Regular expression that it must match as well. */
-  regex: Schema.String.pipe(
-    Schema.minLength(1),
-    Schema.filter((pattern) => {
+  regex: Schema.String.check(
+    Schema.isMinLength(1),
+    Schema.makeFilter((pattern) => {
       try {
         new RegExp(pattern)
         return true
@@ -22,7 +23,7 @@ export const RewriteRule = Schema.Struct({
     })
   ),
   /** The new topic; `$1` and so on are groups, `%c` the client id, `%u` the user. */
-  dest: Schema.String.pipe(Schema.minLength(1)),
+  dest: Schema.String.check(Schema.isMinLength(1)),
   /** Also for the records that Kafka clients append to a bound topic, on their way to subscribers. */
   records: Schema.optional(Schema.Boolean)
 })
@@ -31,11 +32,11 @@ export type RewriteRule = typeof RewriteRule.Type
 /** A subscription every client gets as it connects. */
 export const AutomaticSubscription = Schema.Struct({
   /** `%c` is the client id, `%u` the user. */
-  filter: Schema.String.pipe(Schema.minLength(1)),
-  qos: Schema.optionalWith(Schema.Literal(0, 1, 2), { default: () => 0 as const }),
-  noLocal: Schema.optionalWith(Schema.Boolean, { default: () => false }),
-  retainAsPublished: Schema.optionalWith(Schema.Boolean, { default: () => false }),
-  retainHandling: Schema.optionalWith(Schema.Literal(0, 1, 2), { default: () => 0 as const })
+  filter: Schema.String.check(Schema.isMinLength(1)),
+  qos: Schema.Literals([0, 1, 2]).pipe(Schema.withDecodingDefaultType(Effect.succeed(0 as const))),
+  noLocal: Schema.Boolean.pipe(Schema.withDecodingDefaultType(Effect.succeed(false))),
+  retainAsPublished: Schema.Boolean.pipe(Schema.withDecodingDefaultType(Effect.succeed(false))),
+  retainHandling: Schema.Literals([0, 1, 2]).pipe(Schema.withDecodingDefaultType(Effect.succeed(0 as const)))
 })
 export type AutomaticSubscription = typeof AutomaticSubscription.Type
 

@@ -4,8 +4,8 @@
  *
  * Pure: the caller reads the file and the environment. All problems are found at once. A settings value has every key.
  */
-import * as Either from "effect/Either"
-import { isRecord } from "effect/Predicate"
+import * as Result from "effect/Result"
+import { isObject as isRecord } from "effect/Predicate"
 import { containsSecret, isSecretName } from "../internal/Redaction.js"
 import { ConfigError, mask } from "./ConfigError.js"
 import type { ConfigProblem, Source } from "./ConfigError.js"
@@ -158,19 +158,19 @@ const fromFlags = (flags: ReadonlyArray<string>, problems: Array<ConfigProblem>)
 }
 
 /** Judges one value of one key, from wherever. */
-export const resolveOne = (name: KeyName, value: unknown, source: Source): Either.Either<unknown, ConfigProblem> => {
+export const resolveOne = (name: KeyName, value: unknown, source: Source): Result.Result<unknown, ConfigProblem> => {
   const definition = keys[name] as Key<unknown>
   if (isSecurityKey(name) && (value === null || (typeof value === "string" && value.trim() === ""))) {
     const expected = `${definition.expected}; a security setting cannot be empty, so remove the key if you want its default`
-    return Either.left({ key: name, source, value, expected, suggestion: undefined })
+    return Result.fail({ key: name, source, value, expected, suggestion: undefined })
   }
   if (!definition.secret && isMisplacedSecret(name, value)) {
     const expected = name.endsWith("File")
       ? "the name of a file, and not its content"
       : `${definition.expected}, and not a secret`
-    return Either.left({ key: name, source, value: mask, expected, suggestion: undefined })
+    return Result.fail({ key: name, source, value: mask, expected, suggestion: undefined })
   }
-  return Either.mapLeft(judge(definition, value), (where) => ({
+  return Result.mapError(judge(definition, value), (where) => ({
     key: name,
     source,
     value: definition.secret ? mask : value,
@@ -179,7 +179,7 @@ export const resolveOne = (name: KeyName, value: unknown, source: Source): Eithe
   }))
 }
 
-export const resolve = (input: SettingsInput): Either.Either<Resolved, ConfigError> => {
+export const resolve = (input: SettingsInput): Result.Result<Resolved, ConfigError> => {
   const problems: Array<ConfigProblem> = []
   // A wrong value is reported even where a stronger source hides it.
   const layers = [
@@ -200,17 +200,17 @@ export const resolve = (input: SettingsInput): Either.Either<Resolved, ConfigErr
       const isPlaceholder = given.value === null && given.source.kind === "file"
       if (isPlaceholder && layers.slice(at + 1).some((stronger) => stronger.has(name))) continue
       const judged = resolveOne(name, given.value, given.source)
-      if (Either.isLeft(judged)) problems.push(judged.left)
+      if (Result.isFailure(judged)) problems.push(judged.failure)
       else {
-        settings[name] = judged.right
+        settings[name] = judged.success
         sources[name] = given.source
       }
     }
   }
-  if (problems.length > 0) return Either.left(new ConfigError({ problems }))
+  if (problems.length > 0) return Result.fail(new ConfigError({ problems }))
   const resolved: Resolved = { settings: settings as Settings, sources: sources as Record<KeyName, Source> }
   const clashes = contradictions(resolved)
-  return clashes.length > 0 ? Either.left(new ConfigError({ problems: clashes })) : Either.right(resolved)
+  return clashes.length > 0 ? Result.fail(new ConfigError({ problems: clashes })) : Result.succeed(resolved)
 }
 
 /** Every default. */

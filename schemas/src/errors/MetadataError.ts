@@ -202,11 +202,11 @@ export class UpgradeNeeded extends Schema.TaggedError<UpgradeNeeded>()("UpgradeN
  * `fenced`, `io` (this node takes part no more; known after a restart).
  */
 export class MetadataUnavailable extends Schema.TaggedError<MetadataUnavailable>()("MetadataUnavailable", {
-  reason: Schema.Literal("io", "full", "fenced", "overloaded", "closed", "no-leader", "busy", "unknown", "timeout"),
+  reason: Schema.Literals(["io", "full", "fenced", "overloaded", "closed", "no-leader", "busy", "unknown", "timeout"]),
   message: Schema.String
 }) {}
 
-export const MetadataRefusal = Schema.Union(
+export const MetadataRefusal = Schema.Union([
   InvalidField,
   ClusterExists,
   TenantExists,
@@ -227,8 +227,8 @@ export const MetadataRefusal = Schema.Union(
   NodeIdTaken,
   InvalidMembership,
   UpgradeNeeded
-)
+])
 export type MetadataRefusal = typeof MetadataRefusal.Type
 
-export const MetadataError = Schema.Union(...MetadataRefusal.members, MetadataUnavailable)
+export const MetadataError = Schema.Union([...MetadataRefusal.members, MetadataUnavailable])
 export type MetadataError = typeof MetadataError.Type

@@ -57,7 +57,7 @@ const knowsCleaned = Schema.optional(Schema.Boolean)
 const readsCompact = Schema.optional(Schema.Boolean)
 
 export const OwnerMessage = orLaterKinds(
-  Schema.Union(
+  Schema.Union([
     /** No connected replica needs the entries up to `floor`. `index` is -1 while the owner reaches no majority. */
     kind("commit", { index: Schema.Number, floor: Schema.Number }),
     /** From now on the replica refuses older epochs. `readsRoom`: the owner knows the message `room`, which release 0.7.0 does not. */
@@ -79,13 +79,13 @@ export const OwnerMessage = orLaterKinds(
     kind("volatile", { shards: Schema.Array(ShardState) }),
     /** Asks whether the replica still follows this epoch. It is sent only to a replica that has announced `answersPings`. */
     kind("ping", { number: Schema.Number })
-  )
+  ])
 )
 /** The parameter remains for programs written against 0.6.0. */
 export type OwnerMessage<_Options = OpenOptions> = typeof OwnerMessage.Type
 
 export const ReplicaMessage = orLaterKinds(
-  Schema.Union(
+  Schema.Union([
     /** `canOwn`: its disk takes writes, and its node serves clients. */
     kind("synced", { index: Schema.Number, isWhole: Schema.Boolean, canOwn: Schema.Boolean }),
     /** `repeatsCommits`: it repeats the last commit to itself once a second. A replica of 0.6.0 needs the owner to do that. */
@@ -107,6 +107,6 @@ export const ReplicaMessage = orLaterKinds(
     /** Where its copy of each shard ends. */
     kind("have", { ends: Schema.Array(Schema.Number) }),
     kind("stored", {})
-  )
+  ])
 )
 export type ReplicaMessage = typeof ReplicaMessage.Type

@@ -6,13 +6,13 @@ import * as Schema from "effect/Schema"
 import { SentNumber } from "../CheckedJson.js"
 
 const Limit = Schema.optional(SentNumber)
-const Durability = Schema.Literal("fsync", "interval", "os")
+const Durability = Schema.Literals(["fsync", "interval", "os"])
 
 /** The payload of `open`: the `ShardOptions` of storage, with the largest safe integer for Infinity. */
 export const OpenOptions = Schema.Struct({
   /** A replica chooses the durability of its copy itself, so it accepts options without one. */
   durability: Schema.optional(Durability) as unknown as typeof Durability,
-  cleanup: Schema.Literal("delete", "compact", "compact,delete"),
+  cleanup: Schema.Literals(["delete", "compact", "compact,delete"]),
   syncsAlone: Schema.optional(Schema.Boolean),
   retentionMs: Limit,
   retentionBytes: Limit,
@@ -30,7 +30,7 @@ export type OpenOptions = typeof OpenOptions.Type
 export const TrimOffset = SentNumber
 
 /** The payload of `drop`: the first offset, and one past the last. */
-export const DropRange = Schema.Tuple(SentNumber, SentNumber)
+export const DropRange = Schema.Tuple([SentNumber, SentNumber])
 
 /** The end of a log. */
 export const LogEnd = Schema.Struct({ epoch: Schema.Number, index: Schema.Number })

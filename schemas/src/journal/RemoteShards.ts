@@ -51,10 +51,10 @@ export type Offer = typeof Offer.Type
 
 export const Progress = kind("progress", {
   /** The numbers of finished operations. Those of one shard finish in their order, and an append fails if the one before it did. */
-  outcomes: Schema.Array(Schema.Union(Schema.Number, Schema.Struct({ number: Schema.Number, ...Failure.fields }))),
+  outcomes: Schema.Array(Schema.Union([Schema.Number, Schema.Struct({ number: Schema.Number, ...Failure.fields })])),
   shards: Schema.Array(RemoteShardState),
   /** By engine: why it takes no writes. */
-  faults: Schema.Record({ key: Schema.String, value: Schema.UndefinedOr(Failure) }),
+  faults: Schema.Record(Schema.String, Schema.UndefinedOr(Failure)),
   isCongested: Schema.Boolean,
   /** What publishers may still write to the disks of the group; absent: plenty. */
   roomBytes: Schema.optional(Schema.Number)
@@ -62,11 +62,11 @@ export const Progress = kind("progress", {
 export type Progress = typeof Progress.Type
 
 export const PrimaryMessage = orLaterKinds(
-  Schema.Union(
+  Schema.Union([
     Progress,
     kind("answer", {
       id: Schema.Number,
-      value: Schema.optional(Schema.Union(Schema.Number, RemoteShardState, Schema.Null)),
+      value: Schema.optional(Schema.Union([Schema.Number, RemoteShardState, Schema.Null])),
       failure: Schema.optional(Failure)
     }),
     /** Whether the node could own the group. */
@@ -74,11 +74,11 @@ export const PrimaryMessage = orLaterKinds(
     Offer,
     /** The owner stores what its controllers know, and ends the link. */
     kind("leave", {})
-  )
+  ])
 )
 export type PrimaryMessage = typeof PrimaryMessage.Type
 
-const Call = Schema.Union(
+const Call = Schema.Union([
   /** Answers the next offset, or a `RemoteShardState` if the offset is out of range. */
   Schema.Struct({
     of: Schema.Literal("read"),
@@ -93,19 +93,19 @@ const Call = Schema.Union(
   Schema.Struct({ of: Schema.Literal("clean"), engine: Schema.String }),
   /** Answers 1 if a majority of the replicas still follows the epoch, and 0 if that cannot be shown. */
   Schema.Struct({ of: Schema.Literal("barrier") })
-)
+])
 /** The parameter remains for programs written against 0.6.0, as does that of `RemoteOwnerMessage`. */
 export type Call<_Options = OpenOptions> = typeof Call.Type
 
 /** `failed`: it could, but the group has failed there a moment ago. */
-const Readiness = Schema.Literal("ready", "failed", "unable")
+const Readiness = Schema.Literals(["ready", "failed", "unable"])
 export type Readiness = typeof Readiness.Type
 
 export const RemoteOwnerMessage = orLaterKinds(
-  Schema.Union(
+  Schema.Union([
     kind("call", { id: Schema.Number, call: orLaterKinds(Call, "of") }),
     kind("probed", { readiness: Readiness }),
     kind("serving", {})
-  )
+  ])
 )
 export type RemoteOwnerMessage<_Options = OpenOptions> = typeof RemoteOwnerMessage.Type

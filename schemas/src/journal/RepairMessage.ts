@@ -20,9 +20,9 @@ export const RepairRequest = Schema.Struct({
 })
 export type RepairRequest = typeof RepairRequest.Type
 
-export const RepairAnswer = Schema.Union(
+export const RepairAnswer = Schema.Union([
   /** If `startOffset` is past the requested offset, the records before it have expired and no batches were sent. */
   Schema.Struct({ startOffset: Schema.Int, nextOffset: Schema.Int }),
   Schema.Struct({ problem: Schema.String })
-)
+])
 export type RepairAnswer = typeof RepairAnswer.Type

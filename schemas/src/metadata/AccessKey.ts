@@ -9,7 +9,7 @@ export const AccessKey = Schema.Struct({
   secret: Schema.String,
   createdAtMs: Schema.Int,
   /** Identifies the password that the user had then. */
-  proof: Schema.Struct({ by: Schema.Literal("password", "scram"), salt: Schema.optional(Schema.String) })
+  proof: Schema.Struct({ by: Schema.Literals(["password", "scram"]), salt: Schema.optional(Schema.String) })
 })
 export type AccessKey = typeof AccessKey.Type
 

@@ -17,11 +17,11 @@ export const AclWho = Schema.Struct({
 export type AclWho = typeof AclWho.Type
 
 /** `configure`: make and delete exchanges and queues. */
-export const AclAction = Schema.Literal("publish", "subscribe", "configure", "all")
+export const AclAction = Schema.Literals(["publish", "subscribe", "configure", "all"])
 export type AclAction = typeof AclAction.Type
 
 /** The operations of Kafka's ACLs. */
-export const AclOperation = Schema.Literal(
+export const AclOperation = Schema.Literals([
   "all",
   "read",
   "write",
@@ -32,7 +32,7 @@ export const AclOperation = Schema.Literal(
   "describe-configs",
   "alter-configs",
   "idempotent-write"
-)
+])
 export type AclOperation = typeof AclOperation.Type
 
 export const AclRule = Schema.Struct({

@@ -42,7 +42,7 @@ export const AmqpQueue = Schema.Struct({
 export const AmqpBinding = Schema.Struct({
   kind: kind("binding"),
   source: Schema.String,
-  destinationKind: Schema.Literal("queue", "exchange"),
+  destinationKind: Schema.Literals(["queue", "exchange"]),
   destination: Schema.String,
   routingKey: Schema.String,
   arguments: Schema.String,
@@ -52,7 +52,7 @@ export const AmqpBinding = Schema.Struct({
 const policyFields = {
   name: Schema.String,
   pattern: Schema.String,
-  appliesTo: Schema.Literal("all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams"),
+  appliesTo: Schema.Literals(["all", "exchanges", "queues", "classic_queues", "quorum_queues", "streams"]),
   priority: Schema.Int,
   definition: Schema.String
 }
@@ -60,7 +60,7 @@ export const AmqpPolicy = Schema.Struct({ kind: kind("policy"), ...policyFields 
 /** It caps what arguments and policies say. */
 export const AmqpOperatorPolicy = Schema.Struct({ kind: kind("operator-policy"), ...policyFields })
 
-export const AmqpDefinition = Schema.Union(AmqpExchange, AmqpQueue, AmqpBinding, AmqpPolicy, AmqpOperatorPolicy)
+export const AmqpDefinition = Schema.Union([AmqpExchange, AmqpQueue, AmqpBinding, AmqpPolicy, AmqpOperatorPolicy])
 export type AmqpDefinition = typeof AmqpDefinition.Type
 
 /** Distinguishes an exchange or queue from every other one of its name. It is empty for an object that has no id. */

@@ -8,7 +8,7 @@ export const AmqpLabels = Schema.Struct({ description: Schema.String, tags: Sche
 export type AmqpLabels = typeof AmqpLabels.Type
 
 /** Each lets a user without a role use RabbitMQ's HTTP API within its own permissions. `policymaker` may also set policies. */
-export const ManagementTag = Schema.Literal("management", "policymaker")
+export const ManagementTag = Schema.Literals(["management", "policymaker"])
 export type ManagementTag = typeof ManagementTag.Type
 
 export const noLabels: AmqpLabels = { description: "", tags: [] }

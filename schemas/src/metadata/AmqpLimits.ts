@@ -4,7 +4,7 @@
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 
-const limit = Schema.optional(Schema.NonNegativeInt)
+const limit = Schema.optional(Schema.Natural)
 
 /** An absent field is no limit. */
 export const AmqpLimits = Schema.Struct({ queuesMax: limit, connectionsMax: limit, channelsMax: limit })

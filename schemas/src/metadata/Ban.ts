@@ -7,7 +7,7 @@ import * as Schema from "effect/Schema"
  * `user`, `clientId`: the exact name. `address`: an IP address or a block in CIDR notation.
  * `pattern`: a client id in which `*` stands for any characters and `?` for one.
  */
-export const BanKind = Schema.Literal("user", "clientId", "address", "pattern")
+export const BanKind = Schema.Literals(["user", "clientId", "address", "pattern"])
 export type BanKind = typeof BanKind.Type
 
 export const banFields = {

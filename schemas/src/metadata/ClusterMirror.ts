@@ -7,10 +7,10 @@ import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 import { KafkaLogin } from "./internal/KafkaLogin.js"
 
-const text = (lengthMax: number) => Schema.String.pipe(Schema.minLength(1), Schema.maxLength(lengthMax))
+const text = (lengthMax: number) => Schema.String.check(Schema.isMinLength(1), Schema.isMaxLength(lengthMax))
 
 /** Names, in which `*` stands for any text. */
-const Patterns = Schema.Array(text(255)).pipe(Schema.maxItems(1000))
+const Patterns = Schema.Array(text(255)).check(Schema.isMaxLength(1000))
 
 const secret = text(16_384)
 
@@ -18,9 +18,9 @@ export { saslMechanisms } from "./internal/KafkaLogin.js"
 
 export const MirrorOptions = Schema.Struct({
   /** Bootstrap brokers of the source, as `host:port`. */
-  brokers: Schema.Array(text(300)).pipe(Schema.minItems(1), Schema.maxItems(32)),
+  brokers: Schema.Array(text(300)).check(Schema.isMinLength(1), Schema.isMaxLength(32)),
   ...KafkaLogin.fields,
-  topics: Patterns.pipe(Schema.minItems(1)),
+  topics: Patterns.check(Schema.isMinLength(1)),
   excludedTopics: Schema.optional(Patterns),
   /** The consumer groups whose offsets are copied. Default: all. */
   groups: Schema.optional(Patterns),
@@ -33,19 +33,19 @@ export const MirrorOptions = Schema.Struct({
   /** The local user whose rights the mirror has. Default: all rights in its tenant. */
   user: Schema.optional(text(1024)),
   /** For each node. Default: no limit. */
-  bytesPerSecondMax: Schema.optional(Schema.Int.pipe(Schema.greaterThanOrEqualTo(1024))),
+  bytesPerSecondMax: Schema.optional(Schema.Int.check(Schema.isGreaterThanOrEqualTo(1024))),
   /** Default: 60. */
-  lagAlarmSeconds: Schema.optional(Schema.Int.pipe(Schema.positive()))
+  lagAlarmSeconds: Schema.optional(Schema.Int.check(Schema.isGreaterThan(0)))
 })
 export type MirrorOptions = typeof MirrorOptions.Type
 
 /** The command that has ended the copying. */
-export const MirrorEnding = Schema.Literal("promote", "failover", "delete")
+export const MirrorEnding = Schema.Literals(["promote", "failover", "delete"])
 export type MirrorEnding = typeof MirrorEnding.Type
 
 /** Something that an application would find different after a switch from the source to this cluster. */
 export const MirrorDifference = Schema.Struct({
-  area: Schema.Literal("records", "topics", "offsets", "configs", "rights", "users", "schemas", "jobs"),
+  area: Schema.Literals(["records", "topics", "offsets", "configs", "rights", "users", "schemas", "jobs"]),
   text: Schema.String,
   /** A client that the source refuses may be allowed here. A promotion then needs the operator's consent. */
   opensRights: Schema.optional(Schema.Boolean)
@@ -67,7 +67,7 @@ export const ClusterMirror = Schema.Struct({
     })
   ),
   /** `wanted`: the schemas are copied if the source is EffectMQ. `followed`: it is, and the copying has begun. */
-  siteSchemas: Schema.optional(Schema.Literal("wanted", "followed")),
+  siteSchemas: Schema.optional(Schema.Literals(["wanted", "followed"])),
   /** Inbound bridges and shovels wait while the source has the same ones. It is true for a mirror of all topics, and absent if 0.8 defined the mirror. */
   holdsInboundJobs: Schema.optional(Schema.Boolean),
   /** The source was asked for its rules and connectors after this version of the metadata. */

@@ -3,7 +3,7 @@
  */
 import * as Schema from "effect/Schema"
 
-export const ConfigsKind = Schema.Literal("group", "quota")
+export const ConfigsKind = Schema.Literals(["group", "quota"])
 export type ConfigsKind = typeof ConfigsKind.Type
 
 export const Configs = Schema.Struct({

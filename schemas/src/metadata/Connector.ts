@@ -8,7 +8,7 @@ import { KafkaLogin, oauthFields, saslMechanisms } from "./internal/KafkaLogin.j
 import { filled, headerTemplates, jobFields, runFields, storedTopicName, text } from "./Rule.js"
 
 const optional = Schema.optional
-const between = (least: number, most: number) => Schema.Int.pipe(Schema.between(least, most))
+const between = (least: number, most: number) => Schema.Int.check(Schema.isBetween({ minimum: least, maximum: most }))
 /** Without a refinement, whose error would repeat the value. */
 const secret = Schema.String
 
@@ -25,19 +25,19 @@ const batchSize = optional(between(1, 10_000))
 const Webhook = Schema.Struct({
   type: Schema.Literal("webhook"),
   url: secret,
-  method: optional(Schema.Literal("POST", "PUT", "PATCH")),
+  method: optional(Schema.Literals(["POST", "PUT", "PATCH"])),
   headers: optional(headerTemplates),
   body: optional(text(16_384)),
   timeoutSeconds: optional(between(1, 300)),
   /** Of a record that the server answers with an error. Absent: no limit. */
   attemptsMax: optional(between(1, 1_000_000)),
   /** Sends several records in a request, each as a line in this format. `body` is then the template of a line. */
-  batch: optional(Schema.Literal("jsonl", "text", "influxdb", "elasticsearch")),
+  batch: optional(Schema.Literals(["jsonl", "text", "influxdb", "elasticsearch"])),
   batchSize,
   /** With the format `elasticsearch`: a template for the id of a document. Absent: each record is a document of its own. */
   documentId: optional(filled(1024)),
   /** Absent: a tombstone deletes the document with its `documentId`. Otherwise it is sent, unless `body` cannot describe it. */
-  tombstones: optional(Schema.Literal("delete", "send", "skip")),
+  tombstones: optional(Schema.Literals(["delete", "send", "skip"])),
   ...common
 })
 
@@ -45,11 +45,11 @@ const MqttBridge = Schema.Struct({
   type: Schema.Literal("mqtt"),
   url: secret,
   clientId: optional(filled(256)),
-  version: optional(Schema.Literal("3.1.1", "5")),
+  version: optional(Schema.Literals(["3.1.1", "5"])),
   /** Before the topic of what is sent. */
   remotePrefix: optional(text(1024)),
   /** Filters on the other broker. */
-  subscribe: optional(Schema.Array(filled(1024)).pipe(Schema.maxItems(100))),
+  subscribe: optional(Schema.Array(filled(1024)).check(Schema.isMaxLength(100))),
   /** Before the topic of what is received. */
   localPrefix: optional(text(1024)),
   ...common
@@ -128,7 +128,7 @@ const Parquet = Schema.Struct({
   iceberg: optional(Iceberg),
   /** The subject that gives the columns. Absent: that of the topic. */
   schema: optional(filled(1024)),
-  partitionBy: optional(Schema.Literal("hour", "day")),
+  partitionBy: optional(Schema.Literals(["hour", "day"])),
   flushSeconds: optional(between(1, 86_400)),
   ...common
 })
@@ -138,9 +138,9 @@ const Postgres = Schema.Struct({
   url: secret,
   table: filled(256),
   /** An expression of the rules' SQL for each column. Absent: the properties of the JSON payload are the columns. */
-  columns: optional(Schema.Record({ key: Schema.String, value: filled(4096) })),
+  columns: optional(Schema.Record(Schema.String, filled(4096))),
   /** The columns of a unique index. A record replaces the values of the row that has its values in them. */
-  upsertKeys: optional(Schema.Array(filled(63)).pipe(Schema.minItems(1), Schema.maxItems(32))),
+  upsertKeys: optional(Schema.Array(filled(63)).check(Schema.isMinLength(1), Schema.isMaxLength(32))),
   batchSize,
   ...common
 })
@@ -149,8 +149,8 @@ const KafkaBridge = Schema.Struct({
   type: Schema.Literal("kafka"),
   url: secret,
   /** Further brokers to begin with, as `host:port`. */
-  brokers: optional(Schema.Array(filled(300)).pipe(Schema.maxItems(16))),
-  mechanism: optional(Schema.Literal(...saslMechanisms)),
+  brokers: optional(Schema.Array(filled(300)).check(Schema.isMaxLength(16))),
+  mechanism: optional(Schema.Literals([...saslMechanisms])),
   ...oauthFields,
   tls: KafkaLogin.fields.tls,
   iamRegion: KafkaLogin.fields.iamRegion,
@@ -163,10 +163,10 @@ const KafkaBridge = Schema.Struct({
 })
 
 /** The types of release 0.6.0. Programs may switch over this union, so it does not grow: `AnyConnectorOptions` has all types. */
-export const ConnectorOptions = Schema.Union(Webhook, MqttBridge, Shovel, Parquet)
+export const ConnectorOptions = Schema.Union([Webhook, MqttBridge, Shovel, Parquet])
 export type ConnectorOptions = typeof ConnectorOptions.Type
 
-export const AnyConnectorOptions = Schema.Union(Webhook, MqttBridge, Shovel, Parquet, Postgres, KafkaBridge)
+export const AnyConnectorOptions = Schema.Union([Webhook, MqttBridge, Shovel, Parquet, Postgres, KafkaBridge])
 export type AnyConnectorOptions = typeof AnyConnectorOptions.Type
 export type OptionsOf<Type extends AnyConnectorOptions["type"]> = Extract<AnyConnectorOptions, { readonly type: Type }>
 

@@ -30,7 +30,7 @@ export const DefinitionQuota = Schema.Struct({ kind: Schema.String, countMax: Sc
 export type DefinitionQuota = typeof DefinitionQuota.Type
 
 export interface DefinitionKind<A> extends DefinitionQuota {
-  readonly schema: Schema.Schema<A, unknown>
+  readonly schema: Schema.Codec<A, unknown>
   /** Characters of one value as JSON. */
   readonly valueLengthMax: number
 }
@@ -47,6 +47,6 @@ export interface DefinitionLimits {
 /** `kind`: lower-case letters, digits and hyphens. The encoded side of `schema` must be JSON. */
 export const definitionKind = <A, I>(
   kind: string,
-  schema: Schema.Schema<A, I>,
+  schema: Schema.Codec<A, I>,
   { countMax, lengthMax = 32 * 1024 * 1024, valueLengthMax = 64 * 1024 }: DefinitionLimits
-): DefinitionKind<A> => ({ kind, schema: schema as Schema.Schema<A, unknown>, countMax, lengthMax, valueLengthMax })
+): DefinitionKind<A> => ({ kind, schema: schema as Schema.Codec<A, unknown>, countMax, lengthMax, valueLengthMax })

@@ -7,7 +7,7 @@ import { digestOf } from "../digestOf.js"
 import { definitionKind } from "./Definition.js"
 
 /** The default tenant has one definition of this kind. It lists the digest of each name with the time of the deletion, oldest first. */
-export const deletedHosts = definitionKind("amqp-deleted-hosts", Schema.Array(Schema.Tuple(Schema.String, Schema.Number)), {
+export const deletedHosts = definitionKind("amqp-deleted-hosts", Schema.Array(Schema.Tuple([Schema.String, Schema.Number])), {
   countMax: 1
 })
 

@@ -3,8 +3,7 @@
  *
  * A line whose tag or version is unknown is refused: a node older than its log must not guess.
  */
-import * as Either from "effect/Either"
-import * as ParseResult from "effect/ParseResult"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { formOf, isKnownForm } from "./Forms.js"
 import { MetadataCommand } from "./MetadataCommand.js"
@@ -18,13 +17,13 @@ export class MetadataDecodeError extends Schema.TaggedError<MetadataDecodeError>
 
 export interface MetadataCodec<A> {
   readonly encode: (value: A) => string
-  readonly decode: (text: string) => Either.Either<A, MetadataDecodeError>
+  readonly decode: (text: string) => Result.Result<A, MetadataDecodeError>
 }
 
-const codec = <A extends MetadataEvent | MetadataCommand, I>(what: string, schema: Schema.Schema<A, I>): MetadataCodec<A> => {
+const codec = <A extends MetadataEvent | MetadataCommand, I>(what: string, schema: Schema.Codec<A, I>): MetadataCodec<A> => {
   const form = plainForm(schema)
-  const decode = Schema.decodeUnknownEither(schema)
-  const refuse = (message: string) => Either.left(new MetadataDecodeError({ message: `${what}: ${message}` }))
+  const decode = Schema.decodeUnknownResult(schema)
+  const refuse = (message: string) => Result.fail(new MetadataDecodeError({ message: `${what}: ${message}` }))
   return {
     // In the order of stable JSON the version comes first behind the tag.
     encode: (value) => {
@@ -46,11 +45,8 @@ const codec = <A extends MetadataEvent | MetadataCommand, I>(what: string, schem
         return refuse(`version ${JSON.stringify(_version)} of ${_tag} is not known here, upgrade this node`)
       }
       const read = form.read(parsed)
-      if (read !== undefined) return Either.right(read)
-      return Either.mapLeft(
-        decode(parsed),
-        (error) => new MetadataDecodeError({ message: `${what}: ${ParseResult.TreeFormatter.formatErrorSync(error)}` })
-      )
+      if (read !== undefined) return Result.succeed(read)
+      return Result.mapError(decode(parsed), (error) => new MetadataDecodeError({ message: `${what}: ${error.message}` }))
     }
   }
 }

@@ -38,7 +38,7 @@ const topicId = Schema.optional(Schema.Int)
  * and the whole dynamic configuration. Names that a part does not need are empty.
  */
 export const Precondition = Schema.Struct({
-  part: Schema.Literal("user", "accounts", "rule", "user-rules", "role", "role-rules", "tenant", "config"),
+  part: Schema.Literals(["user", "accounts", "rule", "user-rules", "role", "role-rules", "tenant", "config"]),
   tenant,
   name,
   fingerprint: Schema.String
@@ -147,7 +147,7 @@ export const AdvanceMove = command("AdvanceMove", {
   ...ofPartition,
   groupId: Schema.Int,
   epoch: Schema.Int,
-  step: Schema.Literal("seal", "resume", "finish", "forget"),
+  step: Schema.Literals(["seal", "resume", "finish", "forget"]),
   sealedAt: Schema.optional(Schema.Int),
   /** The engine that has the copy. */
   engine: EngineName
@@ -175,19 +175,19 @@ export const PutAcl = command("PutAcl", {
    * The leader chooses the position: a new rule goes before or behind all others, and an existing rule stays where it is. Leaders before
    * 0.7.1 use `position`.
    */
-  placement: Schema.optional(Schema.Literal("first", "last")),
+  placement: Schema.optional(Schema.Literals(["first", "last"])),
   preconditions
 })
 export const DeleteAcl = command("DeleteAcl", { tenant, id: Schema.String, preconditions })
 /** Without `effect` the broker's configuration decides again. */
 export const SetAclDefault = command("SetAclDefault", { tenant, effect: Schema.optional(AclEffect) })
 
-export const AccountStep = Schema.Union(
+export const AccountStep = Schema.Union([
   Schema.TaggedStruct("PutUser", userFields),
   Schema.TaggedStruct("DeleteUser", { tenant, name }),
   Schema.TaggedStruct("PutAcl", AclRule.fields),
   Schema.TaggedStruct("DeleteAcl", { tenant, id: Schema.String })
-)
+])
 export type AccountStep = typeof AccountStep.Type
 
 /** Changes users and ACL rules in the given order, all or none. Leaders before 0.7.1 do not know this command. */
@@ -226,13 +226,13 @@ export const ChangeDefinitions = command("ChangeDefinitions", {
 })
 
 /** Value of a dynamic configuration key; what keys exist is the business of who reads them. */
-export const ConfigValue = Schema.Union(Schema.String, Schema.Finite, Schema.Boolean)
+export const ConfigValue = Schema.Union([Schema.String, Schema.Finite, Schema.Boolean])
 export type ConfigValue = typeof ConfigValue.Type
 
 export const SetConfig = command("SetConfig", { key: Schema.String, value: ConfigValue, preconditions })
 export const UnsetConfig = command("UnsetConfig", { key: Schema.String, preconditions })
 
-export const MetadataCommand = Schema.Union(
+export const MetadataCommand = Schema.Union([
   CreateCluster,
   RegisterNode,
   FenceNode,
@@ -261,7 +261,7 @@ export const MetadataCommand = Schema.Union(
   ChangeDefinitions,
   SetConfig,
   UnsetConfig
-)
+])
 export type MetadataCommand = typeof MetadataCommand.Type
 export type MetadataCommandTag = MetadataCommand["_tag"]
 export type CommandOf<Tag extends MetadataCommandTag> = Extract<MetadataCommand, { readonly _tag: Tag }>

@@ -95,7 +95,7 @@ export const CommandApplied = event("CommandApplied", {
   reply: MetadataReply
 })
 
-export const MetadataEvent = Schema.Union(
+export const MetadataEvent = Schema.Union([
   ClusterCreated,
   NodeRegistered,
   NodeFenced,
@@ -125,7 +125,7 @@ export const MetadataEvent = Schema.Union(
   ConfigSet,
   ConfigUnset,
   CommandApplied
-)
+])
 export type MetadataEvent = typeof MetadataEvent.Type
 export type MetadataEventTag = MetadataEvent["_tag"]
 export type EventOf<Tag extends MetadataEventTag> = Extract<MetadataEvent, { readonly _tag: Tag }>

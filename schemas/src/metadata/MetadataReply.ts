@@ -16,5 +16,5 @@ export type PutReply = typeof PutReply.Type
 export const TopicReply = Schema.Struct({ version: Schema.Int, topicId: Schema.Int })
 export type TopicReply = typeof TopicReply.Type
 
-export const MetadataReply = Schema.Union(PutReply, TopicReply, DoneReply)
+export const MetadataReply = Schema.Union([PutReply, TopicReply, DoneReply])
 export type MetadataReply = typeof MetadataReply.Type

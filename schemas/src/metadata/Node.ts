@@ -3,7 +3,7 @@
  */
 import * as Schema from "effect/Schema"
 
-export const NodeRole = Schema.Literal("meta", "journal", "broker")
+export const NodeRole = Schema.Literals(["meta", "journal", "broker"])
 export type NodeRole = typeof NodeRole.Type
 
 export const NodeAddress = Schema.Struct({

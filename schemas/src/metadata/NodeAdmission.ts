@@ -28,6 +28,6 @@ export const KeyDemand = Schema.Struct({
   /** The node's master key must unwrap one of these. */
   wrappedKeys: Schema.Array(Schema.String),
   /** `new`: it is not registered. `plain`: it is, and has never encrypted, as happens while encryption is turned on node by node. */
-  standing: Schema.Literal("new", "plain", "encrypted")
+  standing: Schema.Literals(["new", "plain", "encrypted"])
 })
 export type KeyDemand = typeof KeyDemand.Type

@@ -5,7 +5,7 @@ import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 
 /** The upper bound takes 64 MiB for each hash. */
-export const HashCost = Schema.Int.pipe(Schema.between(4, 16))
+export const HashCost = Schema.Int.check(Schema.isBetween({ minimum: 4, maximum: 16 }))
 
 export const PasswordPolicy = Schema.Struct({
   /** scrypt with N = 2^hashCost, r = 8, p = 1. Absent: the broker's standard cost. */

@@ -5,7 +5,7 @@ import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 import { ExternalIdentity } from "./ExternalIdentity.js"
 
-export const SchemaType = Schema.Literal("AVRO", "PROTOBUF", "JSON")
+export const SchemaType = Schema.Literals(["AVRO", "PROTOBUF", "JSON"])
 export type SchemaType = typeof SchemaType.Type
 
 export const SchemaReference = Schema.Struct({ name: Schema.String, subject: Schema.String, version: Schema.Int })
@@ -48,7 +48,7 @@ export const subjects = definitionKind("subject", Schema.Struct({ versions: Sche
   valueLengthMax: 256 * 1024
 })
 
-export const Compatibility = Schema.Literal(
+export const Compatibility = Schema.Literals([
   "NONE",
   "BACKWARD",
   "BACKWARD_TRANSITIVE",
@@ -56,13 +56,13 @@ export const Compatibility = Schema.Literal(
   "FORWARD_TRANSITIVE",
   "FULL",
   "FULL_TRANSITIVE"
-)
+])
 export type Compatibility = typeof Compatibility.Type
 
-export const RegistryMode = Schema.Literal("READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT")
+export const RegistryMode = Schema.Literals(["READWRITE", "READONLY", "READONLY_OVERRIDE", "IMPORT"])
 export type RegistryMode = typeof RegistryMode.Type
 
-export const CompatibilityPolicy = Schema.Literal("STRICT", "LENIENT")
+export const CompatibilityPolicy = Schema.Literals(["STRICT", "LENIENT"])
 
 export const SubjectConfig = Schema.Struct({
   compatibility: Schema.optional(Compatibility),
@@ -77,10 +77,10 @@ export type SubjectConfig = typeof SubjectConfig.Type
 export const subjectConfigs = definitionKind("subject-config", SubjectConfig, { countMax: 100_000 })
 
 /** `id`: the payload names its schema, in Confluent's frame or header. `bare`: it does not. */
-export const Framing = Schema.Literal("id", "bare")
+export const Framing = Schema.Literals(["id", "bare"])
 export type Framing = typeof Framing.Type
 
-export const BindingTarget = Schema.Literal("topic", "filter", "exchange")
+export const BindingTarget = Schema.Literals(["topic", "filter", "exchange"])
 export type BindingTarget = typeof BindingTarget.Type
 
 export const bindingFields = {
@@ -91,7 +91,7 @@ export const bindingFields = {
   framing: Schema.optional(Framing),
   /** Of Protobuf: the message that payloads must be. Absent: any that a payload names, and otherwise the file's first. */
   message: Schema.optional(Schema.String),
-  onInvalid: Schema.Literal("refuse", "dead-letter", "count"),
+  onInvalid: Schema.Literals(["refuse", "dead-letter", "count"]),
   deadLetterTopic: Schema.optional(Schema.String)
 }
 

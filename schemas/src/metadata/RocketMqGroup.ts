@@ -8,7 +8,7 @@ export const RocketMqGroup = Schema.Struct({
   /** gRPC consumers get the messages of a queue in order. Remoting consumers choose that themselves. */
   ordered: Schema.Boolean,
   /** Deliveries after the first, before a message goes to the dead-letter topic. */
-  retriesMax: Schema.Int.pipe(Schema.between(0, 1000))
+  retriesMax: Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: 1000 }))
 })
 export type RocketMqGroup = typeof RocketMqGroup.Type
 

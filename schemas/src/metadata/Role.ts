@@ -15,7 +15,7 @@ export type Role = typeof Role.Type
 
 export const roles = definitionKind("role", Role, { countMax: 10_000 })
 
-export const GranteeKind = Schema.Literal("user", "group")
+export const GranteeKind = Schema.Literals(["user", "group"])
 export type GranteeKind = typeof GranteeKind.Type
 
 export const RoleGrant = Schema.Struct({ role: Schema.String, validity: Schema.optional(Validity) })

@@ -4,14 +4,14 @@
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 
-const offset = Schema.Int.pipe(Schema.nonNegative())
+const offset = Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))
 
 /** How a job's target knows the records of one branch of a log. A restore or a switch of sites begins a new branch. */
 const branchNames = {
   /** The name of the log in the job's target. It becomes a part of file names. */
-  logId: Schema.String.pipe(Schema.pattern(/^\d{1,64}$/)),
+  logId: Schema.String.check(Schema.isPattern(/^\d{1,64}$/)),
   /** The run of a connector whose target knows it, or a digest of the secret run of a rule. */
-  run: Schema.optional(Schema.String.pipe(Schema.pattern(/^[\da-f]{1,32}$/))),
+  run: Schema.optional(Schema.String.check(Schema.isPattern(/^[\da-f]{1,32}$/))),
   checksumsFrom: Schema.optional(offset)
 }
 
@@ -29,7 +29,7 @@ export const JobPosition = Schema.Struct({
   startOffset: Schema.optional(offset),
   ...branchNames,
   /** The branches before the last, in order. Leaving out the oldest skips no record, because a job sends the branches in order. */
-  earlier: Schema.optional(Schema.Array(JobBranch).pipe(Schema.maxItems(earlierBranchesMax))),
+  earlier: Schema.optional(Schema.Array(JobBranch).check(Schema.isMaxLength(earlierBranchesMax))),
   /** For a connector that copies a remote Kafka topic: the last record that it has copied. */
   last: Schema.optional(Schema.Struct({ offset, checksum: Schema.Int })),
   /** The node that answered does not read the partition, so this is only where the job began. */
@@ -37,18 +37,18 @@ export const JobPosition = Schema.Struct({
   /** Only in a report: the id of the history that the job reads, as the config `effectmq.mirror.history` names it. */
   historyId: Schema.optional(Schema.Int),
   /** The reporting site has copied this position from its own source. It holds only while the partition has this `copiedHistoryOf`. */
-  passedOnIn: Schema.optional(Schema.String.pipe(Schema.maxLength(32)))
+  passedOnIn: Schema.optional(Schema.String.check(Schema.isMaxLength(32)))
 })
 export type JobPosition = typeof JobPosition.Type
 
 /** What one node tells about one job and one topic that it reads. */
 export const JobReport = Schema.Struct({
   /** It is equal for the same job at two sites. */
-  id: Schema.String.pipe(Schema.pattern(/^[\da-f]{16}$/)),
+  id: Schema.String.check(Schema.isPattern(/^[\da-f]{16}$/)),
   /** Such as `connector lake`. */
-  title: Schema.optional(Schema.String.pipe(Schema.maxLength(128))),
+  title: Schema.optional(Schema.String.check(Schema.isMaxLength(128))),
   /** It is empty for a job without positions of its own: a rule that reads MQTT filters, or an inbound bridge or shovel. */
-  topic: Schema.String.pipe(Schema.maxLength(255)),
+  topic: Schema.String.check(Schema.isMaxLength(255)),
   /** By partition. */
   positions: Schema.Array(JobPosition),
   /** If both sites run the job at the same time, its target gets records twice. */

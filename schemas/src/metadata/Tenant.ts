@@ -15,10 +15,10 @@ export const TenantQuota = Schema.Struct({
 export type TenantQuota = typeof TenantQuota.Type
 
 /** What happens where no rule matches. */
-export const AclEffect = Schema.Literal("allow", "deny")
+export const AclEffect = Schema.Literals(["allow", "deny"])
 export type AclEffect = typeof AclEffect.Type
 
-export const QueueType = Schema.Literal("classic", "quorum", "stream")
+export const QueueType = Schema.Literals(["classic", "quorum", "stream"])
 export type QueueType = typeof QueueType.Type
 
 /** Of AMQP queues that name no type. Absent: classic, or in a change, as before. */

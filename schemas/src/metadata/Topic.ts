@@ -5,11 +5,11 @@ import * as Schema from "effect/Schema"
 import { EngineName } from "../Ids.js"
 
 /** The words of `@effectmq/storage/Shard`: when an append counts as durable. */
-export const TopicDurability = Schema.Literal("fsync", "interval", "os")
+export const TopicDurability = Schema.Literals(["fsync", "interval", "os"])
 export type TopicDurability = typeof TopicDurability.Type
 
 /** `compact,delete` keeps the newest record of every key, and those only as long as retention says. */
-export const TopicCleanup = Schema.Literal("delete", "compact", "compact,delete")
+export const TopicCleanup = Schema.Literals(["delete", "compact", "compact,delete"])
 export type TopicCleanup = typeof TopicCleanup.Type
 
 /** What one protocol has to say of a topic, under the name that protocol has for it, for instance `message.timestamp.type`. */

@@ -13,7 +13,7 @@ export const ScramVerifier = Schema.Struct({
 export type ScramVerifier = typeof ScramVerifier.Type
 
 /** What a user may do in the admin API: look at everything; also look after clients, messages and topics; or everything. */
-export const AdminRole = Schema.Literal("viewer", "operator", "administrator")
+export const AdminRole = Schema.Literals(["viewer", "operator", "administrator"])
 export type AdminRole = typeof AdminRole.Type
 
 export const userFields = {

@@ -4,7 +4,7 @@
 import * as Schema from "effect/Schema"
 
 /** The latest time that a `Date` can hold. */
-const Time = Schema.Int.pipe(Schema.between(0, 8.64e15))
+const Time = Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: 8.64e15 }))
 
 export const Validity = Schema.Struct({
   /** Wall-clock ms, inclusive. */

@@ -60,7 +60,7 @@ export const SnapshotRequest = message("SnapshotRequest", {
   snapshot: SnapshotMeta,
   /** From 0. */
   chunk: Schema.Int,
-  data: Schema.Uint8ArrayFromSelf
+  data: Schema.Uint8Array
 })
 export type SnapshotRequest = typeof SnapshotRequest.Type
 
@@ -80,7 +80,7 @@ export type ReadIndexRequest = typeof ReadIndexRequest.Type
 export const ReadIndexReply = message("ReadIndexReply", { requestId: Schema.Int, index: Schema.Int })
 export type ReadIndexReply = typeof ReadIndexReply.Type
 
-export const RaftMessage = Schema.Union(
+export const RaftMessage = Schema.Union([
   VoteRequest,
   VoteReply,
   AppendRequest,
@@ -90,5 +90,5 @@ export const RaftMessage = Schema.Union(
   TimeoutNow,
   ReadIndexRequest,
   ReadIndexReply
-)
+])
 export type RaftMessage = typeof RaftMessage.Type

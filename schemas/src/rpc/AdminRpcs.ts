@@ -1,8 +1,9 @@
 /**
  * How a node passes a request to the admin API on to another, and how it watches a client there.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Struct from "effect/Struct"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { TracedPacket } from "../admin/Trace.js"
 
@@ -16,7 +17,7 @@ export const AdminRequest = Rpc.make("AdminRequest", {
     url: Schema.String,
     body: Schema.String,
     /** The `AdminCaller` whose rights hold on the node that answers; absent: a node asks for itself. */
-    caller: Schema.optional(Schema.parseJson()),
+    caller: Schema.optional(Schema.fromJsonString(Schema.Unknown)),
     traceparent: Schema.optional(Schema.String),
     /** To be answered for the whole cluster. */
     isForwarded: Schema.optional(Schema.Boolean),
@@ -25,7 +26,7 @@ export const AdminRequest = Rpc.make("AdminRequest", {
     /** The asking node also accepts parts of an answer whose size is not known yet. See `sizeBytes`. */
     takesStream: Schema.optional(Schema.Boolean),
     /** `body` continues the body with this id at the position `from`. Only the last part is a request to carry out. */
-    bodyPart: Schema.optional(Schema.Struct({ id: Schema.String, from: Schema.NonNegativeInt, isLast: Schema.Boolean }))
+    bodyPart: Schema.optional(Schema.Struct({ id: Schema.String, from: Schema.Natural, isLast: Schema.Boolean }))
   },
   success: Schema.Struct({
     status: Schema.Int,
@@ -39,17 +40,17 @@ export const AdminRequest = Rpc.make("AdminRequest", {
 
 /** Fetches the bytes of a held answer from the position `from` on. The position `Number.MAX_SAFE_INTEGER` drops the answer. */
 export const AdminAnswerPart = Rpc.make("AdminAnswerPart", {
-  payload: { heldAs: Schema.String, from: Schema.NonNegativeInt },
-  success: Schema.Union(
-    Schema.Literal("pending", "unknown"),
+  payload: { heldAs: Schema.String, from: Schema.Natural },
+  success: Schema.Union([
+    Schema.Literals(["pending", "unknown"]),
     Schema.Struct({
       status: Schema.Int,
       stale: Schema.optional(Schema.String),
       /** The size of the answer. With `takesStream`, it may be any position beyond this part until the last part is sent. */
-      sizeBytes: Schema.NonNegativeInt,
-      bytes: Schema.Uint8ArrayFromSelf
+      sizeBytes: Schema.Natural,
+      bytes: Schema.Uint8Array
     })
-  )
+  ])
 })
 
 export class AdminRpcs extends RpcGroup.make(AdminRequest, AdminAnswerPart) {}
@@ -60,7 +61,9 @@ export const traceChannel = "trace/1"
 export const PollTrace = Rpc.make("PollTrace", {
   payload: { /** Unique in the cluster. */ watchId: Schema.String, clientId: Schema.String, isLast: Schema.Boolean },
   success: Schema.NullOr(
-    Schema.parseJson(Schema.Struct({ packets: Schema.Array(TracedPacket.omit("nodeId")), missed: Schema.Int }))
+    Schema.fromJsonString(
+      Schema.Struct({ packets: Schema.Array(TracedPacket.mapFields(Struct.omit(["nodeId"]))), missed: Schema.Int })
+    )
   )
 })
 

@@ -3,8 +3,8 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { AuditEntry, auditPageFields } from "../admin/Audit.js"
 import { PartitionRefused } from "./PartitionRpcs.js"
@@ -18,7 +18,7 @@ export const Append = Rpc.make("Append", {
 /** Records as they are stored, from the offset or the time on, whichever is later. */
 export const Read = Rpc.make("Read", {
   payload: { partition: Schema.Int, fromOffset: Schema.Int, sinceMs: Schema.optional(Schema.Finite) },
-  success: Schema.Struct({ records: Schema.Array(Schema.Tuple(Schema.Int, Schema.String)), ...auditPageFields }),
+  success: Schema.Struct({ records: Schema.Array(Schema.Tuple([Schema.Int, Schema.String])), ...auditPageFields }),
   error: PartitionRefused
 })
 

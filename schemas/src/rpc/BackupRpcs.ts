@@ -4,8 +4,8 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
 /** `status` is the HTTP status with which the admin API reports the failure. */

@@ -1,8 +1,8 @@
 /**
  * What shard groups ask each other about MQTT client ids. Each payload names its call in `is`.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { quicklyChecked } from "../CheckedJson.js"
 
@@ -55,7 +55,7 @@ const Compare = Rpc.make("compare", {
   payload: {
     is: Schema.Literal("compare"),
     tenant: Schema.String,
-    sessions: quicklyChecked(Schema.Array(Schema.Tuple(Schema.String, Schema.Number)))
+    sessions: quicklyChecked(Schema.Array(Schema.Tuple([Schema.String, Schema.Number])))
   },
   /** Clients with a newer session at who answers. */
   success: Schema.Struct({ older: Schema.Array(Schema.String) })

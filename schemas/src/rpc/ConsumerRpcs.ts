@@ -3,8 +3,8 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import type { Topic } from "../metadata/Topic.js"
 import { RecordOwner } from "../state/DelayedState.js"
@@ -15,7 +15,7 @@ const Text = Schema.String
 
 /** `elsewhere`: nothing was done, and the call may be repeated. `unavailable`: it may have been done. */
 export class ConsumerRefused extends Schema.TaggedError<ConsumerRefused>()("ConsumerRefused", {
-  reason: Schema.Literal("elsewhere", "unavailable", "full", "inUse"),
+  reason: Schema.Literals(["elsewhere", "unavailable", "full", "inUse"]),
   message: Text,
   /** A write of the call may turn out to be stored. Version 0.6.0 does not send this. */
   isOutcomeUnknown: Schema.optional(Schema.Boolean),
@@ -30,7 +30,7 @@ export const unavailable = ({ isOutcomeUnknown, message }: Pick<ConsumerRefused,
 
 export const placeOf = ({ name, tenant, topicId }: Topic, partition: number) => ({ tenant, topic: name, topicId, partition })
 
-const call = <Tag extends string, Fields extends Schema.Struct.Fields, Success extends Schema.Schema.Any>(
+const call = <Tag extends string, Fields extends Schema.Struct.Fields, Success extends Schema.Top>(
   tag: Tag,
   fields: Fields,
   success: Success
@@ -41,7 +41,7 @@ const place = { ...topic, partition: Int }
 const group = { group: Text }
 
 /** A batch of one record. */
-const PackedRecord = Schema.Uint8ArrayFromSelf
+const PackedRecord = Schema.Uint8Array
 
 /** As `Fetch` of `PartitionRpcs`. Nodes send this and `OffsetAt` to each other only while one of them runs 0.6.0. */
 export const Read = call("Read", { ...place, from: Int, bytesMax: Int, waitMs: Int }, Fetch.successSchema)
@@ -85,7 +85,7 @@ export const Receive = call(
 /** Answers, for each receipt, whether its lease still held. `leaseMs` is for `extend`. */
 export const Settle = call(
   "Settle",
-  { ...group, ...topic, receipts: Schema.Array(Receipt), outcome: Schema.Literal("accept", "extend", "reject"), leaseMs: Int },
+  { ...group, ...topic, receipts: Schema.Array(Receipt), outcome: Schema.Literals(["accept", "extend", "reject"]), leaseMs: Int },
   Schema.Array(Schema.Boolean)
 )
 

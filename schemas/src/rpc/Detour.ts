@@ -17,13 +17,13 @@ export const detourChannel = "detour/1"
 /** The limit for each of the JSON frames. */
 export const detourMessageBytesMax = 1024
 
-const NodeId = Schema.Int.pipe(Schema.positive())
+const NodeId = Schema.Int.check(Schema.isGreaterThan(0))
 
-export const DetourMessage = Schema.Union(
+export const DetourMessage = Schema.Union([
   Schema.Struct({ is: Schema.Literal("forward"), to: NodeId, channel: Schema.String }),
   Schema.Struct({ is: Schema.Literal("deliver"), from: NodeId, channel: Schema.String }),
   Schema.Struct({ is: Schema.Literal("accepted") }),
   /** The host does not accept the channel. If the third node cannot reach the host, it closes the link instead. */
   Schema.Struct({ is: Schema.Literal("refused") })
-)
+])
 export type DetourMessage = typeof DetourMessage.Type

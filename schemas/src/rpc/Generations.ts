@@ -9,7 +9,7 @@ export const generationsChannel = "generations/1"
 
 export const generationReportBytesMax = 1024
 
-const Id = Schema.String.pipe(Schema.maxLength(64))
+const Id = Schema.String.check(Schema.isMaxLength(64))
 
 export const Generation = Schema.Struct({
   /** Chosen at random when the directory gets its first generation. */
@@ -44,5 +44,5 @@ export const GenerationReport = Schema.Struct({
 export type GenerationReport = typeof GenerationReport.Type
 
 /** Repeats the previous report on the link, with these numbers in `own` and `yours`. A field that the report lacked stays absent. */
-export const GenerationAdvance = Schema.Tuple(Schema.Int, Schema.Int)
+export const GenerationAdvance = Schema.Tuple([Schema.Int, Schema.Int])
 export type GenerationAdvance = typeof GenerationAdvance.Type

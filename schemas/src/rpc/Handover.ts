@@ -14,7 +14,7 @@ export const CarriedInbox = Schema.Struct({
   live: Int,
   failed: Int,
   /** By tenant, the offsets in the other group's log before which messages are only for persistent sessions. */
-  firstEnds: Schema.Array(Schema.Tuple(Text, Schema.Struct({ log: Text, ends: Schema.Array(Int) })))
+  firstEnds: Schema.Array(Schema.Tuple([Text, Schema.Struct({ log: Text, ends: Schema.Array(Int) })]))
 })
 export type CarriedInbox = typeof CarriedInbox.Type
 
@@ -25,11 +25,11 @@ export type CarriedPeers = typeof CarriedPeers.Type
 const CarriedMessage = Schema.Struct({
   /** A record batch of one message, in base64. It is empty if a message in flight is no longer stored. */
   batch: Text,
-  qos: Schema.Literal(0, 1, 2),
+  qos: Schema.Literals([0, 1, 2]),
   retain: Schema.Boolean,
   subscriptionIds: Schema.optional(Schema.Array(Int)),
   /** The name and the filter of the shared subscription that it belongs to. Since 0.10.0. */
-  group: Schema.optional(Schema.Tuple(Text, Text))
+  group: Schema.optional(Schema.Tuple([Text, Text]))
 })
 export type CarriedMessage = typeof CarriedMessage.Type
 
@@ -38,7 +38,7 @@ const CarriedDelivery = Schema.Struct({
   ...CarriedMessage.fields,
   packetId: Int,
   /** `releasing` means that the client has not been sent its PUBREL yet. */
-  state: Schema.Literal("sent", "releasing", "released"),
+  state: Schema.Literals(["sent", "releasing", "released"]),
   source: Int,
   offset: Int,
   handOut: Int
@@ -60,7 +60,7 @@ export const CarriedSession = Schema.Struct({
   inflight: Schema.optional(Schema.Array(CarriedDelivery)),
   /** For a session that is not stored: the records that it would have in `__sessions`, in base64. */
   clean: Schema.optional(
-    Schema.Struct({ header: Text, subscriptions: Schema.Array(Schema.Tuple(Text, Text)), progress: Schema.optional(Text) })
+    Schema.Struct({ header: Text, subscriptions: Schema.Array(Schema.Tuple([Text, Text])), progress: Schema.optional(Text) })
   )
 })
 export type CarriedSession = typeof CarriedSession.Type
@@ -75,6 +75,6 @@ export const CarriedLeases = Schema.Struct({
   /** The number in the receipt handles of the group and topic. */
   life: Int,
   /** The offset of each record, its holder, and the milliseconds for which it stays invisible. */
-  leases: Schema.Array(Schema.Tuple(Int, Text, Int))
+  leases: Schema.Array(Schema.Tuple([Int, Text, Int]))
 })
 export type CarriedLeases = typeof CarriedLeases.Type

@@ -3,8 +3,8 @@
  *
  * Frozen as version 1. Each connector has a channel of its own.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
 export const icebergChannelOf = (run: string): string => `iceberg/1/${run}`
@@ -53,7 +53,7 @@ export class CommitFailed extends Schema.TaggedError<CommitFailed>()("CommitFail
 const Commit = Rpc.make("Commit", {
   payload: Proposal.fields,
   /** `outdated`: the table has changed since the files were written, so they will never be committed. */
-  success: Schema.Literal("committed", "outdated"),
+  success: Schema.Literals(["committed", "outdated"]),
   error: CommitFailed
 })
 
@@ -64,7 +64,7 @@ export const DataPart = Schema.Struct({
   /** The rows are of several periods, so the file belongs to a partition spec without fields. */
   isMixed: Schema.optional(Schema.Boolean),
   /** The file is not stored yet, and `path` is its folder. The committer joins it with others of the same `layout`, which is a hash of the fields and their ids. */
-  unstored: Schema.optional(Schema.Struct({ layout: Schema.String, bytes: Schema.Uint8ArrayFromSelf }))
+  unstored: Schema.optional(Schema.Struct({ layout: Schema.String, bytes: Schema.Uint8Array }))
 })
 export type DataPart = typeof DataPart.Type
 

@@ -1,8 +1,8 @@
 /**
  * While tracing is on, the coordinator of a Kafka group tells the leader of a partition about commits, which end the spans of its deliveries.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
 export const kafkaTraceChannel = "kafka-traces/1"

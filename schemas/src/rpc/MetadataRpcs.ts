@@ -4,8 +4,8 @@
  * The group is frozen as version 1 (golden/metadata-rpcs-1.jsonl): a call that takes or answers something else is a new one in a
  * group of version 2 beside it. Commands and entries carry versions of their own.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 import { ClusterStatus, NodeReport, SnapshotTaken } from "../admin/Cluster.js"
 import { MetadataError, MetadataRefusal, MetadataUnavailable } from "../errors/MetadataError.js"
@@ -34,7 +34,7 @@ export type SubmittedCommand = typeof SubmittedCommand.Type
  * `NotLeader`: no effect, ask `leaderId` (0: not known here), which leads in `term`. `Lost`: the leader was lost while the command was under way,
  * whether it was applied is not known. `Unavailable`: as `MetadataUnavailable` says; another try now would not do better.
  */
-export const SubmitOutcome = Schema.Union(
+export const SubmitOutcome = Schema.Union([
   Schema.Struct({ _tag: Schema.Literal("Done"), reply: MetadataReply }),
   Schema.Struct({ _tag: Schema.Literal("Refused"), error: MetadataRefusal }),
   Schema.Struct({
@@ -45,7 +45,7 @@ export const SubmitOutcome = Schema.Union(
   }),
   Schema.Struct({ _tag: Schema.Literal("Lost") }),
   Schema.Struct({ _tag: Schema.Literal("Unavailable"), error: MetadataUnavailable })
-)
+])
 export type SubmitOutcome = typeof SubmitOutcome.Type
 
 /** Outcomes in the order of the commands. */
@@ -67,7 +67,7 @@ export const ReadBarrier = Rpc.make("ReadBarrier", {
 })
 
 /** An entry of the log that holds events. */
-export const FollowedEntry = Schema.Struct({ index: Schema.Int, data: Schema.Uint8ArrayFromSelf })
+export const FollowedEntry = Schema.Struct({ index: Schema.Int, data: Schema.Uint8Array })
 export type FollowedEntry = typeof FollowedEntry.Type
 
 /**
@@ -75,8 +75,8 @@ export type FollowedEntry = typeof FollowedEntry.Type
  * `Entries`: behind what was sent before. `Position`: now and then, where the one that is asked stands: `hash` of the chain at
  * `index`, how far it has applied the log, in which more than commands stand, whether it may itself be behind, and who leads (0: not known).
  */
-export const Followed = Schema.Union(
-  Schema.Struct({ _tag: Schema.Literal("SnapshotChunk"), data: Schema.Uint8ArrayFromSelf, last: Schema.Boolean }),
+export const Followed = Schema.Union([
+  Schema.Struct({ _tag: Schema.Literal("SnapshotChunk"), data: Schema.Uint8Array, last: Schema.Boolean }),
   Schema.Struct({ _tag: Schema.Literal("Entries"), entries: Schema.Array(FollowedEntry) }),
   Schema.Struct({
     _tag: Schema.Literal("Position"),
@@ -87,12 +87,12 @@ export const Followed = Schema.Union(
     leaderId: Schema.Int,
     term: Schema.Int
   })
-)
+])
 export type Followed = typeof Followed.Type
 
 /** `diverged`: the caller's chain is another than the one here. `behind`: the one that is asked has less than the caller. */
 export class FollowRefused extends Schema.TaggedError<FollowRefused>()("FollowRefused", {
-  reason: Schema.Literal("diverged", "behind", "fenced"),
+  reason: Schema.Literals(["diverged", "behind", "fenced"]),
   message: Schema.String
 }) {}
 
@@ -169,12 +169,12 @@ export const Report = Rpc.make("Report", { success: NodeReport })
 /** How the cluster stands, as a member knows and asks around. */
 export const Status = Rpc.make("Status", { success: ClusterStatus })
 
-export const ChangeOfMembership = Schema.Union(
+export const ChangeOfMembership = Schema.Union([
   Schema.Struct({ _tag: Schema.Literal("AddLearner"), member: Member }),
   Schema.Struct({ _tag: Schema.Literal("Promote"), nodeId: Schema.Int }),
   Schema.Struct({ _tag: Schema.Literal("Remove"), nodeId: Schema.Int }),
   Schema.Struct({ _tag: Schema.Literal("SetAddress"), member: Member })
-)
+])
 export type ChangeOfMembership = typeof ChangeOfMembership.Type
 
 /** On the leader; any other refuses with `no-leader`. `Promote` waits until the learner has caught up. */
@@ -190,10 +190,10 @@ export const TransferLeadership = Rpc.make("TransferLeadership", { payload: { to
 export const TakeSnapshot = Rpc.make("TakeSnapshot", { success: SnapshotTaken, error: MetadataError })
 
 /** The chunks of a metadata snapshot follow `Position`, which is the leader's term and the membership at the end of that snapshot. */
-export const RebuildItem = Schema.Union(
+export const RebuildItem = Schema.Union([
   Schema.Struct({ _tag: Schema.Literal("Position"), term: Schema.Int, membership: Membership }),
-  Schema.Struct({ _tag: Schema.Literal("Chunk"), data: Schema.Uint8ArrayFromSelf })
-)
+  Schema.Struct({ _tag: Schema.Literal("Chunk"), data: Schema.Uint8Array })
+])
 export type RebuildItem = typeof RebuildItem.Type
 
 /**

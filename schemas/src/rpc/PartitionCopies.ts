@@ -21,7 +21,7 @@ export const CopyRequest = Schema.Struct({
 })
 export type CopyRequest = typeof CopyRequest.Type
 
-export const CopyEnd = Schema.Union(
+export const CopyEnd = Schema.Union([
   Schema.Struct({
     startOffset: Schema.Int,
     endOffset: Schema.Int,
@@ -29,8 +29,8 @@ export const CopyEnd = Schema.Union(
     states: Schema.Array(Schema.Struct({ name: Schema.String, bytes: Schema.Uint8ArrayFromBase64 }))
   }),
   Schema.Struct({ problem: Schema.String })
-)
+])
 export type CopyEnd = typeof CopyEnd.Type
 
 /** The carried state `readers`, in JSON: the positions of rules and connectors in a partition that moves, by the reader's name. */
-export const CarriedReaders = Schema.Array(Schema.Tuple(Schema.String, Schema.Number))
+export const CarriedReaders = Schema.Array(Schema.Tuple([Schema.String, Schema.Number]))

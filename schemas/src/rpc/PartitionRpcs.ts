@@ -4,8 +4,8 @@
  * Frozen as version 1, as `MetadataRpcs` is. A newer call is sent only once every registered node knows it.
  */
 import { versionOf } from "../Features.js"
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
 const place = { tenant: Schema.String, topic: Schema.String, partition: Schema.Int }
@@ -26,7 +26,7 @@ export const Append = Rpc.make("Append", {
   payload: {
     ...place,
     topicId,
-    batches: Schema.Array(Schema.Uint8ArrayFromSelf),
+    batches: Schema.Array(Schema.Uint8Array),
     /** Rises with each call of the sender, whom the producer id of the batches names. Since 0.6. */
     attempt: Schema.optional(Schema.Int),
     /** An earlier call may have appended the batches, at or after this offset. */
@@ -87,7 +87,7 @@ export const Read = Rpc.make("Read", {
     /** Batches without such a key may be left out. */
     keyPatterns: Schema.optional(Schema.Array(Schema.String))
   },
-  success: Schema.Struct({ batches: Schema.Array(Schema.Uint8ArrayFromSelf), nextOffset: Schema.Int }),
+  success: Schema.Struct({ batches: Schema.Array(Schema.Uint8Array), nextOffset: Schema.Int }),
   error: PartitionRefused
 })
 

@@ -22,7 +22,7 @@ const optional = Schema.optional
 const Flag = optional(Schema.Boolean)
 const Offsets = Schema.Array(Int)
 
-export const RouteChange = Schema.Tuple(Text, Int)
+export const RouteChange = Schema.Tuple([Text, Int])
 export type RouteChange = readonly [filter: string, kinds: number]
 
 /** A tenant of the caller, and the name of its log. A log that was lost and begun anew has another name. */
@@ -35,22 +35,22 @@ export const NamedTenant = Schema.Struct({
 export type NamedTenant = typeof NamedTenant.Type
 
 /** Client id; a batch with the message in base64, or null to withdraw it; the delay in seconds; the user and its external identity. */
-export const WillChange = Schema.Tuple(
+export const WillChange = Schema.Tuple([
   Text,
   Schema.NullOr(Text),
   Int,
-  Schema.optionalElement(Text),
-  Schema.optionalElement(ExternalIdentity)
-)
+  Schema.optionalKey(Text),
+  Schema.optionalKey(ExternalIdentity)
+])
 export type WillChange = typeof WillChange.Type
 
 /** For each shared subscription with members in several shard groups, the group that was chosen for a message. */
-export const SharedChoices = Schema.Record({ key: Text, value: Int })
+export const SharedChoices = Schema.Record(Text, Int)
 
 const copy = { tenant: Text, position: Int, log: optional(Text) }
 
 export const PeerMessage = orLaterKinds(
-  Schema.Union(
+  Schema.Union([
     /** The caller's first message. `start` identifies its activation, and `router` its process. Release 0.6.0 sends no `router`. */
     kind("hello", { start: Text, tenants: Schema.Array(NamedTenant), router: optional(Text) }),
     /** Names the next index, or a vacant one. In the list of `hello`, a vacant index has an empty name. */
@@ -78,9 +78,9 @@ export const PeerMessage = orLaterKinds(
       /** As in `acks`. */
       failed: optional(Int),
       /** Tenant, name of the log, positions. */
-      logs: Schema.Array(Schema.Tuple(Text, Text, Offsets)),
+      logs: Schema.Array(Schema.Tuple([Text, Text, Offsets])),
       /** As `logs`, with one past the highest offsets that have arrived, if messages have arrived beyond the positions. */
-      reached: optional(Schema.Array(Schema.Tuple(Text, Text, Offsets))),
+      reached: optional(Schema.Array(Schema.Tuple([Text, Text, Offsets]))),
       /** The host's own tenants. */
       tenants: optional(Schema.Array(NamedTenant)),
       /** The number of the host's latest route change. Only one link of each process carries the routes. Release 0.6.0 sends them on every link, and omits this. */
@@ -114,8 +114,8 @@ export const PeerMessage = orLaterKinds(
     /** The table is complete, and replaces what the host reported before. */
     kind("whole", { number: Int }),
     /** The host has all messages up to number `live`, except that it could not store number `failed`. `logs` has tenant, source and position. */
-    kind("acks", { live: optional(Int), failed: optional(Int), logs: optional(Schema.Array(Schema.Tuple(Text, Int, Int))) })
-  )
+    kind("acks", { live: optional(Int), failed: optional(Int), logs: optional(Schema.Array(Schema.Tuple([Text, Int, Int]))) })
+  ])
 )
 export type PeerMessage = typeof PeerMessage.Type
 

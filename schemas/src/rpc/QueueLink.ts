@@ -76,7 +76,7 @@ const LinkedQueueState = Schema.Struct({
 export type LinkedQueueState = typeof LinkedQueueState.Type
 
 /** The offset of a stored message, the priority of its shard, and its arrival time. */
-const Place = Schema.Tuple(Schema.Number, Schema.Number, Schema.Number)
+const Place = Schema.Tuple([Schema.Number, Schema.Number, Schema.Number])
 const Ids = Schema.Array(Schema.Number)
 
 const LinkedDelivery = Schema.Struct({
@@ -101,7 +101,7 @@ const Settings = Schema.Struct({
   lengthMax: Limit,
   /** Counts the bodies of ready messages only. */
   lengthBytesMax: Limit,
-  overflow: Schema.Literal("drop-head", "reject-publish", "reject-publish-dlx"),
+  overflow: Schema.Literals(["drop-head", "reject-publish", "reject-publish-dlx"]),
   deadLetterExchange: OptionalText,
   /** Undefined: the keys that the message came with. */
   deadLetterRoutingKey: OptionalText,
@@ -114,7 +114,7 @@ const Settings = Schema.Struct({
   deliveryLimit: Limit,
   /** How long a message rests that came back: `minMs` for each failure, up to `maxMs`. */
   retryDelay: Schema.optional(
-    Schema.Struct({ after: Schema.Literal("all", "failed", "returned"), minMs: SentNumber, maxMs: SentNumber })
+    Schema.Struct({ after: Schema.Literals(["all", "failed", "returned"]), minMs: SentNumber, maxMs: SentNumber })
   ),
   /** How long a consumer may keep a message; undefined: as long as it likes. */
   consumerTimeoutMs: Limit,
@@ -134,7 +134,7 @@ export type QueueSettings = typeof Settings.Type
 /** What a queue is created with. */
 const Declaration = Schema.Struct({
   name: Schema.String,
-  kind: Schema.Literal("classic", "quorum", "stream"),
+  kind: Schema.Literals(["classic", "quorum", "stream"]),
   /** Stays after a restart, with its persistent messages. */
   durable: Schema.Boolean,
   autoDelete: Schema.Boolean,
@@ -154,11 +154,11 @@ const ConsumeOptions = Schema.Struct({
   timeoutMs: Limit,
   /** Streams only; next where it is missing. */
   start: Schema.optional(
-    Schema.Union(
-      Schema.Struct({ at: Schema.Literal("first", "last", "next") }),
+    Schema.Union([
+      Schema.Struct({ at: Schema.Literals(["first", "last", "next"]) }),
       Schema.Struct({ at: Schema.Literal("offset"), offset: SentNumber }),
       Schema.Struct({ at: Schema.Literal("time"), timeMs: SentNumber })
-    )
+    ])
   ),
   filter: Schema.optional(Schema.Struct({ values: Texts, matchesUnfiltered: Schema.Boolean }))
 })
@@ -170,7 +170,7 @@ export type ResumedConsumer = typeof ResumedConsumer.Type
 
 /** Each with a `call` gets one `answer`. */
 export const QueueRequest = orLaterKinds(
-  Schema.Union(
+  Schema.Union([
     /** With `needsProof`, `current` is answered after the group has confirmed its ownership. Releases before 0.7.1 ignore that field. */
     kind(["current", "settled", "purge", "get"], { call, handle, needsProof: OptionalFlag }),
     /** First. It ends an older link of that name and group. `repeats`: the user sends unanswered publishes again, as it does since 0.9.0. */
@@ -212,7 +212,7 @@ export const QueueRequest = orLaterKinds(
     /** The user will not repeat its publishes with lower numbered source ids. Only after `releasesSourceIds`. */
     kind("release-ids", { before: Schema.String }),
     kind("letter-routed", { letter: Schema.Number, ...LetterOutcome.fields })
-  )
+  ])
 )
 /** The parameters remain for programs written against 0.6.0. */
 export type QueueRequest<_Declaration = never, _Settings = never, _Options = never> = typeof QueueRequest.Type
@@ -223,7 +223,7 @@ export type WithoutCall<A> = A extends { readonly call: number } ? Omit<A, "call
 const QueueAnswer = Schema.Struct({
   isDone: Schema.Boolean,
   state: Schema.optional(LinkedQueueState),
-  states: Schema.optional(Schema.Array(Schema.Tuple(handle, LinkedQueueState))),
+  states: Schema.optional(Schema.Array(Schema.Tuple([handle, LinkedQueueState]))),
   /** The next call `states` continues with other queues. Since 0.7.1. */
   hasMoreStates: OptionalFlag,
   /** Messages purged, or left behind a get; the position of a stream's consumer. */
@@ -245,18 +245,18 @@ const QueueAnswer = Schema.Struct({
 export type QueueAnswer = typeof QueueAnswer.Type
 
 export const QueueNotice = orLaterKinds(
-  Schema.Union(
+  Schema.Union([
     kind("answer", { call, ...QueueAnswer.fields }),
-    kind("cancelled", { consumer, reason: Schema.Literal("deleted", "timeout") }),
+    kind("cancelled", { consumer, reason: Schema.Literals(["deleted", "timeout"]) }),
     kind("ended", { handle }),
     /** `epoch` is that of the server's shard group. */
     kind("welcome", { epoch: Schema.Number }),
     /** The server does not hold these claimed deliveries for the user, so their messages may be delivered again. */
     kind("lost", { ids: Ids }),
     /** These consumers were resumed too late, and have new ranks behind the others. */
-    kind("demoted", { ranks: Schema.Array(Schema.Tuple(consumer, Schema.Number)) }),
+    kind("demoted", { ranks: Schema.Array(Schema.Tuple([consumer, Schema.Number])) }),
     /** A planned move has stored these deliveries, which were only in memory. */
-    kind("placed", { places: Schema.Array(Schema.Tuple(Schema.Number, Place)) }),
+    kind("placed", { places: Schema.Array(Schema.Tuple([Schema.Number, Place])) }),
     /** The server's node is short of memory or disk; without `reason`, no longer. */
     kind("alarm", { reason: OptionalText }),
     /** With its message. */
@@ -273,6 +273,6 @@ export const QueueNotice = orLaterKinds(
       follows: OptionalFlag,
       mayBeRepeat: OptionalFlag
     })
-  )
+  ])
 )
 export type QueueNotice = typeof QueueNotice.Type

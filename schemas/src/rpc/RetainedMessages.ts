@@ -13,11 +13,11 @@ const Int = Schema.Number
 const Text = Schema.String
 
 /** Request number, tenant, filter, the lowest order key that is wanted, and the `version` of the previous page or "". */
-export const RetainedRead = Schema.Tuple(Int, Text, Text, Int, Text)
+export const RetainedRead = Schema.Tuple([Int, Text, Text, Int, Text])
 export type RetainedRead = typeof RetainedRead.Type
 
 export const RetainedHeader = orLaterKinds(
-  Schema.Union(
+  Schema.Union([
     /** From the host, at first and after each change. `isHandedOver`: the owners in this layout have all that the host stores. `isDropping`: it now drops what it does not hold. */
     kind("state", { start: Text, layout: Text, isHandedOver: Schema.Boolean, isDropping: Schema.Boolean }),
     /** Publishes that the group `groupId` accepted `waitedMs` ago. They replace what the host has, unless it knows that to be published later. */
@@ -40,7 +40,7 @@ export const RetainedHeader = orLaterKinds(
       refused: Schema.optional(Schema.Array(Int)),
       /** The indexes of further records that are not stored, because they exceed the engine's limit. */
       tooLarge: Schema.optional(Schema.Array(Int)),
-      failure: Schema.optional(Schema.Struct({ reason: Schema.Literal("full", "io"), message: Text }))
+      failure: Schema.optional(Schema.Struct({ reason: Schema.Literals(["full", "io"]), message: Text }))
     }),
     /** `mayPostpone`: while the host is still searching, it may answer with a `page` that has no batch. The caller then asks again. */
     kind("read", { reads: Schema.Array(RetainedRead), mayPostpone: Schema.optional(Schema.Boolean) }),
@@ -48,7 +48,7 @@ export const RetainedHeader = orLaterKinds(
     kind("none", { numbers: Schema.Array(Int) }),
     /** Answers one read. `version` keeps messages that are published after the first page out of later pages. */
     kind("page", { number: Int, version: Text, hasMore: Schema.Boolean })
-  )
+  ])
 )
 export type RetainedHeader = typeof RetainedHeader.Type
 

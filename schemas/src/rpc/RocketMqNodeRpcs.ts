@@ -3,14 +3,14 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
 const Int = Schema.Int
 const Text = Schema.String
 
-const call = <Tag extends string, Fields extends Schema.Struct.Fields, Success extends Schema.Schema.Any>(
+const call = <Tag extends string, Fields extends Schema.Struct.Fields, Success extends Schema.Top>(
   tag: Tag,
   fields: Fields,
   success: Success
@@ -48,7 +48,7 @@ export const FindRequest = call("FindRequest", { correlationId: Text }, Schema.N
 /** False: the request no longer waits, or its client cannot take the reply. */
 export const DeliverReply = call(
   "DeliverReply",
-  { correlationId: Text, fields: Schema.Record({ key: Text, value: Text }), body: Schema.Uint8ArrayFromSelf },
+  { correlationId: Text, fields: Schema.Record(Text, Text), body: Schema.Uint8Array },
   Schema.Boolean
 )
 

@@ -3,8 +3,8 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
 const place = {
@@ -27,20 +27,20 @@ const ShareState = Schema.Struct({
 })
 
 /** `fenced`: another has loaded the state, or it was reset. */
-const ShareRefusal = Schema.Literal("fenced", "noGroup", "noRoom", "unavailable")
+const ShareRefusal = Schema.Literals(["fenced", "noGroup", "noRoom", "unavailable"])
 export type ShareRefusal = typeof ShareRefusal.Type
 
 /** Durable when it is answered. `isCurrent`: the caller's copy was the valid one already. */
 export const LoadShare = Rpc.make("LoadShare", {
   payload: { ...place, /** Where a group begins that has no state there. */ firstOffset: Schema.Int },
-  success: Schema.Union(ShareRefusal, Schema.Struct({ isCurrent: Schema.Boolean, state: ShareState }))
+  success: Schema.Union([ShareRefusal, Schema.Struct({ isCurrent: Schema.Boolean, state: ShareState })])
 })
 export type LoadShareCall = typeof LoadShare.payloadSchema.Type
 export type LoadedShare = typeof LoadShare.successSchema.Type
 
 export const StoreShare = Rpc.make("StoreShare", {
   payload: { ...place, state: ShareState },
-  success: Schema.Union(ShareRefusal, Schema.Literal("stored"))
+  success: Schema.Union([ShareRefusal, Schema.Literal("stored")])
 })
 export type StoreShareCall = typeof StoreShare.payloadSchema.Type
 export type StoredShare = typeof StoreShare.successSchema.Type

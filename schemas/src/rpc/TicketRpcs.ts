@@ -4,12 +4,15 @@
  * Frozen as version 1, as `MetadataRpcs` is.
  */
 import { versionOf } from "../Features.js"
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
 /** `secret` is 32 random bytes in hexadecimal. It yields a ticket key only together with a listener's private key, which never travels. */
-export const TicketSeed = Schema.Struct({ createdAtMs: Schema.Int, secret: Schema.String.pipe(Schema.pattern(/^[0-9a-f]{64}$/)) })
+export const TicketSeed = Schema.Struct({
+  createdAtMs: Schema.Int,
+  secret: Schema.String.check(Schema.isPattern(/^[0-9a-f]{64}$/))
+})
 export type TicketSeed = typeof TicketSeed.Type
 
 /** Offers the caller's seed. Answers the seed that the called node uses afterwards. */

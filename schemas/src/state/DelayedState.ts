@@ -23,7 +23,7 @@ export type HeldTarget = typeof HeldTarget.Type
 
 /** The user property `diverted-at` of an AMQP message that waits because its dead letter could not be stored. */
 export const Diverted = Schema.Struct({
-  destination: Schema.Struct({ kind: Schema.Literal("exchange", "topic"), name: Text, queue: optional(Text) }),
+  destination: Schema.Struct({ kind: Schema.Literals(["exchange", "topic"]), name: Text, queue: optional(Text) }),
   publisher: Text,
   retain: Schema.Boolean,
   topic: Text

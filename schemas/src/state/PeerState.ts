@@ -30,7 +30,7 @@ export const Heard = Schema.Struct({
   /** All messages before these offsets have arrived. */
   positions: Offsets,
   /** Source and offset of later QoS 2 messages that have arrived too. */
-  ahead: Schema.optional(Schema.Array(Schema.Tuple(Schema.Number, Schema.Number)))
+  ahead: Schema.optional(Schema.Array(Schema.Tuple([Schema.Number, Schema.Number])))
 })
 export type Heard = typeof Heard.Type
 
@@ -38,10 +38,10 @@ export type Heard = typeof Heard.Type
 export const Copied = Schema.Struct({ log: Schema.String, position: Schema.Number })
 export type Copied = typeof Copied.Type
 
-export const peerStateSchema = (key: string): Schema.Schema<unknown> => {
-  if (key === "log" || key === "history" || key.startsWith("outage/")) return Schema.String as Schema.Schema<unknown>
-  if (key.startsWith("copied/")) return Copied as Schema.Schema<unknown>
-  if (key.startsWith("heard/")) return Heard as Schema.Schema<unknown>
-  if (key === "incomplete" || key.startsWith("will/")) return Schema.Number as Schema.Schema<unknown>
-  return /^(heard$|filter\/|position\/)/.test(key) ? (Offsets as Schema.Schema<unknown>) : Schema.Unknown
+export const peerStateSchema = (key: string): Schema.Codec<unknown> => {
+  if (key === "log" || key === "history" || key.startsWith("outage/")) return Schema.String as Schema.Codec<unknown>
+  if (key.startsWith("copied/")) return Copied as Schema.Codec<unknown>
+  if (key.startsWith("heard/")) return Heard as Schema.Codec<unknown>
+  if (key === "incomplete" || key.startsWith("will/")) return Schema.Number as Schema.Codec<unknown>
+  return /^(heard$|filter\/|position\/)/.test(key) ? (Offsets as Schema.Codec<unknown>) : Schema.Unknown
 }

@@ -18,10 +18,10 @@ const Count = Schema.Number
 
 export const SharedObject = Schema.Struct({
   /** `coming`: perhaps stored. `there`: readers find it. `going`: to be deleted. `abandoned`: to be deleted, and its upload may still arrive. */
-  state: Schema.Literal("coming", "there", "going", "abandoned"),
+  state: Schema.Literals(["coming", "there", "going", "abandoned"]),
   ...incarnation,
   /** The object's name, the start and end of its batches, the size of its index, its first and end offset, and its newest timestamp. */
-  run: Schema.Tuple(Schema.String, Count, Count, Count, Count, Count, Count),
+  run: Schema.Tuple([Schema.String, Count, Count, Count, Count, Count, Count]),
   /** The oldest generation of the keys that encrypt it; 0 if it is not encrypted. */
   generation: Count,
   /** When it got its state. */

@@ -10,12 +10,12 @@ import * as Schema from "effect/Schema"
 import { SentNumber } from "../CheckedJson.js"
 
 /** `coming`: perhaps stored. `there`: readers find it. `going`: to be removed. */
-const TierState = Schema.Literal("coming", "there", "going")
+const TierState = Schema.Literals(["coming", "there", "going"])
 export type TierState = typeof TierState.Type
 
 const Count = Schema.Number
 
 /** The state, the object's name, the start and end of its batches, the size of its index, its first and end offset, and its newest timestamp. */
-export const TierObject = Schema.Tuple(TierState, Schema.String, Count, Count, Count, Count, Count, SentNumber)
+export const TierObject = Schema.Tuple([TierState, Schema.String, Count, Count, Count, Count, Count, SentNumber])
 
 export const TierStart = Schema.Number

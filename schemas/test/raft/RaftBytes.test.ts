@@ -88,13 +88,13 @@ describe("entries and snapshots of a Raft log", () => {
     expect(readSnapshotMeta(new ByteReader(golden("snapshot-meta-1")))).toEqual(snapshot)
   })
 
-  it("read back what was written", () => {
-    fc.assert(
+  it("read back what was written", async () => {
+    await fc.assert(
       fc.property(entry, (one) => {
         expect(entriesOf(bytesOf([one]), one.index)).toEqual([one])
       })
     )
-    fc.assert(
+    await fc.assert(
       fc.property(fc.record({ index: id, term: id, chunks: fc.nat(), bytes: id, membership }), (meta) => {
         expect(readSnapshotMeta(new ByteReader(snapshotBytes(meta)))).toEqual(meta)
       })

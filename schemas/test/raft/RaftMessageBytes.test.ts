@@ -151,8 +151,8 @@ describe("messages between members of a Raft group", () => {
     expect(read(golden)).toEqual(messages)
   })
 
-  it("read back what was written", () => {
-    fc.assert(
+  it("read back what was written", async () => {
+    await fc.assert(
       fc.property(fc.array(message, { maxLength: 8 }), (all) => {
         expect(read(bytesOf(ways.from, ways.to, all))).toEqual(all)
       })
@@ -179,8 +179,8 @@ describe("messages between members of a Raft group", () => {
     }
   })
 
-  it("changed anywhere give messages or are refused, and nothing else", () => {
-    fc.assert(
+  it("changed anywhere give messages or are refused, and nothing else", async () => {
+    await fc.assert(
       fc.property(fc.nat(golden.length - 1), fc.integer({ min: 0, max: 255 }), (at, value) => {
         const bytes = Buffer.from(golden)
         bytes[at] = value

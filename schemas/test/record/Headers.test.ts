@@ -9,8 +9,8 @@ const names = fc.oneof(
   fc.string().map((rest) => `emq-${rest}`)
 )
 
-it("brings every user's name back and never lets one pass for the broker's", () => {
-  fc.assert(
+it("brings every user's name back and never lets one pass for the broker's", async () => {
+  await fc.assert(
     fc.property(names, (name) => {
       const stored = userHeaderToStored(name)
       expect(userHeaderFromStored(stored)).toBe(name)

@@ -54,9 +54,9 @@ const build = (records: ReadonlyArray<{ timestampMs: number; key?: Uint8Array | 
 }
 
 describe("record batch", () => {
-  it("brings records back", () => {
+  it("brings records back", async () => {
     const builder = new RecordBatchBuilder({ sizeBytes: 1 })
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(record, { minLength: 1, maxLength: 12 }), fc.maxSafeInteger().map(Math.abs), (records, offset) => {
         const baseOffset = Math.min(offset, 2 ** 52)
         let sizeBytes = builder.sizeBytes
@@ -216,9 +216,9 @@ describe("record batch", () => {
     expect(() => forEachRecord(batch, () => {})).toThrow(/compression zstd/)
   })
 
-  it("reads what is malformed inside a valid frame as BytesError and nothing else", () => {
+  it("reads what is malformed inside a valid frame as BytesError and nothing else", async () => {
     const batch = golden("batch-v2")
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(fc.tuple(fc.integer({ min: 57, max: batch.length - 1 }), fc.nat(255)), { minLength: 1, maxLength: 4 }),
         (changes) => {

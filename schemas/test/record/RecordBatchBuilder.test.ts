@@ -41,9 +41,9 @@ it("a busy builder uses its slab again", () => {
   expect(allocate).toHaveBeenCalledTimes(2)
 })
 
-it("later batches and cleared records never change a finished batch", () => {
+it("later batches and cleared records never change a finished batch", async () => {
   const step = fc.record({ sizes: fc.array(fc.nat(400), { minLength: 1, maxLength: 4 }), isCleared: fc.boolean() })
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 20 }), (steps) => {
       const builder = new RecordBatchBuilder({ sizeBytes: 256 })
       const batches = steps.map(({ isCleared, sizes }, at) => {

@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { readMsgpack, writeMsgpack } from "@effectmq/bytes/Msgpack"
-import type * as Rpc from "@effect/rpc/Rpc"
+import type * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
 import { AdminRpcs, adminChannel, TraceRpcs, traceChannel } from "../../src/rpc/AdminRpcs.js"
@@ -141,23 +141,23 @@ const samplesByCall: Readonly<
 
 const strict = { onExcessProperty: "error" } as const
 
-const packed = (name: string, schema: Schema.Schema.Any, value: unknown) => ({
+const packed = (name: string, schema: Schema.Top, value: unknown) => ({
   name,
   value,
   encode: () => {
     const writer = new ByteWriter({ sizeBytes: 256 })
-    writeMsgpack(writer, Schema.encodeSync(schema as Schema.Schema<unknown>, strict)(value))
+    writeMsgpack(writer, Schema.encodeSync(schema as Schema.Codec<unknown>, strict)(value))
     return writer.copy().toString("hex")
   },
   decode: (hex: string) =>
-    Schema.decodeUnknownSync(schema as Schema.Schema<unknown>, strict)(readMsgpack(new ByteReader(Buffer.from(hex, "hex"))))
+    Schema.decodeUnknownSync(schema as Schema.Codec<unknown>, strict)(readMsgpack(new ByteReader(Buffer.from(hex, "hex"))))
 })
 
-const asJson = <A, I>(name: string, schema: Schema.Schema<A, I>, value: A) => ({
+const asJson = <A, I>(name: string, schema: Schema.Codec<A, I>, value: A) => ({
   name: `${copiesChannel}:${name}`,
   value,
-  encode: () => Schema.encodeSync(Schema.parseJson(schema))(value),
-  decode: Schema.decodeSync(Schema.parseJson(schema), strict)
+  encode: () => Schema.encodeSync(Schema.fromJsonString(schema))(value),
+  decode: Schema.decodeSync(Schema.fromJsonString(schema), strict)
 })
 
 /** A call without samples fails here. */

@@ -1,11 +1,12 @@
 /**
  * The admin API as a command sees it: calls of its declared routes, whose refusals are `CliFailure`s.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import type { IncomingMessage } from "node:http"
 import process from "node:process"
 import { AdminErrorBody, staleHeader } from "@effectmq/schemas/admin/AdminError"
-import * as Options from "@effect/cli/Options"
+import * as Options from "effect/cli/Flag"
 import { loadRoute, type RouteName } from "@effectmq/schemas/admin/AdminRoutes"
 import { type AnswerOf, type AnyInput, type BodyOf, requestLineOf, type RouteInput } from "@effectmq/schemas/admin/RouteCall"
 import * as Effect from "effect/Effect"
@@ -25,7 +26,7 @@ export const json = Flags.flag("json", "print JSON, for scripts")
 export const adminOptions = {
   json,
   admin: Flags.optionalText("admin", "admin API URL; default: EFFECTMQ_ADMIN_URL, or http://127.0.0.1:9644"),
-  token: Options.redacted("token").pipe(Options.withDescription("admin token; default: EFFECTMQ_ADMIN_TOKEN"), Options.optional),
+  token: Options.Redacted("token").pipe(Options.withDescription("admin token; default: EFFECTMQ_ADMIN_TOKEN"), Options.optional),
   tenant: Flags.text("tenant", "the tenant to act on").pipe(Options.withDefault("default"))
 }
 
@@ -167,7 +168,7 @@ const request = <A>(
 
 const bytesOf = async (response: IncomingMessage): Promise<Buffer> => Buffer.concat(await response.toArray())
 
-const decoded = <A, I>(bytes: Buffer, answer: Schema.Schema<A, I>): Effect.Effect<A, CliFailure> =>
+const decoded = <A, I>(bytes: Buffer, answer: Schema.Codec<A, I>): Effect.Effect<A, CliFailure> =>
   Effect.try({
     try: () => Schema.decodeUnknownSync(answer)(bytes.length === 0 ? undefined : parseWithBigInts(bytes.toString())),
     catch: (error) => failed(`unexpected response from the admin API: ${causeToString(error)}`)
@@ -176,7 +177,7 @@ const decoded = <A, I>(bytes: Buffer, answer: Schema.Schema<A, I>): Effect.Effec
 const answerSchemaOf = <Name extends RouteName>(route: Name) =>
   Effect.promise(async () => {
     const { answer = Schema.Undefined } = await loadRoute(route)
-    return answer as Schema.Schema<AnswerOf<Name>, unknown>
+    return answer as Schema.Codec<AnswerOf<Name>, unknown>
   })
 
 /** Calls a route, and decodes the answer with the caller's own schema, for instance to read only some fields. */
@@ -184,7 +185,7 @@ export const callAs = <Name extends RouteName, A, I>(
   target: AdminTarget,
   route: Name,
   input: CallInput<Name>,
-  answer: Schema.Schema<A, I>
+  answer: Schema.Codec<A, I>
 ): Effect.Effect<A, CliFailure> =>
   Effect.flatMap(request(target, route, input as Input, bytesOf), (bytes) => decoded(bytes, answer))
 
@@ -196,7 +197,7 @@ export const call = <Name extends RouteName>(
 ): Effect.Effect<AnswerOf<Name>, CliFailure> =>
   Effect.flatMap(answerSchemaOf(route), (answer) => callAs(target, route, (input ?? {}) as CallInput<Name>, answer))
 
-const updateRetries = Schedule.intersect(Schedule.jittered(Schedule.linear("10 millis")), Schedule.recurs(20))
+const updateRetries = Schedule.max([Schedule.jittered(Removed.linear("10 millis")), Schedule.recurs(20)])
 
 /** The route that reads the object which another route changes. */
 type ReaderOf<Name> = Name extends `${string} ${infer Path}` ? Extract<RouteName, `GET ${Path}`> : never

@@ -84,7 +84,7 @@ const listedForOption: Readonly<Record<string, ListRoute>> = {
 const answerMsMax = 2000
 
 const valueOf = (words: ReadonlyArray<string>, option: string): Option.Option<string> =>
-  Option.fromNullable(words.includes(option) ? words[words.indexOf(option) + 1] : undefined)
+  Option.fromNullishOr(words.includes(option) ? words[words.indexOf(option) + 1] : undefined)
 
 const targetOf = (words: ReadonlyArray<string>): AdminTarget => ({
   admin: valueOf(words, "--admin"),

@@ -10,7 +10,7 @@ import { randomBytes } from "node:crypto"
 import { join } from "node:path"
 import process from "node:process"
 import { createInterface } from "node:readline"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import type { CliFailure } from "./CliFailure.js"
 import { startFlags } from "./internal/heapFlag.js"
@@ -144,7 +144,7 @@ const started = (entry: string, node: LocalNode, { forAll, nodes, secret }: Loca
 
 /** Fails when it ends by itself; succeeds, and says so, when it was killed. */
 const ended = (node: LocalNode, child: ChildProcess): Effect.Effect<void, CliFailure> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     // On Windows a killed process has an exit code too. It differs from one that has failed in that it gives no reason.
     let hasComplained = false
     child.stderr?.on("data", (text) => (hasComplained ||= /^effectmq: /m.test(text)))

@@ -2,7 +2,7 @@
  * The cores and the memory that this process may use, for `--processes auto`.
  */
 import { availableParallelism } from "node:os"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import type { MachineSize } from "@effectmq/server/ProcessPart"
 import * as Effect from "effect/Effect"
 import { availableMemoryBytes } from "./internal/heapFlag.js"

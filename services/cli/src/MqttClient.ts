@@ -2,8 +2,8 @@
  * How `pub` and `sub` reach the broker: their common options, and a connection of the `mqtt` client.
  */
 import process from "node:process"
-import * as Options from "@effect/cli/Options"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as Options from "effect/cli/Flag"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"
@@ -25,7 +25,7 @@ export const mqttOptions = {
   host: Flags.optionalText("host", "broker host, instead of --broker; also -h HOST; default: 127.0.0.1"),
   port: Flags.optionalInteger("port", "broker port; default: 1883, or 8883 with TLS", "p"),
   user: Flags.optionalText("user", "user name; default: none").pipe(Options.withAlias("u")),
-  password: Options.redacted("password").pipe(
+  password: Options.Redacted("password").pipe(
     Options.withAlias("P"),
     Options.withDescription("password; default: none"),
     Options.optional
@@ -34,7 +34,7 @@ export const mqttOptions = {
   caFile: Flags.optionalText("ca-file", "PEM file of the CAs to verify the broker's certificate with; default: Node's CAs"),
   certFile: Flags.optionalText("cert-file", "PEM file of a client certificate; default: none"),
   keyFile: Flags.optionalText("key-file", "PEM file of the client certificate's key; default: none"),
-  protocol: Options.choice("protocol", ["3.1.1", "5"]).pipe(
+  protocol: Options.Literals("protocol", ["3.1.1", "5"]).pipe(
     Options.withDescription("MQTT version"),
     Options.withDefault("5" as const)
   )
@@ -154,7 +154,7 @@ export const connect = (
           made.endAsync((Exit.isFailure(exit) && Object.keys(made.outgoing).length > 0) || !made.connected).catch(() => undefined)
         )
     )
-    yield* Effect.async<void, CliFailure>((resume) => {
+    yield* Effect.callback<void, CliFailure>((resume) => {
       // The library's error for a refusal has the code, but not the broker's explanation.
       client.once("packetreceive", (packet) => {
         if (packet.cmd !== "connack") return

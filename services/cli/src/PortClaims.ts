@@ -46,7 +46,7 @@ export const portClaims = (): ((worker: Pick<Worker, "on" | "send">) => void) =>
 
 /** In a process. */
 export const claimPort = (host: string, port: number): Effect.Effect<boolean> =>
-  Effect.async<boolean>((resume) => {
+  Effect.callback<boolean>((resume) => {
     const onMessage = (message: unknown) => {
       if (!isClaim(message) || message.host !== host || message.port !== port) return
       process.off("message", onMessage)

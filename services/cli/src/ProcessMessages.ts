@@ -7,7 +7,7 @@ import * as Effect from "effect/Effect"
 /** Each sends it when it has started, and gets it back when all have. */
 export const restoredMessage = "restored"
 
-export const allRestored = Effect.async<void>((resume) => {
+export const allRestored = Effect.callback<void>((resume) => {
   process.on("message", (message) => {
     if (message === restoredMessage) resume(Effect.void)
   })

@@ -6,7 +6,7 @@ import process from "node:process"
 import { backupNames } from "@effectmq/schemas/admin/Backup"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import type { BackupFolder } from "@effectmq/server/S3Backups"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
@@ -90,7 +90,7 @@ export const backUpToS3 = (settings: Settings, url: string, { archives, everyMs,
     if (everyMs > intervalMsMax) return yield* Effect.fail(usage("--every must be at most 24d"))
     // The first backup shows whether the command is right. A later failure does not end the schedule.
     yield* once
-    const later = Effect.catchAll(once, ({ message }) => Effect.sync(() => process.stderr.write(`effectmq: ${message}\n`)))
+    const later = Effect.catch(once, ({ message }) => Effect.sync(() => process.stderr.write(`effectmq: ${message}\n`)))
     // A stop is a success only between two backups.
     const wait = setEnding(endings.scheduled)
     yield* wait

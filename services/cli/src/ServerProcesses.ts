@@ -78,7 +78,7 @@ export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effe
           isStopping = true
           process.off("SIGHUP", passOn)
         }).pipe(
-          Effect.zipRight(
+          Effect.andThen(
             Effect.suspend(() =>
               stopChildren(
                 Array.from(workers, ([index, worker]) => [`process ${index}`, worker.process]),
@@ -88,7 +88,7 @@ export const runProcesses = (count: number, stopTimeoutMs = 45_000): Effect.Effe
           )
         )
     )
-    return yield* Effect.async<never, CliFailure>((resume) => {
+    return yield* Effect.callback<never, CliFailure>((resume) => {
       const begin = (part: ProcessPart): void => {
         if (isStopping) return
         const beganMs = performance.now()

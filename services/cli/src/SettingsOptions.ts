@@ -3,7 +3,7 @@
  */
 import process from "node:process"
 import { defaults, type Resolved } from "@effectmq/schemas/config/Settings"
-import type * as FileSystem from "@effect/platform/FileSystem"
+import type * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { CliFailure } from "./CliFailure.js"

@@ -4,7 +4,7 @@
 import { join } from "node:path"
 import process from "node:process"
 import { type BackupContents, backupNames } from "@effectmq/schemas/admin/Backup"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import { failed } from "./CliFailure.js"
 

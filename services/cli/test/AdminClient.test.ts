@@ -12,7 +12,7 @@ import { call, receive } from "../src/AdminClient.js"
 
 const serving = (listener: RequestListener) =>
   Effect.acquireRelease(
-    Effect.async<{ readonly url: string; readonly close: () => void }>((resume) => {
+    Effect.callback<{ readonly url: string; readonly close: () => void }>((resume) => {
       const server = createServer(listener)
       server.listen(0, "127.0.0.1", () => {
         const { port } = server.address() as AddressInfo
@@ -28,7 +28,7 @@ const serving = (listener: RequestListener) =>
 
 const silent = serving(() => {})
 
-it.scoped("a call waits as long as its command says, and tells what that may mean", () =>
+it.effect("a call waits as long as its command says, and tells what that may mean", () =>
   Effect.gen(function* () {
     const { url } = yield* silent
     const failure = yield* Effect.flip(
@@ -41,7 +41,7 @@ it.scoped("a call waits as long as its command says, and tells what that may mea
   })
 )
 
-it.scoped.each([
+it.effect.each([
   { login: "agent:secret@", token: "" },
   { login: "", token: "secret\nwrapped" }
 ])("a failure does not quote a secret that cannot be sent: %j", ({ login, token }) =>
@@ -54,7 +54,7 @@ it.scoped.each([
   })
 )
 
-it.scoped("a call says that an answer broke off, and not that no broker answers", () =>
+it.effect("a call says that an answer broke off, and not that no broker answers", () =>
   Effect.gen(function* () {
     const { url } = yield* serving((request, response) => response.write('[{"name":', () => request.socket.end()))
     const failure = yield* Effect.flip(call({ admin: Option.some(url), token: Option.none() }, "GET /users"))
@@ -63,7 +63,7 @@ it.scoped("a call says that an answer broke off, and not that no broker answers"
   })
 )
 
-it.scoped("a call follows redirects with its body, and gives its token to no other origin", () =>
+it.effect("a call follows redirects with its body, and gives its token to no other origin", () =>
   Effect.gen(function* () {
     const seen: Array<string> = []
     const redirectingTo =
@@ -86,7 +86,7 @@ it.scoped("a call follows redirects with its body, and gives its token to no oth
   })
 )
 
-it.scoped("a received file that breaks off does not look complete", () =>
+it.effect("a received file that breaks off does not look complete", () =>
   Effect.gen(function* () {
     const { url } = yield* serving((request, response) => response.write("first", () => request.socket.end()))
     const content = yield* receive({ admin: Option.some(url), token: Option.none() }, "GET /backup", {})
@@ -94,7 +94,7 @@ it.scoped("a received file that breaks off does not look complete", () =>
   })
 )
 
-it.scoped("a download has a limit for silence, which ends it", () =>
+it.effect("a download has a limit for silence, which ends it", () =>
   Effect.gen(function* () {
     const { url } = yield* serving((_, response) => response.write("first"))
     const limited = vi.spyOn(ClientRequest.prototype, "setTimeout")
@@ -107,7 +107,7 @@ it.scoped("a download has a limit for silence, which ends it", () =>
   })
 )
 
-it.scoped("a call escapes its parameters, and sends no defaults that an older broker would refuse", () =>
+it.effect("a call escapes its parameters, and sends no defaults that an older broker would refuse", () =>
   Effect.gen(function* () {
     const seen: Array<string> = []
     const { url } = yield* serving((request, response) => {

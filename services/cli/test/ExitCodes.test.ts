@@ -82,6 +82,6 @@ it.each([
   const child = spawn(process.execPath, ["--eval", program])
   await once(child.stdout, "data")
   const stop = stopChildren([["process 1", child]], onSignal === "" ? 1 : 60_000)
-  const reported = await Effect.runPromise(Effect.catchAllDefect(stop, (defect) => Effect.succeed((defect as Error).message)))
+  const reported = await Effect.runPromise(Effect.catchDefect(stop, (defect) => Effect.succeed((defect as Error).message)))
   expect(reported).toBe(problem && `the stop was not orderly: ${problem}`)
 })

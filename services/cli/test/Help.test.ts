@@ -1,10 +1,10 @@
 /**
  * The help of every command, and how the parser's refusals are explained. No command is run.
  */
-import * as CliConfig from "@effect/cli/CliConfig"
+import * as CliConfig from "effect/cli/CliConfig"
 import * as CommandDescriptor from "@effect/cli/CommandDescriptor"
-import * as NodeContext from "@effect/platform-node/NodeContext"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as NodeContext from "@effect/platform-node/NodeServices"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import { type CommandInfo, commandTree, findCommand, fullNameOf } from "../src/CommandTree.js"

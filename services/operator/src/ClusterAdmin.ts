@@ -1,7 +1,7 @@
 /**
  * Finds a node of a cluster whose admin API answers with a majority behind it.
  */
-import { HttpClient } from "@effect/platform/HttpClient"
+import { HttpClient } from "effect/http/HttpClient"
 import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import type { AnswerOf } from "@effectmq/schemas/admin/RouteCall"
 import { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
@@ -52,7 +52,7 @@ export const soundIdsOf = (pods: ReadonlyArray<Pod>): Effect.Effect<ReadonlyArra
       client.get(`${adminUrlOf(pod)}/health/ready`).pipe(
         Effect.flatMap((response) => response.json),
         withAnswerLimit,
-        Effect.flatMap(Schema.decodeUnknown(Health)),
+        Effect.flatMap(Schema.decodeUnknownEffect(Health)),
         Timeouts.timeout(healthTimeoutMs),
         Effect.match({
           onFailure: () => false,
@@ -79,10 +79,10 @@ const through = (pod: Pod, token: string) =>
       })
       return mayBeMissing === true ? orMissing(sent) : sent
     }
-    const read = <Name extends StatusRoute, I>(route: Name, schema: Schema.Schema<AnswerOf<Name>, I>) => {
+    const read = <Name extends StatusRoute, I>(route: Name, schema: Schema.Codec<AnswerOf<Name>, I>) => {
       const request = adminRequest<StatusRoute>(route, {})
       return Effect.flatMap(call(request), (answer) =>
-        Effect.mapError(Schema.decodeUnknown(schema)(answer), () =>
+        Effect.mapError(Schema.decodeUnknownEffect(schema)(answer), () =>
           unusable(`unexpected response from ${request.path}: upgrade the operator`)
         )
       )

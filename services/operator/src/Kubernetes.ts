@@ -1,8 +1,8 @@
 /**
  * The few calls of the Kubernetes API that the operator needs, in its own namespace and as its service account.
  */
-import { FileSystem } from "@effect/platform/FileSystem"
-import { HttpClient } from "@effect/platform/HttpClient"
+import { FileSystem } from "effect/FileSystem"
+import { HttpClient } from "effect/http/HttpClient"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as Config from "effect/Config"
 import * as Context from "effect/Context"
@@ -30,7 +30,7 @@ export interface KubernetesService {
   remove(object: KubeObject): Call
 }
 
-export class Kubernetes extends Context.Tag("@effectmq/operator/Kubernetes")<Kubernetes, KubernetesService>() {}
+export class Kubernetes extends Context.Service<Kubernetes, KubernetesService>()("@effectmq/operator/Kubernetes") {}
 
 const timeoutMs = 10_000
 const pageSize = 500
@@ -42,11 +42,11 @@ const recoded = (secret: KubeObject, from: BufferEncoding, to: BufferEncoding): 
 
 const make = Effect.gen(function* () {
   const files = yield* FileSystem
-  const folder = yield* Config.withDefault(Config.string("SERVICE_ACCOUNT_DIR"), "/var/run/secrets/kubernetes.io/serviceaccount")
-  const [host, port] = yield* Config.all([Config.string("KUBERNETES_SERVICE_HOST"), Config.port("KUBERNETES_SERVICE_PORT")])
+  const folder = yield* Config.withDefault(Config.String("SERVICE_ACCOUNT_DIR"), "/var/run/secrets/kubernetes.io/serviceaccount")
+  const [host, port] = yield* Config.all([Config.String("KUBERNETES_SERVICE_HOST"), Config.Port("KUBERNETES_SERVICE_PORT")])
   const namespace = yield* files.readFileString(`${folder}/namespace`)
-  const agent = NodeHttpClient.makeAgentLayer({ ca: yield* files.readFileString(`${folder}/ca.crt`), keepAlive: true })
-  const client = Context.get(yield* Layer.build(Layer.provide(NodeHttpClient.layerWithoutAgent, agent)), HttpClient)
+  const agent = NodeHttpClient.layerAgentOptions({ ca: yield* files.readFileString(`${folder}/ca.crt`), keepAlive: true })
+  const client = Context.get(yield* Layer.build(Layer.provide(NodeHttpClient.layerNodeHttpNoAgent, agent)), HttpClient)
   const server = `https://${host.includes(":") ? `[${host}]` : host}:${port}`
   // The kubelet renews it.
   const readToken = Effect.mapError(
@@ -122,4 +122,4 @@ const make = Effect.gen(function* () {
 })
 
 /** Inside a pod. */
-export const layer = Layer.scoped(Kubernetes, make)
+export const layer = Layer.effect(Kubernetes, make)

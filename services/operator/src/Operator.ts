@@ -3,9 +3,10 @@
  *
  * They poll: most of what they wait for, such as a replica that catches up, is not in Kubernetes and cannot be watched there.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as FiberMap from "effect/FiberMap"
 import { carryOut } from "./carryOut.js"
 import * as ClusterAdmin from "./ClusterAdmin.js"
@@ -33,14 +34,14 @@ const secretsOf = (cluster: ClusterResource) =>
     Effect.all({ secret: get("Secret", secretName(cluster)), tokens: get("Secret", tokensName(cluster)) })
   )
 
-const callOf = (admin: Either.Either<ClusterAdmin.ClusterAdmin, RequestFailed>): ClusterAdmin.AdminCall =>
-  Either.isRight(admin) ? admin.right.call : () => Effect.fail(admin.left)
+const callOf = (admin: Result.Result<ClusterAdmin.ClusterAdmin, RequestFailed>): ClusterAdmin.AdminCall =>
+  Result.isSuccess(admin) ? admin.success.call : () => Effect.fail(admin.failure)
 
 /** A pass that fails is logged, and tried again. */
 const repeated = <R>(pass: Effect.Effect<boolean, RequestFailed, R>): Effect.Effect<never, never, R> =>
   pass.pipe(
-    Effect.catchAll(({ message }) => Effect.as(Effect.logWarning(message), true)),
-    Effect.catchAllDefect((defect) => Effect.as(Effect.logError("a pass failed", defect), true)),
+    Effect.catch(({ message }) => Effect.as(Effect.logWarning(message), true)),
+    Effect.catchDefect((defect) => Effect.as(Effect.logError("a pass failed", defect), true)),
     Effect.flatMap((isIdle) => Effect.sleep(isIdle ? idleMs : busyMs)),
     Effect.forever
   )
@@ -57,10 +58,10 @@ const clusterPass = (name: string) =>
     const otherClaims = claims.filter((claim) => !isOwn(claim)).map(({ metadata }) => metadata.name)
     const secrets = yield* secretsOf(cluster)
     const pods = listed.filter(({ kind }) => kind === "Pod")
-    const admin = yield* Effect.either(ClusterAdmin.connect(pods, secrets))
+    const admin = yield* Effect.result(ClusterAdmin.connect(pods, secrets))
     const soundIds = yield* ClusterAdmin.soundIdsOf(pods)
     const objects = [...listed, ...claims.filter(isOwn), ...Object.values(secrets).filter((secret) => secret !== undefined)]
-    const seen = Either.isRight(admin) ? { live: admin.right.live } : { live: undefined, unreachable: admin.left.message }
+    const seen = Result.isSuccess(admin) ? { live: admin.success.live } : { live: undefined, unreachable: admin.failure.message }
     return yield* carryOut(cluster, reconcileCluster({ cluster, objects, otherClaims, soundIds, ...seen }), callOf(admin))
   })
 
@@ -85,7 +86,7 @@ const declarationPlan = (resource: Declaration, call: ClusterAdmin.AdminCall) =>
     if (resource.kind === "Topic") return Declarations.reconcileTopic(resource, found)
     const user = resource as UserResource
     return Declarations.reconcileUser(user, found, yield* passwordSecretOf(user))
-  }).pipe(Effect.catchAll(({ message }) => Effect.succeed(Declarations.waiting("Unreachable", message))))
+  }).pipe(Effect.catch(({ message }) => Effect.succeed(Declarations.waiting("Unreachable", message))))
 
 const declarations = Effect.gen(function* () {
   const kubernetes = yield* Kubernetes
@@ -96,15 +97,15 @@ const declarations = Effect.gen(function* () {
     Effect.gen(function* () {
       const cluster = yield* kubernetes.get<ClusterResource>("EffectMQCluster", name)
       if (cluster === undefined)
-        return { hasCluster: false, call: callOf(Either.left(new RequestFailed({ status: 0, message: "no cluster" }))) }
+        return { hasCluster: false, call: callOf(Result.fail(new RequestFailed({ status: 0, message: "no cluster" }))) }
       const [pods, secrets] = [yield* kubernetes.list<Pod>("Pod", selectorOf(cluster)), yield* secretsOf(cluster)]
-      return { hasCluster: true, call: callOf(yield* Effect.either(ClusterAdmin.connect(pods, secrets))) }
+      return { hasCluster: true, call: callOf(yield* Effect.result(ClusterAdmin.connect(pods, secrets))) }
     })
 
   const pass = Effect.gen(function* () {
     const lists = [yield* kubernetes.list<Declaration>("Topic"), yield* kubernetes.list<Declaration>("User")]
     const nowMs = yield* Clock.currentTimeMillis
-    const cachedAdminOf = yield* Effect.cachedFunction(adminOf)
+    const cachedAdminOf = yield* Removed.cachedFunction(adminOf)
     dueByVersion = new Map(lists.flat().map((resource) => [versionOf(resource), dueByVersion.get(versionOf(resource)) ?? 0]))
     for (const all of lists) {
       for (const resource of all.filter((one) => (dueByVersion.get(versionOf(one)) ?? 0) <= nowMs)) {

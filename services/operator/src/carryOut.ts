@@ -4,7 +4,7 @@
 import { randomBytes, randomUUID } from "node:crypto"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { AdminCall } from "./ClusterAdmin.js"
 import { condition, isSameJson, referenceTo, stamped } from "./core/Objects.js"
 import type { Plan } from "./core/reconcileCluster.js"
@@ -46,14 +46,15 @@ const run = (resource: Resource, admin: AdminCall, step: Step): Effect.Effect<un
         const { message, reason, type } = step
         const time = yield* now
         yield* type === "Normal" ? Effect.logInfo(message) : Effect.logWarning(message)
-        return yield* Effect.ignoreLogged(
+        return yield* Effect.ignore(
           kubernetes.save({
             kind: "Event",
             metadata: { name: `${resource.metadata.name.slice(0, 200)}.${randomUUID()}` },
             involvedObject: { ...referenceTo(resource), namespace: kubernetes.namespace },
             source: { component: "effectmq-operator" },
             ...{ type, reason, message, count: 1, firstTimestamp: time, lastTimestamp: time }
-          })
+          }),
+          { log: "Debug" }
         )
       }
     }
@@ -65,9 +66,9 @@ const warnings = /^(Would|Failed|Conflict|No|Unreachable|Reserved|Invalid|Secret
 /** Answers whether the resource is ready, with nothing left to do. */
 export const carryOut = (resource: Resource, plan: Plan, admin: AdminCall): Effect.Effect<boolean, RequestFailed, Kubernetes> =>
   Effect.gen(function* () {
-    const [failures] = yield* Effect.partition(plan.upkeep, (step) => run(resource, admin, step))
-    const done = yield* Effect.either(Effect.forEach(plan.steps, (step) => run(resource, admin, step), { discard: true }))
-    const failure = Either.isLeft(done) ? done.left : failures[0]
+    const [, failures] = yield* Effect.partition(plan.upkeep, (step) => run(resource, admin, step))
+    const done = yield* Effect.result(Effect.forEach(plan.steps, (step) => run(resource, admin, step), { discard: true }))
+    const failure = Result.isFailure(done) ? done.failure : failures[0]
     const conditions = plan.conditions.map((one) =>
       one.type === "Ready" && failure !== undefined ? condition("Ready", false, "Failed", failure.message) : one
     )

@@ -10,4 +10,4 @@ export const raceAndAwait = <A, B, R, S>(
   first: Effect.Effect<A, never, R>,
   second: Effect.Effect<B, never, S>
 ): Effect.Effect<A | B, never, R | S> =>
-  Effect.acquireUseRelease(Effect.fork(Effect.interruptible(Effect.raceFirst(first, second))), Fiber.join, Fiber.interrupt)
+  Effect.acquireUseRelease(Effect.forkChild(Effect.interruptible(Effect.raceFirst(first, second))), Fiber.join, Fiber.interrupt)

@@ -24,7 +24,7 @@ export const releaseFinalizers = <A extends KubeObject>(
       return kubernetes.patch(resource, { metadata: { finalizers: others, resourceVersion } })
     }
     const lists = yield* Effect.forEach(kinds, (kind) => kubernetes.list<A>(kind), { concurrency: "unbounded" })
-    const [[failure]] = yield* Effect.partition(lists.flat().filter(isChosen), release, { concurrency: 32 })
+    const [, [failure]] = yield* Effect.partition(lists.flat().filter(isChosen), release, { concurrency: 32 })
     if (failure !== undefined) yield* Effect.fail(failure)
   }).pipe(Effect.retry({ while: ({ status }) => status === 409, times: 5 }))
 
@@ -33,12 +33,12 @@ export const untilNamespaceDeleted = <R>(work: Effect.Effect<never, never, R>): 
   Effect.gen(function* () {
     const kubernetes = yield* Kubernetes
     const warn = ({ message }: RequestFailed) => Effect.logWarning(message)
-    const isDeleted = Effect.catchAll(kubernetes.isNamespaceDeleted, (error) => Effect.as(warn(error), false))
-    const release = Effect.catchAll(releaseFinalizers(["EffectMQCluster", "Topic", "User"]), warn)
+    const isDeleted = Effect.catch(kubernetes.isNamespaceDeleted, (error) => Effect.as(warn(error), false))
+    const release = Effect.catch(releaseFinalizers(["EffectMQCluster", "Topic", "User"]), warn)
     const spaced = Schedule.spaced(pollMs)
     yield* raceAndAwait(work, Effect.repeat(isDeleted, { schedule: spaced, until: (deleted) => deleted })).pipe(
-      Effect.zipRight(Effect.logInfo("the namespace is being deleted: removing the operator's finalizers")),
-      Effect.zipRight(Effect.repeat(release, spaced)),
-      Effect.onInterrupt(() => Effect.whenEffect(release, isDeleted))
+      Effect.andThen(Effect.logInfo("the namespace is being deleted: removing the operator's finalizers")),
+      Effect.andThen(Effect.repeat(release, spaced)),
+      Effect.onInterrupt(() => Effect.when(release, isDeleted))
     )
   })

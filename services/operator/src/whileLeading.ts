@@ -41,7 +41,7 @@ export const whileLeading = <R>(
       sighting = sighted(sighting, lease, nowMs)
       return mayTake(lease, sighting, identity, nowMs) && (yield* Effect.as(write(lease, identity), true))
     }).pipe(
-      Effect.catchAll(({ message, status }) => Effect.as(status === 409 ? Effect.void : Effect.logWarning(message), undefined))
+      Effect.catch(({ message, status }) => Effect.as(status === 409 ? Effect.void : Effect.logWarning(message), undefined))
     )
     const attemptUntil = (isEnough: (isHeld: boolean | undefined) => boolean): Effect.Effect<boolean | undefined> =>
       Effect.gen(function* () {
@@ -61,13 +61,13 @@ export const whileLeading = <R>(
       Effect.flatMap((lease) => (lease?.spec.holderIdentity === identity ? write(lease, "") : Effect.void)),
       // An interrupted renewal may still be applied between the read and the write.
       Effect.retry({ while: ({ status }) => status === 409, times: 1 }),
-      Effect.catchAll(({ message }) => Effect.logWarning(`the lease was not released: ${message}`))
+      Effect.catch(({ message }) => Effect.logWarning(`the lease was not released: ${message}`))
     )
 
     return yield* attemptUntil((isHeld) => isHeld === true).pipe(
-      Effect.zipRight(Effect.logInfo("this operator is the leader")),
-      Effect.zipRight(raceAndAwait(work, untilLost)),
-      Effect.zipRight(Effect.logWarning("this operator has lost its lease, and waits")),
+      Effect.andThen(Effect.logInfo("this operator is the leader")),
+      Effect.andThen(raceAndAwait(work, untilLost)),
+      Effect.andThen(Effect.logWarning("this operator has lost its lease, and waits")),
       Effect.forever,
       Effect.onInterrupt(() => release)
     )

@@ -1,7 +1,7 @@
 import { once } from "node:events"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
-import { HttpClient } from "@effect/platform/HttpClient"
+import { HttpClient } from "effect/http/HttpClient"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
@@ -15,6 +15,6 @@ it("does not read a response beyond its limit", async () => {
   const request = Effect.flatMap(HttpClient, (client) =>
     requestJson(client, { method: "GET", url, token: "t", timeoutMs: 600_000 })
   )
-  const failure = await Effect.runPromise(Effect.provide(Effect.flip(request), NodeHttpClient.layer))
+  const failure = await Effect.runPromise(Effect.provide(Effect.flip(request), NodeHttpClient.layerNodeHttp))
   expect(failure.message).toMatch(/^GET \/pods: .*maxBytes exceeded/)
 })

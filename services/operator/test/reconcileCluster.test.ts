@@ -1,4 +1,4 @@
-import fc from "fast-check"
+import * as fc from "fast-check"
 import { expect, it } from "vitest"
 import { bytesOf, type KubeObject } from "../src/core/Objects.js"
 import type { ClusterSpec } from "../src/core/Resources.js"
@@ -13,7 +13,7 @@ const change = (world: World, spec: Partial<ClusterSpec>) => {
 const names = (world: World, kind: string) => world.all(kind).map(({ metadata }) => metadata.name)
 const text = (world: World, kind: string) => JSON.stringify(world.all(kind))
 
-it("reaches every declared state without losing data or quorum, wherever the operator is killed", () => {
+it("reaches every declared state without losing data or quorum, wherever the operator is killed", async () => {
   const wish = fc.record({
     nodes: fc.constantFrom(1, 3, 4, 5, 7),
     brokers: fc.nat(2),
@@ -36,7 +36,7 @@ it("reaches every declared state without losing data or quorum, wherever the ope
         nodes
       ])
   })
-  fc.assert(property, { numRuns: 15 })
+  await fc.assert(property, { numRuns: 15 })
 })
 
 it("replicates and balances a single node that grows", () => {

@@ -27,12 +27,12 @@ it.each([0, 1])(
     const client = Effect.acquireRelease(Effect.succeed(service as unknown as KubernetesService), () => note("closed"))
     await Effect.gen(function* () {
       const isWorking = yield* Deferred.make<void>()
-      const work = Deferred.succeed(isWorking, undefined).pipe(Effect.zipRight(Effect.never), Effect.ensuring(note("stopped")))
-      const operator = Effect.provide(untilNamespaceDeleted(whileLeading("one", work)), Layer.scoped(Kubernetes, client))
-      const fiber = yield* Effect.fork(operator)
+      const work = Deferred.succeed(isWorking, undefined).pipe(Effect.andThen(Effect.never), Effect.ensuring(note("stopped")))
+      const operator = Effect.provide(untilNamespaceDeleted(whileLeading("one", work)), Layer.effect(Kubernetes, client))
+      const fiber = yield* Effect.forkChild(operator)
       yield* Deferred.await(isWorking)
       yield* Fiber.interrupt(fiber)
-    }).pipe(Effect.provide(Logger.remove(Logger.defaultLogger)), Effect.runPromise)
+    }).pipe(Effect.provide(Logger.layer([])), Effect.runPromise)
     expect(events).toEqual(["stopped", "released", "closed"])
   }
 )

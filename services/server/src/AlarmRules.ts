@@ -179,7 +179,7 @@ type LimitKey =
 export const layer = (
   live: Live<Settings>
 ): Layer.Layer<never, never, Alarms | ConnectionLimits | Messaging | Meters | ServedProtocols | ShardEngines> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const alarms = yield* Alarms
       const limits = yield* ConnectionLimits

@@ -11,7 +11,7 @@ import * as Layer from "effect/Layer"
 import * as Machine from "./Machine.js"
 
 const whereOn = <R>(settings: Settings, load: () => Promise<Layer.Layer<never, never, R>>): Layer.Layer<never, never, R> =>
-  settings["audit.enabled"] ? Layer.unwrapEffect(Effect.suspend(() => Machine.load(load))) : Layer.empty
+  settings["audit.enabled"] ? Layer.unwrap(Effect.suspend(() => Machine.load(load))) : Layer.empty
 
 /** Directly above the metadata. */
 export const recorder = (settings: Settings): Layer.Layer<never, never, Controller> =>

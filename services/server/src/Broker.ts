@@ -1,6 +1,8 @@
 /**
  * `import { startBroker } from "effectmq/broker"`: the presets for one node behind promises, for any program. See docs/how-to/embedding.md.
  */
+import * as Removed from "@effectmq/runtime/Removed"
+import * as Latch from "effect/Latch"
 import { OpenBeyondLoopback } from "@effectmq/admin/protocols/ProtocolListeners"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Waiting } from "@effectmq/messaging/pipeline/Pipeline"
@@ -49,13 +51,13 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
   const access = new ClientAccess(options, reporter)
   const clients = new ConnectedClients(access, options, reporter)
   const inlet: Inlet = {}
-  const started = Effect.unsafeMakeLatch()
+  const started = Latch.makeUnsafe()
   const interceptor = intercept === undefined ? Layer.empty : Layer.succeed(Waiting, waitingInterceptor(intercept))
   const runtime = Presets.protocols(...(await protocolsOf(options, inlet))).pipe(
     Layer.provide([access.layer(started.await), clients.watcher(), interceptor]),
     Layer.provide([Presets.allowAll, Presets.minimal]),
     Layer.provideMerge(await storageOf(options)),
-    Layer.mapError((error) =>
+    Removed.mapLayerError((error) =>
       error instanceof OpenBeyondLoopback ? new Error(`to listen on ${error.host}, pass the option authenticate`) : error
     ),
     Layer.provide(logger),
@@ -65,8 +67,8 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
   const oldestDiskCall = directory === undefined ? undefined : (await import("./internal/onDisk.js")).oldestDiskCallIn(directory)
   const publishes = new Set<Promise<unknown>>()
   const disposal = Effect.promise(() => Promise.all(publishes)).pipe(
-    Effect.zipRight(runtime.disposeEffect),
-    Effect.forkDaemon,
+    Effect.andThen(runtime.disposeEffect),
+    Effect.forkDetach,
     Effect.flatMap((fiber) => awaitStop(fiber, { oldestDiskCall }))
   )
   const dispose = () => Effect.runPromise(Effect.provide(disposal, logger))
@@ -76,7 +78,7 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
   if (Exit.isFailure(start)) await dispose()
   const [listeners, mqtt, space] = valueOrThrow(start)
   clients.followMqtt(mqtt, space)
-  started.unsafeOpen()
+  started.openUnsafe()
 
   let stopping: Promise<void> | undefined
   const demandRunning = () => {

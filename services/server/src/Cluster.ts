@@ -1,6 +1,7 @@
 /**
  * The metadata of this node as the settings say: of a node alone, of a member of a cluster, or of one that only follows.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { DiskReserve } from "@effectmq/storage/disk/DiskReserve"
 import { join } from "node:path"
 import { RollbackGuard } from "@effectmq/cluster/RollbackGuard"
@@ -54,7 +55,7 @@ export const storeFile = (settings: Settings): string => join(settings["data.dir
 export const raftStore = (settings: Settings): Layer.Layer<RaftStore, RaftStoreError> =>
   Encryption.raftStore(
     settings,
-    Layer.unwrapEffect(
+    Layer.unwrap(
       Effect.zipWith(Machine.Machine, DiskReserve, (machine, reserve) =>
         machine.raftStore({
           filename: storeFile(settings),
@@ -208,8 +209,8 @@ const member = (settings: Settings, options: ClusterOptions) => {
   const open = () => store(settings, { nodeId: settings["node.id"], address: addressOf(settings) })
   const rebuilt = (damage: RaftStoreError) =>
     Layer.provide(memberOn(settings, [], options), Layer.provide(open(), giveUpStore(settings, damage)))
-  type Failure = Layer.Layer.Error<ReturnType<typeof rebuilt>>
-  return Layer.match(open(), {
+  type Failure = Layer.Error<ReturnType<typeof rebuilt>>
+  return Removed.matchLayer(open(), {
     onSuccess: (opened) => {
       const initialMembers = settings["cluster.join"] ? [] : membersOf(settings["cluster.nodes"])
       return Layer.provide(memberOn(settings, initialMembers, options), Layer.succeedContext(opened))
@@ -217,12 +218,12 @@ const member = (settings: Settings, options: ClusterOptions) => {
     onFailure: (error): ReturnType<typeof rebuilt> =>
       error._tag === "RaftStoreError" && error.reason === "damaged" && otherNodesOf(settings).length > 0
         ? rebuilt(error)
-        : Layer.fail<Failure>(error)
+        : Removed.failLayer<Failure>(error)
   })
 }
 
 const memberOn = (settings: Settings, initialMembers: ReadonlyArray<Member>, options: ClusterOptions) =>
-  Layer.unwrapEffect(Effect.map(RaftStore, ({ stored }) => memberParts(settings, initialMembers, stored.storeId, options)))
+  Layer.unwrap(Effect.map(RaftStore, ({ stored }) => memberParts(settings, initialMembers, stored.storeId, options)))
 
 const memberParts = (
   settings: Settings,
@@ -307,7 +308,7 @@ const faultTold = Layer.effectDiscard(
 
 type Parts = Metadata | Controller | ClusterControl
 
-type Failure = Layer.Layer.Error<ReturnType<typeof alone> | ReturnType<typeof member> | ReturnType<typeof observer>>
+type Failure = Layer.Error<ReturnType<typeof alone> | ReturnType<typeof member> | ReturnType<typeof observer>>
 
 /** A node among others gives the layers above its `NodeTransport` and `Relay` too: they find them in `ClusterContext`. */
 export const layer = (settings: Settings, options: ClusterOptions = {}): Layer.Layer<Parts, Failure, Meters | NodeState> => {

@@ -13,17 +13,16 @@ import { overlay } from "@effectmq/schemas/config/DynamicSettings"
 import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import { clashes, configuredNow, ServerSettings } from "@effectmq/admin/ServerSettings"
 
 const isDynamic = (key: string): boolean => atStartReason(key) === undefined
 
-export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer.scopedDiscard(
+export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer.effectDiscard(
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const serverSettings = yield* ServerSettings
     const { configured, overlaid } = serverSettings
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const levelAtStart = levelOf(metadata.image())
     let told = new Set<string>()
     const follow = () => {

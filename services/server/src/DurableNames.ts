@@ -3,8 +3,8 @@
  */
 import { dirname, join, resolve } from "node:path"
 import process from "node:process"
-import type { PlatformError } from "@effect/platform/Error"
-import * as FileSystem from "@effect/platform/FileSystem"
+import type { PlatformError } from "effect/PlatformError"
+import * as FileSystem from "effect/FileSystem"
 import type { DiskError } from "@effectmq/storage/disk/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as Effect from "effect/Effect"
@@ -34,7 +34,7 @@ export const syncFoldersOf = (root: string, paths: ReadonlyArray<string>): Effec
 
 /** On Windows, the rename waits briefly for a program that has one of the files open. */
 export const renameDurably = (from: string, to: string): Effect.Effect<void, DiskError> =>
-  Effect.zipRight(
+  Effect.andThen(
     Effect.try({ try: () => NodeDisk.make.rename(from, to), catch: (error) => error as DiskError }),
     syncFolder(dirname(to))
   )
@@ -86,11 +86,11 @@ export const writeDurably = <E = never>(
     const removeDraft = Effect.ignore(files.remove(draft))
     yield* Effect.acquireRelease(removeDraft, () => removeDraft)
     const isDrafted = yield* Effect.gen(function* () {
-      const opened = yield* Effect.either(files.open(draft, { flag: "wx", mode: earlier === undefined ? mode : 0o600 }))
-      if (opened._tag === "Left") {
+      const opened = yield* Effect.result(files.open(draft, { flag: "wx", mode: earlier === undefined ? mode : 0o600 }))
+      if (opened._tag === "Failure") {
         const isFolderReadOnly =
           earlier !== undefined && !(yield* Effect.isSuccess(files.access(dirname(target), { writable: true })))
-        return isFolderReadOnly ? false : yield* opened.left
+        return isFolderReadOnly ? false : yield* opened.failure
       }
       if (earlier !== undefined) {
         const [uid, gid] = [earlier.uid, earlier.gid].map(Option.getOrElse(() => -1))
@@ -98,8 +98,8 @@ export const writeDurably = <E = never>(
         yield* Effect.ignore(files.chown(draft, uid, gid))
         yield* Effect.ignore(files.chmod(draft, earlier.mode & 0o777))
       }
-      yield* writeTo(opened.right, content)
-      yield* opened.right.sync
+      yield* writeTo(opened.success, content)
+      yield* opened.success.sync
       return true
     }).pipe(Effect.scoped)
     if (!isDrafted) return yield* writeInPlace(content)

@@ -27,7 +27,7 @@ const isOn = (settings: Settings): boolean => (settings["encryption.keyFile"] ??
 
 /** The parts need a `Keyring` only where `keyring` provides one. */
 const choose = <A, E, R>(settings: Settings, plain: Layer.Layer<A, E, R>, make: (loaded: Parts) => Layer.Layer<A, E, unknown>) =>
-  isOn(settings) ? (Layer.unwrapEffect(Effect.map(parts, make)) as Layer.Layer<A, E, R>) : plain
+  isOn(settings) ? (Layer.unwrap(Effect.map(parts, make)) as Layer.Layer<A, E, R>) : plain
 
 const noKey = (what: string) =>
   definiteError({

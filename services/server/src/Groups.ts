@@ -22,7 +22,7 @@ export const layer = (
   stores: SharedStores,
   live: Options<Settings> = settings
 ): Layer.Layer<never, StorageError, Metadata | Controller | ShardEngines | Meters> =>
-  Layer.unwrapEffect(
+  Layer.unwrap(
     Effect.gen(function* () {
       if (settings["cluster.nodes"].length === 0 && (yield* Metadata).image().groupsById.size === 0) return Layer.empty
       const MovingGroups = yield* Machine.load(() => import("@effectmq/cluster/MovingGroups"))
@@ -48,6 +48,6 @@ export const layer = (
     })
   )
 
-export const started: Layer.Layer<never> = Layer.scopedDiscard(
+export const started: Layer.Layer<never> = Layer.effectDiscard(
   Effect.flatMap(ClusterContext, ({ groups }) => groups?.start ?? Effect.void)
 )

@@ -1,6 +1,7 @@
 /**
  * HDFS as the settings say: the engine hdfs, and a store for the tier. Its client is loaded only where an address is set.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { join } from "node:path"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { Sharing } from "@effectmq/storage/ObjectEngine"
@@ -20,12 +21,12 @@ export const store = (settings: Settings, folder: string): Layer.Layer<ObjectSto
   const url = settings["storage.hdfs.url"]
   if (url === undefined) return undefined
   const options = { url, user: settings["storage.hdfs.user"], folder: `${settings["storage.hdfs.folder"]}/${folder}` }
-  return Layer.unwrapEffect(
+  return Layer.unwrap(
     Effect.map(
       Effect.promise(() => import("@effectmq/storage/objectStores/HdfsObjectStore")),
       (adapter) => adapter.layer(options)
     )
-  ).pipe(Layer.mapError(refused))
+  ).pipe(Removed.mapLayerError(refused))
 }
 
 /** undefined where no address is set. All nodes use one folder. */

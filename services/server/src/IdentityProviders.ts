@@ -12,7 +12,7 @@ import { Authorizer } from "@effectmq/security/Authorizer"
 import type { HttpProviderOptions } from "@effectmq/security/internal/HttpProvider"
 import type { IdentityProvider } from "@effectmq/security/IdentityProvider"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
@@ -113,7 +113,7 @@ const loadHttp = Effect.promise(() => import("@effectmq/security/internal/HttpPr
 export const layerRights = (settings: Settings): Layer.Layer<Authorizer, never, Audit | Authorizer> => {
   const userUrl = settings["auth.http.userUrl"]
   if (userUrl === undefined) return Layer.effect(Authorizer, Authorizer)
-  return Layer.unwrapEffect(Effect.map(loadHttp, ({ layerAuthorizer }) => layerAuthorizer(httpOptions(settings, userUrl))))
+  return Layer.unwrap(Effect.map(loadHttp, ({ layerAuthorizer }) => layerAuthorizer(httpOptions(settings, userUrl))))
 }
 
 /** What would make a provider useless, for the start and for `effectmq config validate`. No server is asked. */
@@ -124,7 +124,7 @@ export const providerProblems = (settings: Settings): Effect.Effect<ReadonlyArra
       key: "auth.ldap.userFilter" | "auth.ldap.caFile" | "auth.token.jwksFile",
       expected: string,
       use: Effect.Effect<unknown, unknown>
-    ) => Effect.catchAllCause(use, () => Effect.succeed(problems.push(`${key} = ${settings[key]}: expected ${expected}`)))
+    ) => Effect.catchCause(use, () => Effect.succeed(problems.push(`${key} = ${settings[key]}: expected ${expected}`)))
     if (settings["auth.ldap.urls"].length > 0) {
       yield* check(
         "auth.ldap.userFilter",
@@ -145,10 +145,10 @@ export const providerProblems = (settings: Settings): Effect.Effect<ReadonlyArra
     const userUrl = settings["auth.http.userUrl"]
     if (userUrl !== undefined) {
       const { make } = yield* loadHttp
-      const made = yield* Effect.either(
+      const made = yield* Effect.result(
         Effect.try({ try: () => make(httpOptions(settings, userUrl)), catch: (error) => error as Error })
       )
-      if (made._tag === "Left") problems.push(`auth.http: ${made.left.message}`)
+      if (made._tag === "Failure") problems.push(`auth.http: ${made.failure.message}`)
     }
     return problems
   })
@@ -159,7 +159,7 @@ export const hasProviders = (settings: Settings): boolean => configuredAuthentic
 export const layer = (
   settings: Settings
 ): Layer.Layer<Authenticator, never, Audit | Authenticator | Metadata | Meters | PasswordHash> =>
-  Layer.unwrapEffect(
+  Layer.unwrap(
     Effect.gen(function* () {
       if (!hasProviders(settings)) return Layer.effect(Authenticator, Authenticator)
       const AuthenticatorChain = yield* Effect.promise(() => import("@effectmq/security/AuthenticatorChain"))

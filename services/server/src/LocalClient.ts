@@ -20,7 +20,7 @@ const addressOf = ({ host, port }: { readonly host: string; readonly port: numbe
 export const layer = (
   options: LocalClientOptions = {}
 ): Layer.Layer<Client.Client, never, NodeState | ServerSettings | Metadata | Controller> =>
-  Layer.scoped(
+  Layer.effect(
     Client.Client,
     Effect.gen(function* () {
       const { listeners } = yield* NodeState

@@ -10,7 +10,6 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { isReservedHeader, settableHeaders } from "@effectmq/schemas/record/Headers"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { PublishOptions, ReceivedMessage, SubscribeOptions } from "./BrokerTypes.js"
@@ -41,7 +40,7 @@ export const publish = (
     if (reason !== undefined) return Effect.fail(new PublishFailed({ code: "invalid", reason }))
     const headers = Object.entries(options.headers ?? {}).map(([name, value]) => copiedHeader(name, value))
     const content = { payload: Buffer.from(payload), headers, isDurable: options.qos !== 0 }
-    return Effect.async<void, PublishFailed>((resume) =>
+    return Effect.callback<void, PublishFailed>((resume) =>
       publisher.publish(sender, { to: "mqtt", topic, retain: options.retain === true }, content, (failure) =>
         resume(failure === undefined ? Effect.void : Effect.fail(new PublishFailed(failure)))
       )
@@ -60,7 +59,7 @@ export const subscribe = (
     yield* refusalOf(filter, options) ?? Effect.void
     const messaging = yield* Messaging
     const space = yield* messaging.space(defaultTenant)
-    const run = Runtime.runFork(yield* Effect.runtime<never>())
+    const run = Effect.runForkWith(yield* Effect.context<never>())
     const subscription = yield* Effect.acquireRelease(
       Effect.sync(() => new LocalSubscription(space, filter, options, (text) => run(Effect.logWarning(text)))),
       (open) => Effect.sync(() => open.close())

@@ -36,7 +36,7 @@ export interface MachineService {
   load<A>(module: () => Promise<A>): Promise<A>
 }
 
-export class Machine extends Context.Reference<Machine>()("@effectmq/server/Machine", {
+export class Machine extends Context.Reference("@effectmq/server/Machine", {
   defaultValue: (): MachineService => ({
     disk: NodeDisk.layer,
     network: Network.layer,
@@ -48,7 +48,7 @@ export class Machine extends Context.Reference<Machine>()("@effectmq/server/Mach
 }) {}
 
 export const adapter = <A, E, R>(choose: (machine: MachineService) => Layer.Layer<A, E, R>): Layer.Layer<A, E, R> =>
-  Layer.unwrapEffect(Effect.map(Machine, choose))
+  Layer.unwrap(Effect.map(Machine, choose))
 
 export const disk: Layer.Layer<Disk> = adapter((machine) => machine.disk)
 

@@ -3,6 +3,7 @@
  *
  * No process listens for MQTT clients until all have started. Else the first would get all clients, and keep their sessions.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import * as Network from "@effectmq/network/Network"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -18,7 +19,7 @@ export interface OtherProcessesService {
   readonly claimPort?: ((host: string, port: number) => Effect.Effect<boolean>) | undefined
 }
 
-export class OtherProcesses extends Context.Reference<OtherProcesses>()("@effectmq/server/OtherProcesses", {
+export class OtherProcesses extends Context.Reference("@effectmq/server/OtherProcesses", {
   defaultValue: (): OtherProcessesService => ({ restored: Effect.void })
 }) {}
 
@@ -34,10 +35,10 @@ export const layerNetwork: Layer.Layer<Network.Network, never, Network.Network |
       state.waitsFor = () => "its other processes"
       yield* Effect.interruptible(restored)
       state.waitsFor = waitsFor
-    }).pipe(Effect.once)
+    }).pipe(Removed.once)
     return Network.Network.of({
-      listen: (options, acceptor) => Effect.zipRight(wait, network.listen(options, acceptor)),
-      listenQuic: (options, acceptor) => Effect.zipRight(wait, Network.listenOn(network, options, acceptor))
+      listen: (options, acceptor) => Effect.andThen(wait, network.listen(options, acceptor)),
+      listenQuic: (options, acceptor) => Effect.andThen(wait, Network.listenOn(network, options, acceptor))
     })
   })
 )

@@ -12,7 +12,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AnyFurtherListenOptions } from "@effectmq/network/ListenWhereFree"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { allProtocols } from "./AllProtocols.js"
 import * as OtherProcesses from "./OtherProcesses.js"
 import type { ServerProtocol } from "./Server.js"
@@ -53,7 +53,7 @@ export const mayBeUnreachable = ({ sources }: Resolved, settings: Settings): boo
 const kafkaOf = (index: number): typeof Kafka.registration => ({
   ...Kafka.registration,
   listeners: (atStart, open) =>
-    Either.map(Kafka.registration.listeners(atStart, open), (all) => kafkaListenersOf(index, atStart.settings, all)),
+    Result.map(Kafka.registration.listeners(atStart, open), (all) => kafkaListenersOf(index, atStart.settings, all)),
   start: (live, listeners) =>
     Effect.gen(function* () {
       const node = (yield* Metadata).image().nodesById.get(String(live.current["node.id"]))

@@ -1,6 +1,7 @@
 /**
  * `effectmq cluster recover` on the data directory of a stopped node. The directory stays locked until the scope closes.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { join, resolve } from "node:path"
 import * as ClusterRecovery from "@effectmq/metadata/ClusterRecovery"
 import { isObserver } from "@effectmq/schemas/config/ClusterNodes"
@@ -8,7 +9,7 @@ import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import { damagedFolder } from "@effectmq/storage/recovery/DamagedFiles"
 import { damagedRocksFolder } from "@effectmq/storage/recovery/DamagedRocks"
 import * as DirectoryLock from "@effectmq/storage/disk/DirectoryLock"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
@@ -42,7 +43,7 @@ const refuseDamaged = (settings: Settings) =>
     const advice = `Nothing was changed. Recover without this node, restore a backup, or see "Damaged files" in the manual to continue without the damaged data`
     for (const one of yield* ofProcesses(settings)) {
       const hasData = (path: string) => Effect.orElseSucceed(files.exists(path), () => true)
-      if (!(yield* Effect.exists([shardsDirectory(one), witnessPath(one, "shards")], hasData))) continue
+      if (!(yield* Removed.exists([shardsDirectory(one), witnessPath(one, "shards")], hasData))) continue
       yield* Effect.mapError(
         checkEngines(one),
         (cause) => new StartError({ message: `the messages of this node cannot be opened: ${cause.message}. ${advice}`, cause })
@@ -116,5 +117,5 @@ export const planRecovery = ({ settings }: Resolved, { files, survivors }: Recov
       Effect.provide(store)
     )
     const forget = Effect.provideService(forgetGenerations(settings), FileSystem.FileSystem, yield* FileSystem.FileSystem)
-    return plan && { report: plan.report, carryOut: Effect.mapError(Effect.zipRight(forget, plan.carryOut), failure) }
+    return plan && { report: plan.report, carryOut: Effect.mapError(Effect.andThen(forget, plan.carryOut), failure) }
   })

@@ -7,7 +7,7 @@ import { hasSomeRoles, isObserver, membersOf } from "@effectmq/schemas/config/Cl
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import * as DirectoryLock from "@effectmq/storage/disk/DirectoryLock"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { raftStore } from "./Cluster.js"
@@ -60,5 +60,5 @@ export const restoreMetadata = (
   file: string
 ): Effect.Effect<RestoredMetadata, StartError, FileSystem.FileSystem> => {
   const held = Effect.mapError(DirectoryLock.holdHere(resolve(resolved.settings["data.dir"])), startErrorOf)
-  return Effect.scoped(Effect.zipRight(held, restoreInto(resolved, file)))
+  return Effect.scoped(Effect.andThen(held, restoreInto(resolved, file)))
 }

@@ -82,7 +82,7 @@ export class S3Backups {
     return this.store.get(manifestKey(name)).pipe(
       Effect.mapError(({ message, reason }) => failed(reason === "absent" ? `there is no complete backup ${name}` : message)),
       Effect.flatMap(({ bytes }) =>
-        Effect.mapError(Schema.decodeUnknown(Schema.parseJson(Manifest))(bytes.toString()), () =>
+        Effect.mapError(Schema.decodeUnknownEffect(Schema.fromJsonString(Manifest))(bytes.toString()), () =>
           failed(`the manifest of the backup ${name} is damaged`)
         )
       ),
@@ -156,7 +156,7 @@ export class S3Backups {
    * that was installed again is empty, and must not replace the backups of its predecessor.
    */
   prune(count: number, newName: string): Effect.Effect<ReadonlyArray<string>, S3BackupError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const all = yield* this.objectsByName()
       // By the clock of the store.
       const nowMs = all.get(newName)?.at(-1)?.modifiedMs ?? 0
@@ -200,12 +200,12 @@ export class S3Backups {
 
   private remove(keys: ReadonlyArray<string>): Effect.Effect<void, S3BackupError> {
     const manifests = keys.filter((key) => key.endsWith("/manifest.json"))
-    return asOwn(Effect.zipRight(this.store.deleteMany(manifests), this.store.deleteMany(keys)))
+    return asOwn(Effect.andThen(this.store.deleteMany(manifests), this.store.deleteMany(keys)))
   }
 
   /** Other objects in the folder are left out, so they are never deleted. */
   private objectsByName(): Effect.Effect<ReadonlyMap<string, ReadonlyArray<ObjectInfo>>, S3BackupError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const all = new Map<string, Array<ObjectInfo>>()
       let after: string | undefined
       do {
@@ -257,13 +257,13 @@ const uploadArchive = <E>(
       return pendingBytes >= partBytes
     }
     yield* Stream.runForEach(archive, (chunk) =>
-      Effect.whenEffect(flush, Effect.try({ try: () => take(chunk), catch: (error) => failed((error as Error).message) }))
+      Effect.when(flush, Effect.try({ try: () => take(chunk), catch: (error) => failed((error as Error).message) }))
     )
     const cutOff = () => failed("backup failed: the broker stopped sending, see its log")
     if (!isOver || path !== backupNames.contents) return yield* cutOff()
     if (pendingBytes > 0) yield* flush
     const decode = (parts: ReadonlyArray<Uint8Array> = []) =>
-      Effect.mapError(Schema.decodeUnknown(Schema.parseJson(BackupContents))(Buffer.concat(parts).toString()), cutOff)
+      Effect.mapError(Schema.decodeUnknownEffect(Schema.fromJsonString(BackupContents))(Buffer.concat(parts).toString()), cutOff)
     const { clusterId, isUnconfirmed, nodeId, warnings } = yield* decode(contentsByPath.get(backupNames.contents))
     const problems = (yield* Effect.forEach(contentsByPath.values(), (parts) => decode(parts))).flatMap(
       (one) => one.problems ?? []

@@ -148,7 +148,7 @@ export type Replaced = Layer.Layer<
 export type ServerProtocol = Protocol<
   never,
   { readonly message: string },
-  Layer.Layer.Context<Replaced> | Alarms.Alarms | Messaging.Messaging | Network.Network | NodeState.NodeState | ServerSettings
+  Layer.Services<Replaced> | Alarms.Alarms | Messaging.Messaging | Network.Network | NodeState.NodeState | ServerSettings
 >
 
 const common = (serverSettings: ServerSettingsService) =>
@@ -208,7 +208,7 @@ const roles = (
     MemoryMeters.layer(settings["node.id"]),
     ClusterAlarms.layer,
     Rules.alarms,
-    Layer.unwrapScoped(Effect.map(healStores(settings), (afterScrub) => StorageAlarms.layer(live, afterScrub))),
+    Layer.unwrap(Effect.map(healStores(settings), (afterScrub) => StorageAlarms.layer(live, afterScrub))),
     watchDiskReserve,
     StorageFault.layer,
     TenantRemoval.layer,

@@ -2,11 +2,12 @@
  * What would stop a start on this machine although every value is valid: for `effectmq config validate`.
  * It changes nothing and takes none of the configured ports, so it can run beside the broker.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { createServer } from "node:net"
 import { dirname, join, resolve } from "node:path"
 import { follow } from "@effectmq/network/TlsCertificates"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import { unreadableFiles } from "./ConfigFile.js"
 import { hasProviders, providerProblems } from "./IdentityProviders.js"
@@ -42,7 +43,7 @@ const hostsOf = (settings: ByKey) =>
   })
 
 const ofHost = ({ host, key }: { readonly key: string; readonly host: string }): Problems =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const server = createServer((socket) => socket.destroy())
     server.once("error", ({ message }) =>
       resume(Effect.succeed([`${key} = ${host}: this machine cannot listen there (${message})`]))
@@ -55,7 +56,7 @@ const ofOpenBroker = (settings: Settings): Problems =>
   Effect.gen(function* () {
     if (settings["auth.allowAnonymous"] || settings["auth.certificateUsers"] || settings["cluster.nodes"].length > 0) return []
     if (hasProviders(settings) || settings["auth.required"]) return []
-    if (yield* Effect.exists(["raft.sqlite", "metadata.sqlite"], (name) => exists(join(settings["data.dir"], name)))) return []
+    if (yield* Removed.exists(["raft.sqlite", "metadata.sqlite"], (name) => exists(join(settings["data.dir"], name)))) return []
     return hostsOf(settings)
       .filter(({ host, key }) => !/^(admin|cluster)\./.test(key) && !isLoopback(host))
       .map((listener) => new OpenBeyondLoopback(listener).message)
@@ -67,7 +68,7 @@ const ofDataDir = (dataDir: string): Problems =>
     let path = resolve(dataDir)
     while (path !== dirname(path) && !(yield* exists(path))) path = dirname(path)
     return (yield* files.stat(path)).type === "Directory" ? [] : [`data.dir = ${dataDir}: ${path} is not a directory`]
-  }).pipe(Effect.catchAll(({ message }) => Effect.succeed([`data.dir = ${dataDir}: ${message}`])))
+  }).pipe(Effect.catch(({ message }) => Effect.succeed([`data.dir = ${dataDir}: ${message}`])))
 
 export const startProblems = (resolved: Resolved): Problems =>
   Effect.gen(function* () {

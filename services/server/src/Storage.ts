@@ -3,6 +3,7 @@
  *
  * An engine that is added gets an entry in `others`. What is heavy of it is loaded when it is opened.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { join } from "node:path"
 import { type Live, liveOf } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -73,8 +74,8 @@ const moveFiles = ({ message: reason }: StorageError, move: () => Promise<void>)
 
 /** After damage RocksDB starts empty. Each journal then finds its shards missing, and copies only those. */
 const healingRocksdb = (live: Live<Settings>, { requireSoundCopies }: DamageOptions): EngineLayer =>
-  Layer.catchAll(rocksdb(live), (damage) => {
-    if (requireSoundCopies === undefined || damage.reason !== "corrupt") return Layer.fail(damage)
+  Layer.catch(rocksdb(live), (damage) => {
+    if (requireSoundCopies === undefined || damage.reason !== "corrupt") return Removed.failLayer(damage)
     const directory = rocksDirectory(live.current)
     const givenUp = Effect.gen(function* () {
       yield* requireSoundCopies("rocksdb", damage)
@@ -134,15 +135,15 @@ const fileWithTier = (live: Live<Settings>, options: DamageOptions): EngineLayer
   const { isReplicated = false } = options
   const engine = () =>
     withTier(file(live, options), live.current, shardsDirectory(live.current), witnessPath(live.current, "tier"))
-  return Layer.catchAll(engine(), (error) =>
+  return Layer.catch(engine(), (error) =>
     isReplicated && error.reason === "corrupt"
       ? Layer.provide(engine(), setAsideFiles(live.current, error, options))
-      : Layer.fail(error)
+      : Removed.failLayer(error)
   )
 }
 
 /** Engines of the user's own. They are encrypted like the others. */
-export class ExtraEngines extends Context.Reference<ExtraEngines>()("@effectmq/server/ExtraEngines", {
+export class ExtraEngines extends Context.Reference("@effectmq/server/ExtraEngines", {
   defaultValue: (): ReadonlyArray<EngineLayer> => []
 }) {}
 
@@ -151,7 +152,7 @@ export const layer = (
   shared: SharedStores,
   options: DamageOptions = {}
 ): Layer.Layer<ShardEngines.ShardEngines, StorageError> =>
-  Layer.unwrapEffect(
+  Layer.unwrap(
     Effect.map(ExtraEngines, (extra) =>
       ShardEngines.layer({
         memory: live.map((now) => ({

@@ -12,7 +12,7 @@ import { damagedRocksFolder } from "@effectmq/storage/recovery/DamagedRocks"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import type { AfterScrub } from "./internal/healStores.js"
 import { scrubStores } from "./internal/scrubStores.js"
@@ -24,7 +24,7 @@ export const layer = (
   live: Live<Settings>,
   afterScrub: AfterScrub = () => Effect.void
 ): Layer.Layer<never, never, Alarms | Meters | NodeState | ShardEngines> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const [alarms, disk, engines] = yield* Effect.all([Alarms, Disk, ShardEngines])
       const directory = shardsDirectory(live.current)
@@ -57,7 +57,7 @@ export const layer = (
         {
           name: "storage-set-aside",
           check: () => {
-            setAside = setAside.filter(({ isThere }) => Either.getOrElse(Either.try(isThere), () => false))
+            setAside = setAside.filter(({ isThere }) => Result.getOrElse(Result.try(isThere), () => false))
             if (setAside.length === 0) return undefined
             const names = setAside.map(({ folder }) => folder).join(" and ")
             return `this node found damaged files and copies its replicas again; delete ${names} once all groups are online`

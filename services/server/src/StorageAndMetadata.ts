@@ -4,6 +4,7 @@
  * - If every group that the node stores has another replica, the node starts and gets the damaged data back from the others.
  * - Otherwise the start stops and names the file, since the node has the only copy of some data.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import type { NodeState } from "@effectmq/admin/NodeState"
 import type { SharedStores } from "@effectmq/cluster/SharedStores"
 import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
@@ -50,7 +51,7 @@ const requireSoundCopies = (nodeId: number, engine: "file" | "rocksdb", damage: 
 
 /** An engine that cannot say what it stores counts as empty, which is the careful answer. */
 const hasShards = (storage: Context.Context<ShardEngines>): Effect.Effect<boolean> =>
-  Effect.exists(
+  Removed.exists(
     Context.get(storage, ShardEngines).all.filter(({ isShared }) => isShared !== true),
     ({ list }) => Effect.match(list, { onSuccess: (ids) => ids.length > 0, onFailure: () => false })
   )
@@ -85,7 +86,7 @@ const requireLevelOfStore = (settings: Settings, context: Context.Context<Metada
 }
 
 /** Why the metadata or the connections between nodes do not start. */
-export type ClusterStartError = Layer.Layer.Error<ReturnType<typeof Cluster.layer>>
+export type ClusterStartError = Layer.Error<ReturnType<typeof Cluster.layer>>
 
 export const layer = (
   live: Live<Settings>,
@@ -102,14 +103,14 @@ export const layer = (
         isReplicated: true,
         requireSoundCopies: (engine, found) => Effect.provide(requireSoundCopies(nodeId, engine, found), context)
       })
-    }).pipe(Layer.unwrapEffect, Layer.provideMerge(Cluster.layer(settings, { keepsShards: true })))
-  return Layer.match(Storage.layer(live, shared, { segmentsCheckedAtStartMax }), {
+    }).pipe(Layer.unwrap, Layer.provideMerge(Cluster.layer(settings, { keepsShards: true })))
+  return Removed.matchLayer(Storage.layer(live, shared, { segmentsCheckedAtStartMax }), {
     onSuccess: (storage) =>
       Layer.provideMerge(
-        Layer.unwrapEffect(Effect.map(hasShards(storage), (keepsShards) => Cluster.layer(settings, { keepsShards }))),
+        Layer.unwrap(Effect.map(hasShards(storage), (keepsShards) => Cluster.layer(settings, { keepsShards }))),
         Layer.succeedContext(storage)
       ).pipe(Layer.tap((context) => finishStartChecks(settings, context))),
     onFailure: (error): ReturnType<typeof afterDamage> =>
-      error.reason === "corrupt" && settings["cluster.nodes"].length > 0 ? afterDamage(error) : Layer.fail(error)
+      error.reason === "corrupt" && settings["cluster.nodes"].length > 0 ? afterDamage(error) : Removed.failLayer(error)
   }).pipe(Layer.tap((context) => requireLevelOfStore(settings, context)))
 }

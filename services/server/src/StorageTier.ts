@@ -1,6 +1,7 @@
 /**
  * The tier as the settings say: engine file as it is, or with an object store below it.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { randomId } from "@effectmq/metadata/Controller"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -45,12 +46,14 @@ export const withTier = (
   const where = settings["storage.tier.store"]
   if (where === "none") {
     const message = "storage.tier.shared is true: set storage.tier.store as well"
-    return settings["storage.tier.shared"] ? Layer.fail(definiteError({ reason: "unsupported", message })) : engine
+    return settings["storage.tier.shared"] ? Removed.failLayer(definiteError({ reason: "unsupported", message })) : engine
   }
   const store = storeOf(settings, `tier/node-${settings["node.id"]}`)
   if (store === undefined) {
     const missing = where === "s3" ? "storage.s3.bucket or storage.azure.container" : "storage.hdfs.url"
-    return Layer.fail(definiteError({ reason: "unsupported", message: `storage.tier.store is ${where}: set ${missing} as well` }))
+    return Removed.failLayer(
+      definiteError({ reason: "unsupported", message: `storage.tier.store is ${where}: set ${missing} as well` })
+    )
   }
   const tiered = (disk: DiskService, writers: TierWriters) =>
     TieredEngine.layer(engine, {
@@ -62,7 +65,7 @@ export const withTier = (
     const disk = yield* Disk
     return tiered(disk, yield* Effect.promise(() => addTierWriter(disk, writersPath, randomId().slice(0, 16), directory)))
   })
-  return Layer.unwrapEffect(opened).pipe(Layer.provide([store, Machine.disk]))
+  return Layer.unwrap(opened).pipe(Layer.provide([store, Machine.disk]))
 }
 
 /**
@@ -104,5 +107,5 @@ export const withSharedTier = (
       }))
     )
   })
-  return Layer.provide(Layer.unwrapEffect(opened), store)
+  return Layer.provide(Layer.unwrap(opened), store)
 }

@@ -22,7 +22,7 @@ import type { TestBrokerOptions, TestBrokerService } from "./TestBrokerService.j
 export { startTestBroker } from "./Testing.js"
 export type { PublishedMessage, RunningTestBroker, TestBrokerOptions, TestBrokerService } from "./TestBrokerService.js"
 
-export class TestBroker extends Context.Tag("@effectmq/server/TestBroker")<TestBroker, TestBrokerService>() {}
+export class TestBroker extends Context.Service<TestBroker, TestBrokerService>()("@effectmq/server/TestBroker") {}
 
 /** The broker, a `Client` that is connected to it, and the services that `TypedTopic` and `SchemaRegistry` need. */
 export type TestBrokerServices = TestBroker | Client.Client | BrokerPublisher | Metadata | Controller | ShardEngines
@@ -32,7 +32,7 @@ export type TestBrokerError = ListenError | StorageError | InvalidRewriteRule
 
 /** It serves Kafka and AMQP unless the options turn them off. The `Client` logs in as the first of `users`. */
 export const layer = (options: TestBrokerOptions = {}): Layer.Layer<TestBrokerServices, TestBrokerError> =>
-  Layer.scopedContext(
+  Layer.effectContext(
     Effect.gen(function* () {
       const made = makeTestBroker({ kafka: true, amqp: true, ...options }, { initialRebalanceDelayMs: 0 })
       const { context, service } = yield* made

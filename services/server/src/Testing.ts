@@ -1,10 +1,10 @@
 /**
  * `import { startTestBroker } from "effectmq/testing"`: a broker for the tests of programs that know nothing of Effect.
  */
+import * as References from "effect/References"
+import * as Layer from "effect/Layer"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import * as Scope from "effect/Scope"
 import { makeTestBroker } from "./internal/makeTestBroker.js"
 import type { RunningTestBroker, TestBrokerOptions } from "./TestBrokerService.js"
@@ -12,13 +12,13 @@ import type { RunningTestBroker, TestBrokerOptions } from "./TestBrokerService.j
 export type { PublishedMessage, RunningTestBroker, TestBrokerOptions, TestBrokerService } from "./TestBrokerService.js"
 
 /** A test's output is its own; what goes wrong still shows. */
-const quiet = Effect.provide(Logger.minimumLogLevel(LogLevel.Warning))
+const quiet = Effect.provide(Layer.succeed(References.MinimumLogLevel, "Warn"))
 
 /** Resolves once clients can connect. */
 export const startTestBroker = (options: TestBrokerOptions = {}): Promise<RunningTestBroker> =>
   Effect.gen(function* () {
     const scope = yield* Scope.make()
-    const { service } = yield* Effect.onError(Scope.extend(makeTestBroker(options), scope), (cause) =>
+    const { service } = yield* Effect.onError(Scope.provide(makeTestBroker(options), scope), (cause) =>
       Scope.close(scope, Exit.failCause(cause))
     )
     return { ...service, stop: () => Effect.runPromise(quiet(Scope.close(scope, Exit.void))) }

@@ -36,7 +36,7 @@ const connected = (port: number, text: string): Promise<Socket> =>
   })
 
 describe("slow clients of the admin server", () => {
-  it.scoped("are sent away, in the head of a request as in its body", () =>
+  it.effect("are sent away, in the head of a request as in its body", () =>
     Effect.gen(function* () {
       const { port } = yield* AdminServer.AdminServer
       const head = "PUT /api/v1/users/alice HTTP/1.1\r\nHost: 127.0.0.1\r\n"
@@ -69,7 +69,7 @@ describe("slow clients of the admin server", () => {
 })
 
 describe("requests with too much in them", () => {
-  it.scoped("are refused in words", () =>
+  it.effect("are refused in words", () =>
     Effect.gen(function* () {
       const put = (body: string) => api("/users/alice", { method: "PUT", body })
       const deep = yield* put(`${"[".repeat(400_000)}${"]".repeat(400_000)}`)
@@ -83,7 +83,7 @@ describe("requests with too much in them", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("do not have a password told back", () =>
+  it.effect("do not have a password told back", () =>
     Effect.gen(function* () {
       for (const password of ["", "s3cret".repeat(1000)]) {
         const refused = yield* api("/users/alice", { method: "PUT", body: { password } })
@@ -97,7 +97,7 @@ describe("requests with too much in them", () => {
 })
 
 describe("a tenant that is not there", () => {
-  it.scoped("has no users, rules, bans, topics or sessions, not even none", () =>
+  it.effect("has no users, rules, bans, topics or sessions, not even none", () =>
     Effect.gen(function* () {
       for (const path of [
         "users",

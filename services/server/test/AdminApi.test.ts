@@ -15,7 +15,7 @@ const put = (body: unknown) => ({ method: "PUT", body })
 /** Like fetch, which does not let one choose these headers. */
 const withHeaders = (headers: Record<string, string>) =>
   Effect.flatMap(AdminServer, ({ port }) =>
-    Effect.async<number>((resume) => {
+    Effect.callback<number>((resume) => {
       httpRequest({ host: "127.0.0.1", port, path: "/api/v1/status", headers }, (response) => {
         response.resume()
         resume(Effect.succeed(response.statusCode ?? 0))
@@ -24,7 +24,7 @@ const withHeaders = (headers: Record<string, string>) =>
   )
 
 describe("health and metrics", () => {
-  it.scoped("ready follows the phase, live does not", () =>
+  it.effect("ready follows the phase, live does not", () =>
     Effect.gen(function* () {
       expect((yield* request("/health/live")).status).toBe(200)
       expect((yield* request("/health/ready")).status).toBe(503)
@@ -40,7 +40,7 @@ describe("health and metrics", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("metrics are in the text format, and can be turned off", () =>
+  it.effect("metrics are in the text format, and can be turned off", () =>
     Effect.gen(function* () {
       const answer = yield* request("/metrics")
       expect(answer.status).toBe(200)
@@ -52,7 +52,7 @@ describe("health and metrics", () => {
 })
 
 describe("who may use the API", () => {
-  it.scoped("wants the token where one is set", () =>
+  it.effect("wants the token where one is set", () =>
     Effect.gen(function* () {
       expect((yield* api("/status")).body).toEqual({ error: "Unauthorized", message: expect.stringContaining("admin.token") })
       expect((yield* api("/status", { headers: { authorization: "Bearer wrong" } })).status).toBe(401)
@@ -61,7 +61,7 @@ describe("who may use the API", () => {
     }).pipe(Effect.provide(layer({ "admin.token": "right" })))
   )
 
-  it.scoped("without one refuses web pages and foreign host names", () =>
+  it.effect("without one refuses web pages and foreign host names", () =>
     Effect.gen(function* () {
       expect(yield* withHeaders({})).toBe(200)
       expect(yield* withHeaders({ origin: "http://evil.example" })).toBe(403)
@@ -72,7 +72,7 @@ describe("who may use the API", () => {
 })
 
 describe("errors", () => {
-  it.scoped("are JSON with a name and a message", () =>
+  it.effect("are JSON with a name and a message", () =>
     Effect.gen(function* () {
       expect(yield* api("/nothing")).toMatchObject({ status: 404, body: { error: "NotFound" } })
       expect(yield* request("/nothing")).toMatchObject({ status: 404, body: { error: "NotFound" } })
@@ -88,7 +88,7 @@ describe("errors", () => {
 })
 
 describe("users", () => {
-  it.scoped("are made, changed, listed and deleted; passwords are hashed and never shown", () =>
+  it.effect("are made, changed, listed and deleted; passwords are hashed and never shown", () =>
     Effect.gen(function* () {
       expect(yield* api("/users/alice", put({ superuser: true }))).toMatchObject({ status: 400 })
       expect(yield* api("/users/shop%3Aalice", put({ password: "s3cret" }))).toMatchObject({
@@ -122,7 +122,7 @@ describe("users", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("may have any name that a path can carry", () =>
+  it.effect("may have any name that a path can carry", () =>
     Effect.gen(function* () {
       const name = "a/b c%ü"
       const answer = yield* api(`/users/${encodeURIComponent(name)}`, put({ password: "x" }))
@@ -132,7 +132,7 @@ describe("users", () => {
 })
 
 describe("acl", () => {
-  it.scoped("rules are kept in order, and the default can be set", () =>
+  it.effect("rules are kept in order, and the default can be set", () =>
     Effect.gen(function* () {
       expect((yield* api("/acl")).body).toEqual({ default: "allow", defaultFrom: "configuration", rules: [] })
       const rule = { effect: "allow", action: "publish", filter: "a/%c/#" }
@@ -154,7 +154,7 @@ describe("acl", () => {
 })
 
 describe("bans", () => {
-  it.scoped("are made, listed while they hold, and taken away", () =>
+  it.effect("are made, listed while they hold, and taken away", () =>
     Effect.gen(function* () {
       const untilMs = Date.now() + 60_000
       expect(yield* api("/bans/clientId/a%2Fb", put({ reason: "loud", untilMs }))).toMatchObject({
@@ -171,7 +171,7 @@ describe("bans", () => {
 })
 
 describe("topics", () => {
-  it.scoped("are made once, changed and deleted", () =>
+  it.effect("are made once, changed and deleted", () =>
     Effect.gen(function* () {
       const made = yield* api("/topics/sensors", put({ partitions: 2, mqttFilter: "sensors/#", retentionMs: 1000 }))
       expect(made).toMatchObject({ status: 201, body: { name: "sensors", partitions: 2, engine: "file", durability: "fsync" } })
@@ -213,7 +213,7 @@ const settledEnd = Effect.gen(function* () {
 })
 
 describe("what topics hold", () => {
-  it.scoped("is told by partition, read from an offset on, and gone with the topic", () =>
+  it.effect("is told by partition, read from an offset on, and gone with the topic", () =>
     Effect.gen(function* () {
       const space = yield* Effect.flatMap(Messaging, (messaging) => messaging.space("default"))
       const bound = { engine: "memory", durability: "os", mqttFilter: "sensors/#" }
@@ -251,7 +251,7 @@ describe("what topics hold", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("are read in shorter pages on a small node", () =>
+  it.effect("are read in shorter pages on a small node", () =>
     Effect.gen(function* () {
       const space = yield* Effect.flatMap(Messaging, (messaging) => messaging.space("default"))
       yield* api("/topics/sensors", put({ engine: "memory", durability: "os", mqttFilter: "sensors/#" }))
@@ -269,7 +269,7 @@ describe("what topics hold", () => {
 })
 
 describe("sessions and subscriptions", () => {
-  it.scoped("are listed by prefix and connection, up to a limit", () =>
+  it.effect("are listed by prefix and connection, up to a limit", () =>
     Effect.gen(function* () {
       const all = yield* api("/sessions")
       expect(all.body).toMatchObject({ more: false, sessions: [{ clientId: "here", connected: true }, { clientId: "away" }] })
@@ -289,7 +289,7 @@ describe("sessions and subscriptions", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("have names of any length in a path, up to what a request may be", () =>
+  it.effect("have names of any length in a path, up to what a request may be", () =>
     Effect.gen(function* () {
       const named = (name: string) => api(`/sessions/${encodeURIComponent(name)}`)
       for (const name of ["x".repeat(101), "\u6c34".repeat(21_845)]) {
@@ -302,7 +302,7 @@ describe("sessions and subscriptions", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("are kicked and deleted", () =>
+  it.effect("are kicked and deleted", () =>
     Effect.gen(function* () {
       expect((yield* api("/sessions/here/kick", { method: "POST" })).status).toBe(204)
       expect(yield* api("/sessions/away/kick", { method: "POST" })).toMatchObject({
@@ -322,7 +322,7 @@ const message = (topic: string, payload: string, retain: boolean) => {
 }
 
 describe("retained and delayed messages", () => {
-  it.scoped("are listed, shown and deleted", () =>
+  it.effect("are listed, shown and deleted", () =>
     Effect.gen(function* () {
       const space = yield* (yield* Messaging).space("default")
       for (const topic of ["a/1", "a/2", "b"]) space.publish(message(topic, `of ${topic}`, true))
@@ -351,7 +351,7 @@ describe("retained and delayed messages", () => {
 })
 
 describe("config, status, alarms", () => {
-  it.scoped("config shows every key and no secret", () =>
+  it.effect("config shows every key and no secret", () =>
     Effect.gen(function* () {
       const headers = { authorization: "Bearer hush" }
       const entries = (yield* api("/config", { headers })).body

@@ -15,7 +15,7 @@ const store = (key: string, value: string | number | boolean) =>
   })
 
 describe("config", () => {
-  it.scoped("sets and unsets a dynamic key", () =>
+  it.effect("sets and unsets a dynamic key", () =>
     Effect.gen(function* () {
       expect((yield* api("/config/mqtt.maximumQos")).body).toMatchObject({ value: 2, source: "default", dynamic: true })
       const set = yield* api("/config/mqtt.maximumQos", put(1))
@@ -32,7 +32,7 @@ describe("config", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("sets lists, and refuses rules that cannot be used", () =>
+  it.effect("sets lists, and refuses rules that cannot be used", () =>
     Effect.gen(function* () {
       const rule = { action: "publish", source: "x/#", regex: "^x/(.+)$", dest: "y/$1" }
       expect((yield* api("/config/mqtt.rewrite", put([rule]))).body.value).toEqual([rule])
@@ -43,7 +43,7 @@ describe("config", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("names key, value and what was expected", () =>
+  it.effect("names key, value and what was expected", () =>
     Effect.gen(function* () {
       const refused = (key: string, body: unknown) =>
         Effect.map(api(`/config/${key}`, { method: "PUT", body }), (answer) => answer)
@@ -67,7 +67,7 @@ describe("config", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("keeps what a newer version wrote, tells it, and lets it be taken away", () =>
+  it.effect("keeps what a newer version wrote, tells it, and lets it be taken away", () =>
     Effect.gen(function* () {
       yield* store("mqtt.someday", 7)
       yield* store("mqtt.maximumQos", "many")

@@ -1,5 +1,5 @@
-import * as NodeContext from "@effect/platform-node/NodeContext"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as NodeContext from "@effect/platform-node/NodeServices"
+import * as FileSystem from "effect/FileSystem"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { load } from "../src/ConfigFile.js"

@@ -29,7 +29,7 @@ const useTenant = Effect.gen(function* () {
 
 const deleteTenant = Effect.map(api("/tenants/shop", { method: "DELETE" }), ({ status }) => expect(status).toBe(204))
 
-it.scopedLive("a deleted tenant has no $SYS messages until it is created again", () =>
+it.live("a deleted tenant has no $SYS messages until it is created again", () =>
   Effect.gen(function* () {
     const { retained } = yield* useTenant
     const hasVersion = () => retained.match("$SYS/broker/version").length > 0

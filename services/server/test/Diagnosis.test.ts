@@ -9,7 +9,7 @@ const post = (body?: unknown) => ({ method: "POST", ...(body === undefined ? {} 
 const put = (body: unknown) => ({ method: "PUT", body })
 
 describe("long lists", () => {
-  it.scoped("are searched by any part of a name, a page at a time", () =>
+  it.effect("are searched by any part of a name, a page at a time", () =>
     Effect.gen(function* () {
       expect((yield* api("/sessions?contains=ER")).body).toMatchObject({ more: false, sessions: [{ clientId: "here" }] })
       expect((yield* api("/sessions?contains=&limit=1")).body).toMatchObject({ more: true, sessions: [{ clientId: "away" }] })
@@ -24,7 +24,7 @@ describe("long lists", () => {
 })
 
 describe("one client", () => {
-  it.scoped("is told with what is on its way, and what went wrong, also where it was never let in", () =>
+  it.effect("is told with what is on its way, and what went wrong, also where it was never let in", () =>
     Effect.gen(function* () {
       const errors = yield* RecentErrors.RecentErrors
       errors.note({ tenant: "default", clientId: "here", address: "10.0.0.1" }, "protocol error", "no PUBREL")
@@ -43,7 +43,7 @@ describe("one client", () => {
 })
 
 describe("rules", () => {
-  it.scoped("are asked before anybody does it", () =>
+  it.effect("are asked before anybody does it", () =>
     Effect.gen(function* () {
       const ask = (body: unknown) => Effect.map(api("/acl/try", post(body)), ({ body: answer }) => answer)
       yield* api("/users/alice", put({ password: "x" }))
@@ -60,7 +60,7 @@ describe("rules", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("say whom they would shut out, and hold for nobody yet", () =>
+  it.effect("say whom they would shut out, and hold for nobody yet", () =>
     Effect.gen(function* () {
       const rule = { effect: "deny", action: "subscribe", filter: "a/1" }
       expect((yield* api("/acl/try/rule", post(rule))).body).toEqual({

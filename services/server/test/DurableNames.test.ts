@@ -14,7 +14,7 @@ import { readFile } from "node:fs/promises"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
-import type { FileSystem } from "@effect/platform/FileSystem"
+import type { FileSystem } from "effect/FileSystem"
 import { DiskError } from "@effectmq/storage/disk/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
 import * as Effect from "effect/Effect"
@@ -53,7 +53,7 @@ const newFolder = () => {
 it("syncs the names of new folders and of a new file, which only its owner can read", async () => {
   const { folder } = newFolder()
   const syncDirectory = vi.spyOn(NodeDisk.make, "syncDirectory")
-  await run(Effect.zipRight(makeFolderDurably(join(folder, "a/b")), writeDurably(join(folder, "a/b/export"), "new")))
+  await run(Effect.andThen(makeFolderDurably(join(folder, "a/b")), writeDurably(join(folder, "a/b/export"), "new")))
   expect(syncDirectory.mock.calls.flat()).toEqual([folder, join(folder, "a"), join(folder, "a/b")])
   expect(statSync(join(folder, "a/b/export")).mode & 0o777).toBe(0o600)
 })

@@ -123,7 +123,7 @@ describe("watches", () => {
       const seen: Array<string> = []
       const watch = (name: string) => watches.watch("/x", "viewer", ({ text }) => seen.push(`${name}${text}`))
       const first = watch("a")
-      yield* Effect.yieldNow().pipe(Effect.repeat({ until: () => seen.length > 0 }))
+      yield* Effect.yieldNow.pipe(Effect.repeat({ until: () => seen.length > 0 }))
       const second = watch("b")
       expect(seen).toEqual(["a1", "b1"])
       first?.()

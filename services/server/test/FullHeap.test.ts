@@ -10,7 +10,7 @@ import { wholeServer } from "./adminHarness.js"
 
 const message = (topic: string) => new Message(topic, Buffer.from("x"), 0, 1, 1, true, undefined, 1000, 0, "publisher", undefined)
 
-it.scopedLive("raises the alarm, and refuses retained messages for new topics until memory has been freed", () => {
+it.live("raises the alarm, and refuses retained messages for new topics until memory has been freed", () => {
   const heap = HeapWatch.make()
   const leave = (percent: number) => heap.collected({ liveBytes: percent, limitBytes: 100 })
   return Effect.gen(function* () {

@@ -24,7 +24,7 @@ const kafkaClients = Layer.succeed(ConsumerGroups, {
 })
 
 describe("connections", () => {
-  it.scoped("are found by a part of the client's name, and ended", () =>
+  it.effect("are found by a part of the client's name, and ended", () =>
     Effect.gen(function* () {
       const all = (yield* api("/connections")).body
       expect(all).toMatchObject({ more: false, connections: [{ protocol: "kafka", clientId: "billing", user: null }, {}] })
@@ -42,7 +42,7 @@ describe("connections", () => {
 })
 
 describe("what waits", () => {
-  it.scoped("is told with the most first, as much as is asked for", () =>
+  it.effect("is told with the most first, as much as is asked for", () =>
     Effect.gen(function* () {
       expect((yield* api("/backlog")).body).toEqual([
         { kind: "session", name: "here", messages: 2 },
@@ -55,7 +55,7 @@ describe("what waits", () => {
 })
 
 describe("changes", () => {
-  it.scoped("are told with who made them, the newest first", () =>
+  it.effect("are told with who made them, the newest first", () =>
     Effect.gen(function* () {
       const changes = yield* RecentChanges.RecentChanges
       const made = { tenant: "default", by: "admin API", change: "user-put" }

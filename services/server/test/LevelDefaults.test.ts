@@ -1,13 +1,13 @@
 /** The defaults that depend on the compatibility level, where the metadata play no part. */
 import { resolve } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import { inMemory } from "../src/internal/protocolPresets.js"
 import { changesOf } from "../src/Reload.js"
 
-const resolved = (...flags: ReadonlyArray<string>) => Either.getOrThrow(resolve({ flags }))
+const resolved = (...flags: ReadonlyArray<string>) => Result.getOrThrow(resolve({ flags }))
 
 it("a composition that does not follow the metadata keeps the defaults that it had before there were levels", () => {
   expect(ServerSettings.make(resolved()).live.current).toMatchObject({

@@ -37,7 +37,7 @@ it.effect("who is somebody comes in from anywhere", () =>
         LocalAnonymous.layer,
         Layer.succeed(Authenticator, {
           authenticate: ({ tenant }) => Effect.succeed({ tenant, user: "alice", superuser: false }),
-          exchange: () => Effect.dieMessage("not asked"),
+          exchange: () => Effect.die(new Error("not asked")),
           open: () => false
         })
       )

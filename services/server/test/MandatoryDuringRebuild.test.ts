@@ -7,7 +7,7 @@ import mqtt from "mqtt"
 import rhea from "rhea"
 import { api, wholeServer } from "./adminHarness.js"
 
-it.scopedLive("AMQP publishers learn of unroutable messages, in order, once the MQTT sessions are rebuilt", () =>
+it.live("AMQP publishers learn of unroutable messages, in order, once the MQTT sessions are rebuilt", () =>
   Effect.gen(function* () {
     const space = yield* (yield* Messaging).space("default")
     const { listeners } = (yield* api("/status")).body

@@ -5,7 +5,7 @@ import { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
 import { resolve } from "@effectmq/schemas/config/Settings"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { mkdtempSync, readFileSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -55,7 +55,7 @@ const metricsOfNode = Effect.gen(function* () {
       "cluster.secret=a secret that is long enough"
     ]
   })
-  const exporter = yield* Effect.provide(MetricsExporter, Server.layer(ServerSettings.make(Either.getOrThrow(settings))))
+  const exporter = yield* Effect.provide(MetricsExporter, Server.layer(ServerSettings.make(Result.getOrThrow(settings))))
   return metricsOf(yield* exporter.scrape())
 }).pipe(Effect.scoped)
 
@@ -86,7 +86,7 @@ const row = ([name, { type, help, labels }]: readonly [string, Metric]) =>
     .map((label) => `\`${label}\``)
     .join(", ")} | ${help.replace(/\.$/, "")} |`
 
-it.scoped("the documentation lists every metric, and the dashboard shows none that does not exist", () =>
+it.effect("the documentation lists every metric, and the dashboard shows none that does not exist", () =>
   Effect.gen(function* () {
     const metrics = yield* metricsOfNode
     expect(

@@ -17,7 +17,7 @@ const found = (value: unknown, key: string): ReadonlyArray<unknown> =>
 const whole = Effect.map(ServedProtocols, (served) => withResources([...served.values()].flatMap((one) => one.resources ?? [])))
 
 describe("the description of the admin API", () => {
-  it.scopedLive("has every route and no other, and is OpenAPI 3.1 whose references lead somewhere", () =>
+  it.live("has every route and no other, and is OpenAPI 3.1 whose references lead somewhere", () =>
     Effect.gen(function* () {
       const { router, routes } = yield* whole
       const served = Array.from(router.routes, ({ method, path }) => `${method} ${path}`)
@@ -38,7 +38,7 @@ describe("the description of the admin API", () => {
     }).pipe(Effect.provide(wholeServer()))
   )
 
-  it.scopedLive("names what requests are checked by", () =>
+  it.live("names what requests are checked by", () =>
     Effect.gen(function* () {
       const { routes } = yield* whole
       const checked = Object.entries(routes).filter(([, { body, query }]) => body !== undefined || query !== undefined)

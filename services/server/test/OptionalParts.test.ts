@@ -45,7 +45,7 @@ it("the strict names require the optional parts", () => {
   expectTypeOf(only(Protocols.layer([Kafka.registration]))).toEqualTypeOf<OfKafka>()
   expectTypeOf(only(Protocols.layer([Amqp.registration]))).toEqualTypeOf<OfMqtt | Audit>()
   expectTypeOf(only(Protocols.layer([RocketMq.registration]))).toEqualTypeOf<OfLogin>()
-  type Added = Exclude<Layer.Layer.Context<typeof AdminApi.layerStrict>, Layer.Layer.Context<typeof AdminApi.layer>>
+  type Added = Exclude<Layer.Services<typeof AdminApi.layerStrict>, Layer.Services<typeof AdminApi.layer>>
   expectTypeOf<Added>().toEqualTypeOf<
     Tenancy.Tenancy | RecentErrors.RecentErrors | RecentChanges | Authenticator | Authorizer | Bans
   >()

@@ -49,7 +49,7 @@ const startPair = (nodeId: number, fencedAtMs?: number) =>
     return { links, first, second: yield* startNode(links, nodeId, { nodeId: 1, fencedAtMs: undefined }) }
   })
 
-it.scopedLive("a node is not ready while any of its processes has a fault", () =>
+it.live("a node is not ready while any of its processes has a fault", () =>
   Effect.gen(function* () {
     const { first, second } = yield* startPair(1 + processStep)
     first.state.phase = "serving"
@@ -61,7 +61,7 @@ it.scopedLive("a node is not ready while any of its processes has a fault", () =
   })
 )
 
-it.scopedLive("a session is not called unknown while a node does not answer", () =>
+it.live("a session is not called unknown while a node does not answer", () =>
   Effect.gen(function* () {
     const { first, links } = yield* startPair(2)
     expect((yield* first.ask("/api/v1/sessions/far")).status).toBe(404)
@@ -72,7 +72,7 @@ it.scopedLive("a session is not called unknown while a node does not answer", ()
   })
 )
 
-it.scopedLive("a lost node may have a session, but no connection", () =>
+it.live("a lost node may have a session, but no connection", () =>
   Effect.gen(function* () {
     const { first } = yield* startPair(2, 1000)
     expect((yield* first.ask("/api/v1/sessions/far", "DELETE")).status).toBe(503)
@@ -80,7 +80,7 @@ it.scopedLive("a lost node may have a session, but no connection", () =>
   })
 )
 
-it.scopedLive("a retained message is deleted on all nodes", () =>
+it.live("a retained message is deleted on all nodes", () =>
   Effect.gen(function* () {
     const { first, second, links } = yield* startPair(2)
     const message = new Message("t", Buffer.from("x"), 0, 1, 0, true, undefined, 1000, 0, "", undefined)
@@ -95,7 +95,7 @@ it.scopedLive("a retained message is deleted on all nodes", () =>
   })
 )
 
-it.scopedLive("a node without protocols passes their resources on to a broker", () =>
+it.live("a node without protocols passes their resources on to a broker", () =>
   Effect.gen(function* () {
     const links = new MemoryNodes()
     const first = yield* startNode(links, 1, { nodeId: 2, fencedAtMs: undefined }, false)

@@ -1,5 +1,5 @@
 import { resolve, settingsWith } from "@effectmq/schemas/config/Settings"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { automaticProcesses } from "../src/ProcessPart.js"
 import { kafkaListenersOf, mayBeUnreachable } from "../src/ProcessProtocols.js"
@@ -30,7 +30,7 @@ it.each([
   [["kafka.advertised.port=19092"], true],
   [["kafka.advertised.port=19092", "kafka.processPortStep=100"], false]
 ])("with %j, further Kafka ports may be unreachable: %s", (flags, expected) => {
-  const resolved = Either.getOrThrow(resolve({ flags }))
+  const resolved = Result.getOrThrow(resolve({ flags }))
   expect(mayBeUnreachable(resolved, resolved.settings)).toBe(expected)
 })
 

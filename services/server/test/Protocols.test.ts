@@ -1,5 +1,5 @@
 /** A node serves the protocols that it is given, and its admin API has their resources and no others. */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { expect, it } from "@effect/vitest"
 import { ok } from "@effectmq/admin/http/AdminRequest"
 import { AdminServer } from "@effectmq/admin/AdminServer"
@@ -12,7 +12,7 @@ import * as Kafka from "@effectmq/kafka/KafkaProtocol"
 import { settingsWith } from "@effectmq/schemas/config/Settings"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type * as Layer from "effect/Layer"
 import { expectTypeOf } from "vitest"
 import type { ConsumerGroups } from "@effectmq/kafka/admin/ConsumerGroups"
@@ -30,7 +30,7 @@ const listenerNames = Effect.map(NodeState, ({ listeners }) =>
   listeners.map(({ name }) => name).filter((name) => !name.startsWith("registry."))
 )
 
-it.scopedLive("without any protocol the admin API has all that is not a protocol's", () =>
+it.live("without any protocol the admin API has all that is not a protocol's", () =>
   Effect.gen(function* () {
     ;(yield* NodeState).phase = "serving"
     expect(yield* listenerNames).toEqual(["admin.http"])
@@ -55,7 +55,7 @@ const stomp = define({
   name: "stomp",
   title: "STOMP",
   url: (_, address) => `stomp://${address}`,
-  listeners: () => Either.right([]),
+  listeners: () => Result.succeed([]),
   limits: (settings) => protocolLimits(settings, 1024),
   start: () =>
     Effect.succeed({
@@ -75,7 +75,7 @@ const stomp = define({
     })
 })
 
-it.scopedLive("a protocol of one's own brings its resources with their roles, its clients and its backlog", () =>
+it.live("a protocol of one's own brings its resources with their roles, its clients and its backlog", () =>
   Effect.gen(function* () {
     expect(yield* listenerNames).toEqual(["admin.http", "kafka.tcp"])
     expect(yield* statuses("/frames", "/groups", "/sessions", "/connections?protocol=smtp")).toEqual([200, 200, 404, 400])
@@ -95,7 +95,7 @@ it.scopedLive("a protocol of one's own brings its resources with their roles, it
   }).pipe(Effect.provide(wholeServer([stomp, Kafka.registration])))
 )
 
-it.scopedLive("a composition of one's own has the admin API with its one protocol", () =>
+it.live("a composition of one's own has the admin API with its one protocol", () =>
   Effect.gen(function* () {
     expect((yield* AdminServer).port).toBeGreaterThan(0)
     expect((yield* api("/amqp/queues/jobs", { method: "PUT", body: {} })).status).toBe(201)
@@ -107,7 +107,7 @@ it("the server provides the services of its protocols, and of no others", () => 
   const usual = (settings: ServerSettingsService) => Server.layer(settings)
   const onlyKafka = (settings: ServerSettingsService) => Server.layer(settings, undefined, [Kafka.registration])
   type Services = Sessions | ConsumerGroups | AmqpServer
-  expectTypeOf<Extract<Layer.Layer.Success<ReturnType<typeof usual>>, Services>>().toEqualTypeOf<Services>()
-  expectTypeOf<Extract<Layer.Layer.Success<ReturnType<typeof onlyKafka>>, Services>>().toEqualTypeOf<ConsumerGroups>()
-  expectTypeOf<Layer.Layer.Context<ReturnType<typeof usual>>>().toEqualTypeOf<never>()
+  expectTypeOf<Extract<Layer.Success<ReturnType<typeof usual>>, Services>>().toEqualTypeOf<Services>()
+  expectTypeOf<Extract<Layer.Success<ReturnType<typeof onlyKafka>>, Services>>().toEqualTypeOf<ConsumerGroups>()
+  expectTypeOf<Layer.Services<ReturnType<typeof usual>>>().toEqualTypeOf<never>()
 })

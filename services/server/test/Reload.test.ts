@@ -5,13 +5,13 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { onHangup } from "../src/Reload.js"
 
-it.scopedLive("reloads if its input is a terminal that does not control it, as under setsid", ({ onTestFinished }) =>
+it.live("reloads if its input is a terminal that does not control it, as under setsid", ({ onTestFinished }) =>
   Effect.gen(function* () {
     const outcome = yield* Deferred.make<string>()
     const { isTTY } = process.stdin
     process.stdin.isTTY = true
     const kill = vi.spyOn(process, "kill").mockImplementation(() => {
-      Deferred.unsafeDone(outcome, Effect.succeed("stopped"))
+      Deferred.doneUnsafe(outcome, Effect.succeed("stopped"))
       return true
     })
     onTestFinished(() => {

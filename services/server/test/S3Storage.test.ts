@@ -1,9 +1,9 @@
 import { resolve, type Settings } from "@effectmq/schemas/config/Settings"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { credentialsOf } from "../src/S3Storage.js"
 
-const settingsOf = (...flags: ReadonlyArray<string>): Settings => Either.getOrThrow(resolve({ flags })).settings
+const settingsOf = (...flags: ReadonlyArray<string>): Settings => Result.getOrThrow(resolve({ flags })).settings
 const environment = { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "b", AWS_SESSION_TOKEN: "c" }
 
 it("keys for S3 come from the settings, a file, the machine where that was chosen, the environment, in this order", () => {
@@ -34,7 +34,7 @@ it("a web identity and then a container's credentials are chosen only by their v
 
 it("settings of S3 that lack a half are refused", () => {
   const problemOf = (flag: string) =>
-    Either.match(resolve({ flags: [flag] }), { onLeft: ({ message }) => message, onRight: () => "" })
+    Result.match(resolve({ flags: [flag] }), { onFailure: ({ message }) => message, onSuccess: () => "" })
   expect(problemOf("storage.s3.bucket=mine")).toContain("storage.s3.endpoint to be set as well")
   expect(problemOf("storage.s3.accessKeyId=id")).toContain("storage.s3.secretAccessKey")
 })

@@ -1,10 +1,12 @@
 /**
  * People sign in to the admin API: as whom, from where, for how long, and what each role may do there.
  */
+import * as Removed from "@effectmq/runtime/Removed"
+import * as Latch from "effect/Latch"
 import { describe, expect, it } from "@effect/vitest"
 import { request as httpsRequest } from "node:https"
 import { fileURLToPath } from "node:url"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { LiveCell } from "@effectmq/schemas/config/Live"
 import { settingsWith } from "@effectmq/schemas/config/Settings"
 import { Authenticator } from "@effectmq/security/Authenticator"
@@ -38,7 +40,7 @@ const signInAs = (name: string, role: string) =>
   })
 
 describe("signing in", () => {
-  it.scoped("takes the admin token, or a user with a role", () =>
+  it.effect("takes the admin token, or a user with a role", () =>
     Effect.gen(function* () {
       const { body, status } = yield* post({ token: "right" })
       expect([status, body.role, body.user]).toEqual([200, "administrator", null])
@@ -50,7 +52,7 @@ describe("signing in", () => {
     }).pipe(Effect.provide(withToken))
   )
 
-  it.scoped("ends with the login that an authenticator of one's own has given, and is for the default tenant", () => {
+  it.effect("ends with the login that an authenticator of one's own has given, and is for the default tenant", () => {
     const principal = { tenant: "default", user: "vera", superuser: false, expiresAtMs: Date.now() + 3_600_000 }
     const own = Layer.effect(
       Authenticator,
@@ -69,7 +71,7 @@ describe("signing in", () => {
     )
   })
 
-  it.scoped("ends with the sign-out, another password, another role, and the user", () =>
+  it.effect("ends with the sign-out, another password, another role, and the user", () =>
     Effect.gen(function* () {
       const put = (body: unknown) => api("/users/vera", { method: "PUT", body, headers: admin })
       const signIn = (password: string) => Effect.map(post({ user: "vera", password }), ({ body }) => bearer(body.token))
@@ -88,7 +90,7 @@ describe("signing in", () => {
     }).pipe(Effect.provide(withToken))
   )
 
-  it.scoped("gives an ended or unknown sign-in no rights of the machine", () =>
+  it.effect("gives an ended or unknown sign-in no rights of the machine", () =>
     Effect.gen(function* () {
       const vera = yield* signInAs("vera", "viewer")
       const statusOf = (headers: Record<string, string>) => Effect.map(api("/users", { headers }), ({ status }) => status)
@@ -102,7 +104,7 @@ describe("signing in", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("ends a stream also if the sign-in ended between the guard and the start of the stream", () => {
+  it.effect("ends a stream also if the sign-in ended between the guard and the start of the stream", () => {
     const adminToken = `emq_${"a".repeat(43)}`
     const isAdmitted = (token: string) => {
       const request = HttpServerRequest.fromWeb(new Request("http://localhost/api/v1/events", { headers: bearer(token) }))
@@ -120,7 +122,7 @@ describe("signing in", () => {
     }).pipe(Effect.provide(layer({ "admin.token": adminToken })))
   })
 
-  it.scoped("lets each role do its own, on the server", () =>
+  it.effect("lets each role do its own, on the server", () =>
     Effect.gen(function* () {
       const viewer = yield* signInAs("vera", "viewer")
       const operator = yield* signInAs("otto", "operator")
@@ -139,7 +141,7 @@ describe("signing in", () => {
     }).pipe(Effect.provide(withToken))
   )
 
-  it.scoped("limits the role of a user of another tenant to that tenant", () =>
+  it.effect("limits the role of a user of another tenant to that tenant", () =>
     Effect.gen(function* () {
       yield* api("/tenants/shop", { method: "PUT", body: {} })
       const put = yield* api("/users/eve?tenant=shop", { method: "PUT", body: { password: "secret", role: "viewer" } })
@@ -152,7 +154,7 @@ describe("signing in", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("does not take pages whose sign-ins have ended for guessers", () =>
+  it.effect("does not take pages whose sign-ins have ended for guessers", () =>
     Effect.gen(function* () {
       for (let page = 0; page < 6; page++) {
         const ofEarlierStart = new SignIns().open({ caller: () => undefined, endsAtMs: 0 })
@@ -162,14 +164,14 @@ describe("signing in", () => {
     }).pipe(Effect.provide(withToken))
   )
 
-  it.scoped("refuses a body with many fields before it is parsed", () =>
+  it.effect("refuses a body with many fields before it is parsed", () =>
     Effect.gen(function* () {
       const fields = Object.fromEntries(Array.from({ length: 5000 }, (_, at) => [`f${at}`, 0]))
       expect(yield* post(fields)).toMatchObject({ status: 400, body: { message: "the body has more than 32 values" } })
     }).pipe(Effect.provide(withToken))
   )
 
-  it.scoped("waits after five wrong guesses, whatever comes then", () =>
+  it.effect("waits after five wrong guesses, whatever comes then", () =>
     Effect.gen(function* () {
       for (const guess of ["a", "b", "c", "d", "e"]) expect((yield* post({ token: guess })).status).toBe(401)
       expect(yield* post({ token: "right" })).toMatchObject({
@@ -187,7 +189,7 @@ describe("from another machine", () => {
     const request = HttpServerRequest.fromWeb(new Request(`http://localhost${path}`, { method, headers }))
     return guard({ ...gate, signIn: new LiveCell({ plainHttp, sessionMinutes: 1 }) }).pipe(
       Effect.map(({ role = "nobody yet" }) => role),
-      Effect.catchAll(({ message, status }) => Effect.succeed(`${status} ${message}`)),
+      Effect.catch(({ message, status }) => Effect.succeed(`${status} ${message}`)),
       Effect.provideService(
         HttpServerRequest.HttpServerRequest,
         request.modify({ remoteAddress: "192.0.2.1", headers: request.headers })
@@ -215,9 +217,9 @@ describe("wrong guesses", () => {
   ])("of 40 passwords at once, all right ones are checked and five wrong ones: %j", ({ checked, isRight }) =>
     Effect.gen(function* () {
       const guesses = new WrongGuesses()
-      const check = Effect.zipRight(Effect.yieldNow(), isRight ? Effect.succeed("checked") : Effect.fail("checked"))
+      const check = Effect.andThen(Effect.yieldNow, isRight ? Effect.succeed("checked") : Effect.fail("checked"))
       const attempt = (guess: string) =>
-        Effect.merge(guesses.attempt(check, { address: "10.0.0.1", guess, isWrong: () => true, refusal: () => "waits" }))
+        Removed.merge(guesses.attempt(check, { address: "10.0.0.1", guess, isWrong: () => true, refusal: () => "waits" }))
       const passwords = Array.from({ length: 40 }, (_, at) => String(at))
       const outcomes = yield* Effect.forEach(passwords, attempt, { concurrency: "unbounded" })
       expect(outcomes.filter((outcome) => outcome === "checked")).toHaveLength(checked)
@@ -228,13 +230,13 @@ describe("wrong guesses", () => {
     Effect.gen(function* () {
       const guesses = new WrongGuesses()
       for (const guess of "abcde") {
-        const [begun, answered] = [yield* Effect.makeLatch(), yield* Effect.makeLatch()]
+        const [begun, answered] = [yield* Latch.make(), yield* Latch.make()]
         const check = Effect.all([begun.open, answered.await, isRight ? Effect.void : Effect.fail("wrong")])
         const attempt = { address: "10.0.0.1", guess, isWrong: () => true, refusal: () => "waits" }
-        const request = yield* Effect.fork(guesses.attempt(check, attempt))
+        const request = yield* Effect.forkChild(guesses.attempt(check, attempt))
         yield* begun.await
-        yield* Fiber.interruptFork(request)
-        yield* Effect.yieldNow()
+        yield* Removed.interruptFork(request)
+        yield* Effect.yieldNow
         yield* answered.open
         yield* Fiber.await(request)
       }
@@ -281,10 +283,10 @@ describe("wrong guesses", () => {
 const fixture = (name: string) => fileURLToPath(new URL(`../../../packages/network/test/fixtures/${name}`, import.meta.url))
 
 describe("TLS", () => {
-  it.scoped("is there beside the plain port", () =>
+  it.effect("is there beside the plain port", () =>
     Effect.gen(function* () {
       const { tls } = yield* AdminServer.AdminServer
-      const status = yield* Effect.async<number>((resume) => {
+      const status = yield* Effect.callback<number>((resume) => {
         httpsRequest({ host: "127.0.0.1", port: tls?.port, path: "/api/v1/status", rejectUnauthorized: false }, (response) => {
           response.resume()
           resume(Effect.succeed(response.statusCode ?? 0))

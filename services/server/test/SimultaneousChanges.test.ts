@@ -1,4 +1,5 @@
 /** Requests that change the same object at once, on two nodes that share their metadata. */
+import * as Latch from "effect/Latch"
 import * as AdminServer from "@effectmq/admin/AdminServer"
 import { Controller } from "@effectmq/metadata/Controller"
 import { settingsWith } from "@effectmq/schemas/config/Settings"
@@ -13,11 +14,11 @@ import { api, parts, type RequestOptions, wholeServer } from "./adminHarness.js"
 const start = Effect.gen(function* () {
   const shared = yield* Layer.build(parts(settingsWith({})))
   const controller = Context.get(shared, Controller)
-  const allSubmitted = yield* Effect.makeLatch(true)
+  const allSubmitted = yield* Latch.make(true)
   let missing = 0
   const submit: typeof controller.submit = (command) =>
     Effect.suspend(() => (--missing === 0 ? allSubmitted.open : allSubmitted.await)).pipe(
-      Effect.zipRight(controller.submit(command))
+      Effect.andThen(controller.submit(command))
     )
   const node = Layer.provideMerge(
     AdminApi.layer,
@@ -31,7 +32,7 @@ const start = Effect.gen(function* () {
   const atOnce = <A>(requests: ReadonlyArray<Effect.Effect<A>>) =>
     Effect.suspend(() => {
       missing = requests.length
-      allSubmitted.unsafeClose()
+      allSubmitted.closeUnsafe()
       return Effect.all(requests, { concurrency: "unbounded" })
     })
   const together = (method: string, requests: ReadonlyArray<readonly [string, unknown, RequestOptions["headers"]?]>) =>
@@ -41,7 +42,7 @@ const start = Effect.gen(function* () {
 
 const statuses = (answers: ReadonlyArray<{ readonly status: number }>) => answers.map(({ status }) => status).sort()
 
-it.scopedLive("every added ACL rule gets an id and a position of its own", () =>
+it.live("every added ACL rule gets an id and a position of its own", () =>
   Effect.gen(function* () {
     const { send, together } = yield* start
     const rule = (at: number) => ({ effect: "deny", action: "publish", filter: `plant/${at}/#`, who: {} })
@@ -55,7 +56,7 @@ it.scopedLive("every added ACL rule gets an id and a position of its own", () =>
   })
 )
 
-it.scopedLive("a tenant is created once and keeps the limits of all requests", () =>
+it.live("a tenant is created once and keeps the limits of all requests", () =>
   Effect.gen(function* () {
     const { send, together } = yield* start
     const limits = { connectionsMax: 1, subscriptionsMax: 2, publishMessagesPerSecondMax: 3, publishBytesPerSecondMax: 4 }
@@ -71,7 +72,7 @@ it.scopedLive("a tenant is created once and keeps the limits of all requests", (
   })
 )
 
-it.scopedLive("a new password does not bring back rights that are revoked at the same time", () =>
+it.live("a new password does not bring back rights that are revoked at the same time", () =>
   Effect.gen(function* () {
     const { send, together } = yield* start
     yield* send("PUT", "/users/ann", { password: "old", role: "administrator", superuser: true })
@@ -90,7 +91,7 @@ it.scopedLive("a new password does not bring back rights that are revoked at the
   })
 )
 
-it.scopedLive("of two settings that conflict with each other, only one is stored", () =>
+it.live("of two settings that conflict with each other, only one is stored", () =>
   Effect.gen(function* () {
     const { together } = yield* start
     const answers = yield* together("PUT", [
@@ -101,7 +102,7 @@ it.scopedLive("of two settings that conflict with each other, only one is stored
   })
 )
 
-it.scopedLive("of two changes with the same If-Match, only one is made", () =>
+it.live("of two changes with the same If-Match, only one is made", () =>
   Effect.gen(function* () {
     const { send, together } = yield* start
     yield* send("PUT", "/topics/orders", { engine: "memory" })
@@ -119,7 +120,7 @@ it.scopedLive("of two changes with the same If-Match, only one is made", () =>
   })
 )
 
-it.scopedLive("a role is not deleted while a rule for it is added", () =>
+it.live("a role is not deleted while a rule for it is added", () =>
   Effect.gen(function* () {
     const { atOnce, send } = yield* start
     yield* send("PUT", "/roles/ops", {})
@@ -132,7 +133,7 @@ it.scopedLive("a role is not deleted while a rule for it is added", () =>
   })
 )
 
-it.scopedLive(
+it.live(
   "replacing a rule or connector can keep a pause that the client has not seen",
   () =>
     Effect.gen(function* () {

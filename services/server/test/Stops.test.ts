@@ -1,14 +1,15 @@
 /**
  * A stop always ends.
  */
+import * as Removed from "@effectmq/runtime/Removed"
+import * as Latch from "effect/Latch"
 import { it } from "@effect/vitest"
 import * as Mqtt from "@effectmq/mqtt/MqttProtocol"
-import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
-import * as TestClock from "effect/TestClock"
+import * as TestClock from "effect/testing/TestClock"
 import { expect, vi } from "vitest"
 import { pausingScheduler } from "../src/internal/warmUp/pausingScheduler.js"
 import { withStopDeadline } from "../src/internal/withStopDeadline.js"
@@ -17,14 +18,14 @@ import * as Presets from "../src/Presets.js"
 /** The defects of a server with this finalizer, once it has been interrupted and the time has passed. */
 const defectsOfStop = (finalizer: Effect.Effect<void>, seconds: number, oldestDiskCall?: () => object) =>
   Effect.gen(function* () {
-    const started = yield* Effect.makeLatch()
-    const server = Effect.ensuring(Effect.zipRight(started.open, Effect.never), finalizer)
-    const fiber = yield* Effect.fork(withStopDeadline({ stopTimeoutSeconds: 45, oldestDiskCall })(server))
+    const started = yield* Latch.make()
+    const server = Effect.ensuring(Effect.andThen(started.open, Effect.never), finalizer)
+    const fiber = yield* Effect.forkChild(withStopDeadline({ stopTimeoutSeconds: 45, oldestDiskCall })(server))
     yield* started.await
-    yield* Fiber.interruptFork(fiber)
+    yield* Removed.interruptFork(fiber)
     yield* TestClock.adjust(`${seconds} seconds`)
     const exit = yield* Fiber.await(fiber)
-    return Exit.isFailure(exit) ? Array.from(Cause.defects(exit.cause), String) : undefined
+    return Exit.isFailure(exit) ? Array.from(Removed.defects(exit.cause), String) : undefined
   })
 
 it.effect("a stop waits for slow finalizers, and passes on their defects", () =>
@@ -56,21 +57,21 @@ it("concurrent work of a protocol ends at whichever yield of its fiber it is int
   const interruptAtEachYield = Effect.forEach(Array(2 * opsMax).keys(), (steps) =>
     Effect.gen(function* () {
       const concurrent = Effect.all([Effect.never, Effect.never], { concurrency: 2 })
-      const work = Effect.zipRight(
+      const work = Effect.andThen(
         Effect.replicateEffect(
           Effect.sync(() => {}),
           steps
         ),
         concurrent
       )
-      const fiber = yield* Effect.fork(Effect.withMaxOpsBeforeYield(work, opsMax))
-      yield* Effect.yieldNow()
+      const fiber = yield* Effect.forkChild(Effect.withMaxOpsBeforeYield(work, opsMax))
+      yield* Effect.yieldNow
       yield* Fiber.interrupt(fiber)
     })
   )
   const protocol = {
     ...Mqtt.registration,
-    start: (...given) => Effect.zipRight(interruptAtEachYield, Mqtt.registration.start(...given))
+    start: (...given) => Effect.andThen(interruptAtEachYield, Mqtt.registration.start(...given))
   } as typeof Mqtt.registration
   const broker = Presets.protocols(protocol).pipe(
     Layer.provide([Presets.passwords(() => false), Presets.allowAll, Presets.minimal]),
@@ -88,7 +89,7 @@ it("concurrent work ends at whichever pause of the warm-up's scheduler it is int
         isDue: () => ++asked === pauseAt,
         resume: (task) =>
           paused(() => {
-            fiber.unsafeInterruptAsFork(fiber.id())
+            fiber.interruptUnsafe()
             task()
             return Effect.runPromise(Fiber.await(fiber))
           })

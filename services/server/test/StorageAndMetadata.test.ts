@@ -35,7 +35,7 @@ const freePort = () =>
 
 const startNode = async (settings: Settings) => {
   const layer = StorageAndMetadata.layer(liveOf(settings), new SharedStores(settings["node.id"]))
-  const quiet = Logger.remove(Logger.defaultLogger)
+  const quiet = Logger.layer([])
   const node = ManagedRuntime.make(Layer.provide(layer, [PrometheusMeters.layerMemory, NodeState.layer, quiet]))
   onTestFinished(() => node.dispose())
   await node.runtime()

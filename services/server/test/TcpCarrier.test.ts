@@ -6,7 +6,7 @@ import * as TcpCarrier from "@effectmq/network/TcpCarrier"
 import * as Effect from "effect/Effect"
 import { api, wholeServer } from "./adminHarness.js"
 
-it.scopedLive.each(["auto", "socket"])("the listeners of all protocols use the carrier that the log names: %s", (choice) =>
+it.live.each(["auto", "socket"])("the listeners of all protocols use the carrier that the log names: %s", (choice) =>
   Effect.gen(function* () {
     const listeners: ReadonlyArray<{ name: string; port: number }> = (yield* api("/status")).body.listeners
     const ports = listeners.flatMap(({ name, port }) => (name.endsWith(".tcp") ? port : []))

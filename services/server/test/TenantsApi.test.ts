@@ -14,7 +14,7 @@ const retainedTopics = (tenant: string) =>
   Effect.map(api(`/retained?tenant=${tenant}`), ({ body }) => body.messages.map((each: { topic: string }) => each.topic))
 
 describe("tenants", () => {
-  it.scoped("are made, changed, listed and deleted", () =>
+  it.effect("are made, changed, listed and deleted", () =>
     Effect.gen(function* () {
       expect((yield* api("/tenants")).body).toMatchObject([{ name: "default" }])
       const made = yield* api("/tenants/shop", put({ connectionsMax: 5, publishMessagesPerSecondMax: 100 }))
@@ -40,7 +40,7 @@ describe("tenants", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("are refused where a name or limit is none", () =>
+  it.effect("are refused where a name or limit is none", () =>
     Effect.gen(function* () {
       for (const [name, body] of [
         ["a:b", {}],
@@ -55,7 +55,7 @@ describe("tenants", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("stay while they have users or topics, and the first one stays for ever", () =>
+  it.effect("stay while they have users or topics, and the first one stays for ever", () =>
     Effect.gen(function* () {
       yield* api("/tenants/shop", put({}))
       for (const [path, body] of [
@@ -71,7 +71,7 @@ describe("tenants", () => {
     }).pipe(Effect.provide(layer()))
   )
 
-  it.scoped("take with them what is retained and what waits, and nothing of others", () =>
+  it.effect("take with them what is retained and what waits, and nothing of others", () =>
     Effect.gen(function* () {
       const messaging = yield* Messaging
       yield* api("/tenants/shop", put({}))

@@ -43,7 +43,7 @@ const burstScript = `
   import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
   import { tuneV8 } from "@effectmq/server/V8Tuning"
   import * as Effect from "effect/Effect"
-  import * as TestClock from "effect/TestClock"
+  import * as TestClock from "effect/testing/TestClock"
   import * as TestContext from "effect/TestContext"
   let latest
   v8.setFlagsFromString = (flag) => (latest = flag)
@@ -62,7 +62,7 @@ const burstScript = `
     yield* TestClock.adjust("10 seconds")
     console.log(JSON.stringify([afterTrickle, afterBurst, latest]))
   })
-  await Effect.runPromise(Effect.provide(Effect.scoped(run), TestContext.TestContext))
+  await Effect.runPromise(Effect.provide(Effect.scoped(run), TestClock.layer()))
 `
 
 it("a burst of buffers gives a quiet process the room of a busy one at once, and a trickle does not", async () => {
@@ -81,7 +81,7 @@ const flagsScript = (limitBytes: number) => `
   v8.getHeapStatistics = () => ({ used_heap_size: 100_000_000 })
   syncBuiltinESMExports()
   Object.assign(processMemory, { limitBytes: ${limitBytes}, workingBytes: 80 * 2 ** 20, usedBytes: 170 * 2 ** 20 })
-  await Effect.runPromise(Effect.scoped(Effect.zipRight(tuneV8, Effect.yieldNow())))
+  await Effect.runPromise(Effect.scoped(Effect.andThen(tuneV8, Effect.yieldNow)))
 `
 
 it("a small process optimises no WebAssembly, and lets its heap grow only as far as its budget has room", async () => {

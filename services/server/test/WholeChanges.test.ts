@@ -12,7 +12,7 @@ import { api, auditEvents, layer } from "./adminHarness.js"
 /** Sends a request and hangs up before it can be answered. */
 const abandon = (head: string, body = "") =>
   Effect.flatMap(AdminServer, ({ port }) =>
-    Effect.async<void>((resume) => {
+    Effect.callback<void>((resume) => {
       const socket = connect(port, "127.0.0.1", () => {
         socket.write(`${head} HTTP/1.1\r\nHost: 127.0.0.1\r\nContent-Length: ${body === "" ? 0 : 100}\r\n\r\n${body}`, () => {
           setImmediate(() => socket.destroy())

@@ -16,7 +16,7 @@ import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "../src/admin/AdminApi.js"
 import * as AdminServer from "@effectmq/admin/AdminServer"
@@ -34,7 +34,7 @@ export interface Answer {
   readonly headers: Headers
 }
 
-const settingsLayer = (settings: Settings) => ServerSettings.layer({ ...Either.getOrThrow(resolve({})), settings })
+const settingsLayer = (settings: Settings) => ServerSettings.layer({ ...Result.getOrThrow(resolve({})), settings })
 
 const subscription = { qos: 1, noLocal: false, retainAsPublished: true, subscriptionId: undefined }
 
@@ -122,7 +122,7 @@ export const layer = (overrides: Partial<Settings> = {}) => {
 
 /** The whole server, on free ports and a folder of its own. */
 export const wholeServer = (protocols?: ReadonlyArray<Server.ServerProtocol>, flags: ReadonlyArray<string> = []) =>
-  Layer.unwrapScoped(
+  Layer.unwrap(
     Effect.gen(function* () {
       const data = yield* Effect.acquireRelease(
         Effect.sync(() => mkdtempSync(join(tmpdir(), "effectmq-admin-"))),

@@ -9,7 +9,7 @@ const program = `
   import { layerMemory } from "@effectmq/metrics/PrometheusMeters"
   import * as Effect from "effect/Effect"
   import * as Logger from "effect/Logger"
-  import * as TestClock from "effect/TestClock"
+  import * as TestClock from "effect/testing/TestClock"
   import { TestContext } from "effect/TestContext"
   import { watchOpenFiles } from ${JSON.stringify(new URL("../dist/internal/watchOpenFiles.js", import.meta.url))}
 
@@ -31,7 +31,7 @@ const program = `
     yield* wait(70_000)
   }).pipe(
     Effect.provide(watchOpenFiles),
-    Effect.provide([layerMemory, TestContext, Logger.replace(Logger.defaultLogger, logger)]),
+    Effect.provide([layerMemory, TestContext, Logger.layer([ logger])]),
     Effect.runPromise
   )
   console.log(JSON.stringify({ line: lines[0], stages }))`

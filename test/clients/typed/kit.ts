@@ -1,15 +1,14 @@
 /**
  * Shared by the tests of the typed client.
  */
+import * as References from "effect/References"
 import * as TestBroker from "@effectmq/server/TestBroker"
 import * as Effect from "effect/Effect"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import type * as Scope from "effect/Scope"
 import { until } from "../../support/Until.js"
 
 export const runQuietly = <A, E>(effect: Effect.Effect<A, E, Scope.Scope>): Promise<A> =>
-  effect.pipe(Effect.scoped, Logger.withMinimumLogLevel(LogLevel.None), Effect.runPromise)
+  effect.pipe(Effect.scoped, Effect.provideService(References.MinimumLogLevel, "None"), Effect.runPromise)
 
 export const onTestBroker = <A, E>(effect: Effect.Effect<A, E, TestBroker.TestBrokerServices | Scope.Scope>): Promise<A> =>
   runQuietly(Effect.provide(Effect.scoped(effect), TestBroker.layer()))

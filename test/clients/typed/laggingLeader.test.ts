@@ -40,7 +40,7 @@ it("reads neither offsets nor records from a leader until it has the topic's id"
     const topic = yield* Client.topic("numbers", Schema.Int, { partitions: 1 })
     yield* topic.publish(7)
     leader.isLagging = true
-    const first = yield* Effect.fork(Stream.runHead(topic.subscribe("readers")))
+    const first = yield* Effect.forkChild(Stream.runHead(topic.subscribe("readers")))
     yield* eventually(() => leader.refusedCount > 0, "the leader is asked for the topic's id")
     leader.isLagging = false
     expect(Option.getOrThrow(yield* first).value).toBe(7)

@@ -69,7 +69,7 @@ it("registers its schemas in its tenant, and loses nothing when the broker is ki
     yield* arrived
     yield* send
     yield* Effect.promise(() => broker.kill9())
-    const sending = yield* Effect.fork(send)
+    const sending = yield* Effect.forkChild(send)
     yield* Effect.promise(() => broker.start())
     yield* Fiber.join(sending)
     return yield* arrived
@@ -114,8 +114,8 @@ it("ends its workers and subscriptions with its scope, after the running job", a
           events.push("finished")
         })
       const fibers = [
-        yield* Effect.forkDaemon(queue.work(handler)),
-        yield* Effect.forkDaemon(Stream.runDrain(topic.subscribe("a")))
+        yield* Effect.forkDetach(queue.work(handler)),
+        yield* Effect.forkDetach(Stream.runDrain(topic.subscribe("a")))
       ]
       yield* queue.offer(1)
       yield* eventually(() => events.length > 0, "the job runs")
@@ -136,7 +136,7 @@ it("runs inside a composition, beside a typed topic", async () => {
   )
   const program = Effect.gen(function* () {
     const { arrived, send } = yield* startWorkload
-    yield* Effect.zipRight(send, arrived)
+    yield* Effect.andThen(send, arrived)
     const typed = yield* TypedTopic.open("numbers", Schema.Int)
     return yield* Stream.runCount(Stream.take(typed.subscribe("b"), 20))
   })

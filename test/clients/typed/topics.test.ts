@@ -5,7 +5,6 @@ import * as Client from "@effectmq/client/Client"
 import type { StartPosition, SubscribeOptions, Topic } from "@effectmq/client/Topic"
 import * as TypedTopic from "@effectmq/registry/TypedTopic"
 import { TestBroker } from "@effectmq/server/TestBroker"
-import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
@@ -21,15 +20,17 @@ const read = <A>(topic: Topic<A>, group: string, count: number, options: Subscri
     Stream.take(count),
     Stream.mapEffect(({ ack, value }) => Effect.as(ack, value)),
     Stream.runCollect,
-    Effect.map(Chunk.toArray)
+    Effect.map((all) => all)
   )
 
 describe.concurrent("a topic", () => {
   it("delivers keys, headers and the publisher's span", ({ expect }) =>
     Effect.gen(function* () {
-      const topic = yield* Client.topic("orders", Schema.Struct({ id: Schema.String, at: Schema.Date }), { key: ({ id }) => id })
+      const topic = yield* Client.topic("orders", Schema.Struct({ id: Schema.String, at: Schema.DateFromString }), {
+        key: ({ id }) => id
+      })
       const value = { id: "a", at: new Date(5) }
-      const publish = Effect.zipRight(topic.publish(value, { headers: { via: "web" } }), Effect.currentSpan)
+      const publish = Effect.andThen(topic.publish(value, { headers: { via: "web" } }), Effect.currentSpan)
       const { spanId, traceId } = yield* Effect.withSpan(publish, "checkout")
       const delivery = Option.getOrThrow(yield* Stream.runHead(topic.subscribe("billing")))
       expect(delivery).toMatchObject({ value, key: "a", offset: 0, headers: { via: "web" }, parent: { spanId, traceId } })
@@ -138,7 +139,7 @@ describe.concurrent("a topic", () => {
   it("fails at a record that does not decode, and leaves it to a newer worker", ({ expect }) =>
     Effect.gen(function* () {
       const before = yield* Client.topic("events", Schema.Literal("created"))
-      const after = yield* Client.topic("events", Schema.Literal("created", "shipped"))
+      const after = yield* Client.topic("events", Schema.Literals(["created", "shipped"]))
       yield* after.publishBatch(["created", "created", "shipped", "created"])
       expect(yield* Effect.flip(read(before, "a", 3))).toMatchObject({ _tag: "InvalidRecord", offset: 2 })
       expect(yield* read(after, "a", 2)).toEqual(["shipped", "created"])
@@ -150,7 +151,7 @@ describe.concurrent("a topic", () => {
 
   it("splits a large batch, and fails only the call whose record the broker refuses", ({ expect }) =>
     Effect.gen(function* () {
-      yield* TypedTopic.open("texts", Schema.String.pipe(Schema.maxLength(1000)))
+      yield* TypedTopic.open("texts", Schema.String.check(Schema.isMaxLength(1000)))
       const topic = yield* Client.topic("texts", Schema.String, { register: false })
       const texts = range(2500).map((index) => String(index).padEnd(1000))
       yield* topic.publishBatch(texts)
@@ -179,10 +180,10 @@ describe.concurrent("a topic", () => {
         read(topic, "a", 1, { unacknowledgedMax: 0 }),
         topic.publishBatch([1, 1.5]),
         Client.topic("numbers", Schema.String),
-        Client.topic("dates", Schema.DateFromSelf)
+        Client.topic("dates", Schema.Date)
       ]
       const tags = (yield* Effect.forEach(wrong, Effect.flip)).map(({ _tag }) => _tag)
-      expect(tags).toEqual(["Refused", "Refused", "Refused", "Refused", "ParseError", "SchemaRejected", "SchemaRejected"])
+      expect(tags).toEqual(["Refused", "Refused", "Refused", "Refused", "SchemaError", "SchemaRejected", "SchemaRejected"])
     }).pipe(onTestBroker))
 })
 

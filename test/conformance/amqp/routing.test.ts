@@ -2,6 +2,7 @@
  * Messages that take a detour or are refused on their way, and deletions that the metadata are slow to store. The broker runs in this
  * process, so that a test can move its clock and make its parts fail.
  */
+import * as Latch from "effect/Latch"
 import * as AmqpServer from "@effectmq/amqp/AmqpServer"
 import { Definitions, DefinitionsError } from "@effectmq/amqp/Definitions"
 import * as MetadataDefinitions from "@effectmq/amqp/MetadataDefinitions"
@@ -51,7 +52,7 @@ const start = async ({ isOpen = true } = {}) => {
       Layer.mergeAll(everybody(isOpen), AclAuthorizer.layer({ defaultEffect: "allow" }), Bans.layerNone, Network.layer)
     ),
     Layer.provideMerge(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer())),
-    Layer.provide(Layer.mergeAll(PrometheusMeters.layer(), AuditLog.layerNone, Logger.replace(Logger.defaultLogger, logger))),
+    Layer.provide(Layer.mergeAll(PrometheusMeters.layer(), AuditLog.layerNone, Logger.layer([logger]))),
     ManagedRuntime.make
   )
   onTestFinished(() => runtime.dispose())
@@ -168,7 +169,7 @@ describe("a delayed message", () => {
     expect([await counts("all"), space.delayed.count]).toEqual([[0], 2])
     // This node learns of the grant only when it catches up.
     const grant = Effect.promise(() => rule("allow", "#", { user: "granted" }, 10))
-    Object.assign(metadata, { sync: Effect.zipRight(grant, sync) })
+    Object.assign(metadata, { sync: Effect.andThen(grant, sync) })
     await until(() => pass().then(() => space.delayed.count === 0), "both messages are judged")
     expect(await counts("all")).toEqual([1])
   })
@@ -384,7 +385,7 @@ describe("a deletion", () => {
 
   /** Changes of the metadata wait until the latch is opened. */
   const slow = (definitions: typeof Definitions.Service) => {
-    const latch = Effect.unsafeMakeLatch()
+    const latch = Latch.makeUnsafe()
     const { submit } = definitions
     const spy = vi.spyOn(definitions, "submit").mockImplementation((...given) => latch.whenOpen(submit(...given)))
     return { latch, begun: () => until(() => spy.mock.calls.length > 0, "the deletion has begun") }
@@ -402,7 +403,7 @@ describe("a deletion", () => {
     const declared =
       kind === "queue" ? coming.assertQueue("jobs") : coming.assertExchange("events", "fanout", { autoDelete: true })
     await pass(2)
-    latch.unsafeOpen()
+    latch.openUnsafe()
     await Promise.all([deleted, declared])
     await pass(2)
     await expect(kind === "queue" ? channel.checkQueue("jobs") : channel.checkExchange("events")).resolves.toBeDefined()
@@ -417,7 +418,7 @@ describe("a deletion", () => {
     await begun()
     const bound = coming.bindQueue("jobs", "amq.direct", "a").catch(String)
     await pass(2)
-    latch.unsafeOpen()
+    latch.openUnsafe()
     await deleted
     expect(await bound).toContain("NOT_FOUND")
   })

@@ -8,7 +8,7 @@ import type { SeededRandom } from "@effectmq/testing/SeededRandom"
 import type { SimulatedNetwork } from "@effectmq/testing/SimulatedNetwork"
 import type { VirtualProcess } from "@effectmq/testing/VirtualProcess"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { ClusterPlan } from "./ClusterPlan.js"
 import type { ImageWatch } from "./ImageWatch.js"
 import type { Member } from "./Member.js"
@@ -106,13 +106,13 @@ export class Clients {
       network.send(process, member.process, bytesOfCall, () => {
         const { machine } = member
         if (machine === undefined) return
-        Effect.runFork(Effect.either(ask(machine))).addObserver((exit) => {
+        Effect.runFork(Effect.result(ask(machine))).addObserver((exit) => {
           const answer: Answer<A> =
-            exit._tag === "Failure" || (Either.isLeft(exit.value) && exit.value.left.reason === "unknown")
+            exit._tag === "Failure" || (Result.isFailure(exit.value) && exit.value.failure.reason === "unknown")
               ? { _tag: "Silence" }
-              : Either.isLeft(exit.value)
+              : Result.isFailure(exit.value)
                 ? { _tag: "Failed" }
-                : { _tag: "Answer", value: exit.value.right }
+                : { _tag: "Answer", value: exit.value.success }
           network.send(member.process, process, bytesOfCall, () => resolve(answer))
         })
       })

@@ -29,7 +29,7 @@ export interface MemberParts {
   readonly storeFaults: SimulatedRaftStore.StoreFaults
 }
 
-class Machine extends Context.Tag("Machine")<Machine, RegisterMachine>() {}
+class Machine extends Context.Service<Machine, RegisterMachine>()("Machine") {}
 
 export class Member {
   readonly process: VirtualProcess
@@ -104,7 +104,7 @@ export class Member {
     const store = Layer.sync(RaftStore, () =>
       watched(SimulatedRaftStore.makeFaulty(this.contents, this.storeFaults, this.random), nodeId, group)
     )
-    const node = Layer.scopedContext(
+    const node = Layer.effectContext(
       Effect.gen(function* () {
         const machine: RegisterMachine = new RegisterMachine({
           applied: (commands) => {

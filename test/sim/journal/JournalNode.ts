@@ -56,13 +56,13 @@ export class JournalNode {
       FileEngine.layerDisk({ directory: "/data", walFileBytes: 32 * 1024, segmentBytes: 64 * 1024, ...parts.engine }),
       disk
     )
-    const controlled = Effect.gen(this, function* () {
+    const controlled = Effect.gen({ self: this }, function* () {
       this.engines = yield* ShardEngines.ShardEngines
       yield* register(({ epoch }) => parts.ledger.activate(epoch))
     })
     return process.start(
       MovingGroups.started.pipe(
-        Layer.provide(Layer.scopedDiscard(controlled)),
+        Layer.provide(Layer.effectDiscard(controlled)),
         Layer.provide(MovingGroups.layer({ nodeId, host: `host-${nodeId}`, groups: 0, rebuildAfterMs: 1000 })),
         Layer.provide([
           ShardEngines.layerOf([engine]),
@@ -83,7 +83,7 @@ export class JournalNode {
   }
 
   /** The records of its copy, by topic. */
-  readonly stored = Effect.gen(this, function* () {
+  readonly stored = Effect.gen({ self: this }, function* () {
     const engine = yield* (this.engines as ShardEngines.ShardEnginesService).engine("file")
     const ids = (yield* engine.list).filter(({ topic }) => !topic.startsWith("__"))
     const records = yield* Effect.forEach(ids, (id) => Effect.flatMap(engine.open(id, kept), (shard) => recordsOf(shard)))

@@ -62,14 +62,14 @@ export class LaggingMetadata {
       })
     })
     const submit = (command: MetadataCommand) =>
-      Effect.gen(this, function* () {
+      Effect.gen({ self: this }, function* () {
         if (this.cutOff.has(process)) return yield* Effect.delay(unanswered, 100)
         if (this.isRough && this.random.chance(0.1)) {
           this.world.root.post(() => void this.decide(command), this.random.pick([0, 50, 500]))
           return yield* unanswered
         }
         const exit = this.decide(command)
-        return yield* Effect.zipRight(sync, exit)
+        return yield* Effect.andThen(sync, exit)
       }).pipe(Effect.delay(1))
     const onChange = (listener: (delta: Delta) => void) => {
       listeners.add(listener)

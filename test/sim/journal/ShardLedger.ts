@@ -39,7 +39,7 @@ export class ShardLedger {
   }
 
   activate(epoch: number) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { random } = this
       const engine = yield* (yield* ShardEngines).engine("file")
       const idOf = (topic: string) => ({ tenant: "default", topic, partition: 0 })
@@ -51,7 +51,7 @@ export class ShardLedger {
         builder.append(Date.now(), value, Buffer.alloc(random.chance(0.02) ? 20_000 : 10))
         shard.append(builder.finish(), (error, offset) => error === undefined && shard === log && this.saw(offset, value, epoch))
       }
-      const step = Effect.gen(this, function* () {
+      const step = Effect.gen({ self: this }, function* () {
         yield* Effect.sleep(random.pick([1, 5, 50, 150]))
         if (!this.isWriting) return
         for (let left = random.int(1, 3); left > 0; left--) append(log)

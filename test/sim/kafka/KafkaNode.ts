@@ -2,6 +2,7 @@
  * One node that serves Kafka alone, on a simulated disk and the network in memory, with a topic of one partition and one for transactions. Its metadata are made
  * anew with every start, the same each time.
  */
+import * as References from "effect/References"
 import * as KafkaServer from "@effectmq/kafka/KafkaServer"
 import { defaultGroupLimits } from "@effectmq/kafka/groups/GroupCoordinator"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -21,7 +22,6 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import * as Scope from "effect/Scope"
 import { transactionTopic } from "../../../packages/testing/src/internal/cluster/transactionWorkload.js"
 import { anybody, waitFor } from "../SimNode.js"
@@ -47,7 +47,7 @@ const layerOf = (disk: DiskService, file: FileOptions) => {
     Layer.provideMerge(MemoryNetwork.layer()),
     Layer.provide(Layer.mergeAll(ShardEngines.layerOf([engine]), MetadataStore.layerMemory(), ConnectionLimits.layer())),
     Layer.provide(PrometheusMeters.layer()),
-    Layer.provide(Layer.merge(Logger.remove(Logger.defaultLogger), Logger.minimumLogLevel(LogLevel.None)))
+    Layer.provide(Layer.merge(Logger.layer([]), Layer.succeed(References.MinimumLogLevel, "None")))
   )
 }
 

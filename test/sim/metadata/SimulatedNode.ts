@@ -149,7 +149,7 @@ export class SimulatedNode {
   private get member() {
     const { parts, settings, machine } = this
     const { nodeId, initialMembers, contacts } = settings
-    const store = Layer.scoped(
+    const store = Layer.effect(
       RaftStore,
       Effect.map(machine.store, (opened) => watched(opened, nodeId, parts.group, (write) => parts.commands.told(write)))
     )
@@ -187,7 +187,7 @@ export class SimulatedNode {
   /** As it ships, watched. */
   private get raftTransport() {
     const { group } = this.parts
-    return Layer.scoped(
+    return Layer.effect(
       RaftTransport,
       Effect.map(RpcRaftTransport.make({ address: addressOf(this.settings.nodeId) }), (transport) => ({
         ...transport,

@@ -5,6 +5,7 @@
  * Nothing confirmed is lost, nothing comes back whose settling is durable, nothing is given out twice at a time, and a queue with a single
  * active consumer has no other.
  */
+import * as References from "effect/References"
 import { type AmqpMessage, framedMessage } from "@effectmq/amqp/messages/AmqpMessage"
 import { NodeQueues } from "@effectmq/amqp/queue/NodeQueues"
 import type { Consumer, Delivery, Publisher, Queue, QueueDeclaration, QueueHost, Subscription } from "@effectmq/queues/Queue"
@@ -19,8 +20,6 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
-import * as Logger from "effect/Logger"
-import * as LogLevel from "effect/LogLevel"
 import * as Scope from "effect/Scope"
 
 const startMs = 1_700_000_000_000
@@ -145,8 +144,9 @@ class Simulation implements Publisher, QueueHost {
   private async start(): Promise<Queue | undefined> {
     const scope = Effect.runSync(Scope.make())
     const layer = FileEngine.layerDisk(files).pipe(Layer.provide(Layer.succeed(Disk, this.disk)))
-    const run = (effect: Effect.Effect<void>) => void Effect.runFork(Logger.withMinimumLogLevel(effect, LogLevel.None))
-    const opening = Effect.gen(this, function* () {
+    const run = (effect: Effect.Effect<void>) =>
+      void Effect.runFork(Effect.provideService(effect, References.MinimumLogLevel, "None"))
+    const opening = Effect.gen({ self: this }, function* () {
       const engine = Context.get(yield* Layer.buildWithScope(layer, scope), ShardEngine)
       // So little memory that most messages are read from the store.
       const queues = yield* NodeQueues.open({ engine, run, memoryBytesMax: 1000 })

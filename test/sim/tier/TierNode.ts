@@ -102,7 +102,7 @@ export class TierNode {
     const store = objects.storeOf(host)
     const disk = new SlowDisk(this.disk, process, random, () => 1)
     const withDisk = Effect.provideService(Disk, disk)
-    const engine = Effect.gen(this, function* () {
+    const engine = Effect.gen({ self: this }, function* () {
       disk.makeDirectory("/data")
       const writerId = String(objects.world.processes.indexOf(process)).padStart(16, "0")
       const writers = yield* Effect.promise(() => addTierWriter(disk, "/data/writers", writerId))
@@ -129,10 +129,10 @@ export class TierNode {
     })
     await process.start(
       MovingGroups.started.pipe(
-        Layer.provide(Layer.scopedDiscard(controlled)),
+        Layer.provide(Layer.effectDiscard(controlled)),
         Layer.provide(MovingGroups.layer({ nodeId, host: `host-${nodeId}`, groups: 0 })),
         Layer.provide([
-          ShardEngines.layerOf([Layer.unwrapEffect(engine)]),
+          ShardEngines.layerOf([Layer.unwrap(engine)]),
           Layer.succeed(Metadata, metadata),
           Layer.succeed(Controller, controller),
           links.layer(process, nodeId, `node-${nodeId}:1`),

@@ -6,7 +6,7 @@ import { BanKind } from "@effectmq/schemas/metadata/Ban"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { banKey, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "../http/Router.js"
 import { tenantRoleOf } from "@effectmq/security/Roles"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -19,14 +19,14 @@ import { handle } from "../http/handle.js"
 
 const ban = Effect.gen(function* () {
   const given = yield* pathPart("kind")
-  const kind = yield* Effect.mapError(Schema.decodeUnknown(BanKind)(given), () =>
+  const kind = yield* Effect.mapError(Schema.decodeUnknownEffect(BanKind)(given), () =>
     badRequest(`invalid ban kind ${given}: expected user, clientId, address or pattern`)
   )
   return { tenant: yield* tenant, kind, value: yield* pathPart("value") }
 })
 
 /** A ban also closes the admin API, so an operator could shut out those who are above it. */
-const checkMayBan = ({ kind, tenant, value: user }: Effect.Effect.Success<typeof ban>) =>
+const checkMayBan = ({ kind, tenant, value: user }: Effect.Success<typeof ban>) =>
   Effect.gen(function* () {
     const caller = yield* AdminCaller
     if (kind !== "user" || mayAs(caller, "administrator")) return

@@ -24,7 +24,7 @@ import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
 import { ValidityClock } from "@effectmq/security/core/ValidityClock"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import {
@@ -142,7 +142,7 @@ const putRole = Effect.fnUntraced(function* (request: RouteRequest<"PUT /roles/:
     return Effect.succeed({ steps: [...revocations, ofRole], result: { isNew, isStored } })
   })
   const { isNew } = yield* Effect.mapError(
-    Effect.repeat(Effect.zipRight(nextTurnOf("admin.roles"), step), { until: ({ isStored }) => isStored }),
+    Effect.repeat(Effect.andThen(nextTurnOf("admin.roles"), step), { until: ({ isStored }) => isStored }),
     ofMetadata
   )
   yield* audited(tenantId, "role-put", name, `${role.adminRole ?? "no role"} in the admin API, ${validityText(role.validity)}`)
@@ -174,7 +174,7 @@ const deleteRole = Effect.fnUntraced(function* (request: RouteRequest<"DELETE /r
   yield* Effect.mapError(step, asAdminError)
   yield* audited(tenantId, "role-delete", name)
   yield* Effect.mapError(
-    Effect.repeat(Effect.zipRight(nextTurnOf("admin.roles"), revokeSome), { until: (isDone) => isDone }),
+    Effect.repeat(Effect.andThen(nextTurnOf("admin.roles"), revokeSome), { until: (isDone) => isDone }),
     ofMetadata
   )
   return done

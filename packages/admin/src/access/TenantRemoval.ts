@@ -2,6 +2,7 @@
  * What clients of a tenant left on this node goes when the tenant does, whichever node was told to delete it: a new tenant of that name
  * finds nothing. Its sessions end too, at once. What was deleted while a shard group was offline is cleared as it is activated.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { register } from "@effectmq/cluster/ShardGroups"
 import { Messaging } from "@effectmq/messaging/Messaging"
@@ -41,7 +42,7 @@ export const clear = (name: string): Effect.Effect<void, never, ServedProtocols 
       )
   })
 
-export const layer: Layer.Layer<never, never, Metadata | ServedProtocols | Messaging | ServerSettings> = Layer.scopedDiscard(
+export const layer: Layer.Layer<never, never, Metadata | ServedProtocols | Messaging | ServerSettings> = Layer.effectDiscard(
   Effect.gen(function* () {
     const metadata = yield* Metadata
 
@@ -76,7 +77,7 @@ export const layer: Layer.Layer<never, never, Metadata | ServedProtocols | Messa
     const clearLater = Effect.forEach(
       lateClearingsMs,
       (delayMs) =>
-        Effect.delay(Effect.ignore(Effect.when(Effect.zipRight(metadata.sync, clearDeleted), hasLateArrivals)), delayMs),
+        Effect.delay(Effect.ignore(Removed.whenLazy(Effect.andThen(metadata.sync, clearDeleted), hasLateArrivals)), delayMs),
       { discard: true }
     )
     yield* Effect.acquireRelease(

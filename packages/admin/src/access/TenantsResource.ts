@@ -1,7 +1,7 @@
 /**
  * `/tenants`: namespaces and what may be used within them. What the clients of a tenant left in the broker goes with it.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { sameTenant } from "@effectmq/metadata/core/preconditions"
 import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
 import type { PutTenantBody } from "@effectmq/schemas/admin/Tenants"
@@ -9,7 +9,7 @@ import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import type { Tenant, TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import { AdminCaller } from "../callers/AdminCaller.js"
 import { forbidden } from "../callers/CallerRights.js"
@@ -82,7 +82,7 @@ const putTenant = handle(coreRoutes, "PUT /tenants/:name", function* (request) {
     return known === undefined
   })
   // If another request has just created the tenant, this one changes it.
-  const isNew = yield* readThenWrite(Effect.catchTag(attempt, "TenantExists", () => Effect.zipRight(metadata.sync, attempt)))
+  const isNew = yield* readThenWrite(Effect.catchTag(attempt, "TenantExists", () => Effect.andThen(metadata.sync, attempt)))
   yield* audited(name, isNew ? "tenant-create" : "tenant-configure", name)
   return (isNew ? created : ok)(yield* show(name))
 })

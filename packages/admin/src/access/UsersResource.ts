@@ -19,10 +19,10 @@ import { isDeviceHash } from "@effectmq/security/core/DeviceSecret"
 import { parsePasswordFileInSteps } from "@effectmq/security/core/MosquittoHash"
 import { PasswordHash, type Secrets } from "@effectmq/security/PasswordHash"
 import { passwordsOf } from "@effectmq/security/TenantPasswords"
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpRouter from "../http/Router.js"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import {
   AdminError,
   audited,
@@ -197,12 +197,12 @@ const importUsers = handle(coreRoutes, "POST /users/import", function* (request)
   const put = ({ name, passwordHash }: (typeof users)[number]) =>
     Effect.gen(function* () {
       const wished = { tenant: tenantId, name, superuser: false, passwordHash, replacing: null }
-      const result = yield* Effect.either(submit({ _tag: "PutUser", ...(yield* stamp), ...wished }))
-      if (Either.isRight(result)) added++
-      else if (result.left._tag === "UserChanged") known++
-      else if (result.left._tag === "InvalidField") skipped.push(`${name}: ${result.left.message}`)
+      const result = yield* Effect.result(submit({ _tag: "PutUser", ...(yield* stamp), ...wished }))
+      if (Result.isSuccess(result)) added++
+      else if (result.failure._tag === "UserChanged") known++
+      else if (result.failure._tag === "InvalidField") skipped.push(`${name}: ${result.failure.message}`)
       // Whatever else it is holds for all who follow.
-      else return yield* Effect.fail(ofMetadata(result.left))
+      else return yield* Effect.fail(ofMetadata(result.failure))
     })
   yield* Effect.forEach(users, put, { concurrency: importedAtOnceMax, discard: true })
   yield* audited(tenantId, "user-import", String(added))

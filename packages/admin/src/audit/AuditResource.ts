@@ -22,7 +22,7 @@ export interface AuditReaderService {
 }
 
 /** Provided by `AuditTopic.layer`. */
-export class AuditReader extends Context.Tag("@effectmq/admin/AuditReader")<AuditReader, AuditReaderService>() {}
+export class AuditReader extends Context.Service<AuditReader, AuditReaderService>()("@effectmq/admin/AuditReader") {}
 
 /** For one answer. */
 const readsMax = 16

@@ -61,7 +61,7 @@ const served = (options: AuditTopicOptions) =>
     }
   })
 
-type Served = Effect.Effect.Success<ReturnType<typeof served>>
+type Served = Effect.Success<ReturnType<typeof served>>
 
 interface Calls {
   Append(call: Parameters<Served["Append"]>[0]): Effect.Effect<void, Failure>
@@ -71,7 +71,7 @@ interface Calls {
 const make = (options: AuditTopicOptions) =>
   Effect.gen(function* () {
     const [metadata, controller, trail] = [yield* Metadata, yield* Controller, yield* AuditTrail]
-    if (trail === undefined) return yield* Effect.dieMessage("AuditTopic.layer needs AuditRecorder.layer below it")
+    if (trail === undefined) return yield* Effect.die(new Error("AuditTopic.layer needs AuditRecorder.layer below it"))
     const own = yield* served(options)
     const handlers = AuditRpcs.toLayer({ "audit1.Append": own.Append, "audit1.Read": own.Read })
     const callsAt = yield* shardGroupCalls({
@@ -109,7 +109,7 @@ const make = (options: AuditTopicOptions) =>
       )
     }
     yield* Effect.addFinalizer(() =>
-      Effect.zipRight(Effect.sync(trail.summarise), Effect.forEach(auditChains, trail.stored, { concurrency: "unbounded" }))
+      Effect.andThen(Effect.sync(trail.summarise), Effect.forEach(auditChains, trail.stored, { concurrency: "unbounded" }))
     )
     return AuditReader.of({
       read: (chain, from) => {
@@ -120,4 +120,4 @@ const make = (options: AuditTopicOptions) =>
   })
 
 export const layer = (options: AuditTopicOptions): Layer.Layer<AuditReader, never, Metadata | Controller | ShardEngines> =>
-  Layer.scoped(AuditReader, make(options))
+  Layer.effect(AuditReader, make(options))

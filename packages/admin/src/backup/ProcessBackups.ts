@@ -6,7 +6,7 @@ import { TarReader } from "@effectmq/bytes/Tar"
 import { backupNames } from "@effectmq/schemas/admin/Backup"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { NodeState } from "../NodeState.js"
@@ -41,7 +41,7 @@ const completePart = (
     },
     catch: () => silent(index)
   })
-  const end = Stream.suspend(() => (last === contentsPath ? Stream.execute(readContents) : Stream.fail(silent(index))))
+  const end = Stream.suspend(() => (last === contentsPath ? Stream.fromEffectDrain(readContents) : Stream.fail(silent(index))))
   // The scope ends the request: a body that has failed cannot be cancelled.
   const chunks = Stream.fromReadableStream({ evaluate: () => body, onError: () => silent(index), releaseLockOnEnd: true })
   return Stream.concat(Stream.map(chunks, note), end)

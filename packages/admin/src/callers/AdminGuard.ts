@@ -6,7 +6,7 @@
 import { createHash, timingSafeEqual } from "node:crypto"
 import { TLSSocket } from "node:tls"
 import * as NodeHttpServerRequest from "@effect/platform-node/NodeHttpServerRequest"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type { Live } from "@effectmq/schemas/config/Live"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

@@ -1,6 +1,7 @@
 /**
  * What the caller of the admin API may read and publish. A role opens routes; payloads also need the rights that the user's client would need.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { mayReadTopic } from "@effectmq/messaging/publisher/TopicRights"
 import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -58,7 +59,7 @@ export const callerPermissions = (tenant: string): Effect.Effect<Permissions | u
     const principal = yield* principalIn(tenant)
     if (principal === undefined)
       return yield* forbidden(`only administrators and users of tenant ${tenant} may access its messages`)
-    const authorizer = yield* Effect.mapError(Effect.serviceOptional(Authorizer), () =>
+    const authorizer = yield* Effect.mapError(Removed.serviceOptional(Authorizer), () =>
       forbidden("the admin API has no Authorizer, so only administrators may access messages")
     )
     return authorizer.permissions({ principal, clientId: callerClientId, address: caller.address ?? "" })

@@ -55,13 +55,13 @@ export class WrongGuesses {
     const { address, guess, hasLeft, isWrong, refusal } = attempt
     const counted = Effect.onError(check, (cause) =>
       Effect.sync(() => {
-        if (Option.match(Cause.failureOption(cause), { onNone: () => true, onSome: isWrong }))
+        if (Option.match(Cause.findErrorOption(cause), { onNone: () => true, onSome: isWrong }))
           this.add(address, guess, Date.now())
       })
     )
     // A check that has begun runs to its end and keeps its turn, so a client that disconnects is counted by the true result.
     // The check has a fiber of its own, because its timeouts must still be able to interrupt it.
-    const completed = Effect.uninterruptible(Effect.flatMap(Effect.forkDaemon(Effect.interruptible(counted)), Fiber.join))
+    const completed = Effect.uninterruptible(Effect.flatMap(Effect.forkDetach(Effect.interruptible(counted)), Fiber.join))
     const unlessWaiting = Effect.suspend((): Effect.Effect<A, E | Refusal, R> => {
       const waitMs = this.waitMs(address, Date.now())
       return waitMs > 0 ? Effect.fail(refusal(waitMs)) : completed

@@ -27,15 +27,15 @@ export interface NodeRecord {
   readonly recorded: Recorded | undefined
 }
 
-export class ClientTraces extends Context.Tag("@effectmq/admin/ClientTraces")<
+export class ClientTraces extends Context.Service<
   ClientTraces,
   {
     /** Begins or renews a watch on every node, this one first; answers what they have recorded since the last poll. */
     poll(poll: Poll): Effect.Effect<ReadonlyArray<NodeRecord>>
   }
->() {}
+>()("@effectmq/admin/ClientTraces") {}
 
-export const layer: Layer.Layer<ClientTraces, never, ServerSettings> = Layer.scoped(
+export const layer: Layer.Layer<ClientTraces, never, ServerSettings> = Layer.effect(
   ClientTraces,
   Effect.gen(function* () {
     const packets = yield* PacketTraces
@@ -67,7 +67,7 @@ export const layer: Layer.Layer<ClientTraces, never, ServerSettings> = Layer.sco
       nodes &&
       (yield* NodeRpc.serve(TraceRpcs, traceChannel).pipe(
         Effect.provide(handlers),
-        Effect.zipRight(NodeRpcPeers.peers(TraceRpcs, traceChannel, { callTimeoutMs: answerMsMax })),
+        Effect.andThen(NodeRpcPeers.peers(TraceRpcs, traceChannel, { callTimeoutMs: answerMsMax })),
         Effect.provideService(NodeTransport, nodes.transport)
       ))
     const pollThere = (target: NodeTarget, poll: Poll): Effect.Effect<Recorded | undefined> =>

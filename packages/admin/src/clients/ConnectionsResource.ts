@@ -10,7 +10,7 @@ import {
 } from "@effectmq/schemas/admin/Connections"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "../ServerSettings.js"
 import { audited, badRequest, body, done, knownTenant, notFound, ok, tenant } from "../http/AdminRequest.js"

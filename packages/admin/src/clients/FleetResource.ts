@@ -15,8 +15,8 @@ import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { deviceRandomBytes, deviceSecretOf, isDeviceHash } from "@effectmq/security/core/DeviceSecret"
 import { passwordPolicyOf } from "@effectmq/security/TenantPasswords"
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpRouter from "../http/Router.js"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import { AdminError, audited, badRequest, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
 import { handle } from "../http/handle.js"
@@ -52,7 +52,7 @@ const addDevices = handle(coreRoutes, "POST /devices", function* (request) {
       return { name, secret }
     }).pipe(
       retryOnConflict,
-      Effect.catchAll(({ _tag, message }) => {
+      Effect.catch(({ _tag, message }) => {
         if (_tag === "MetadataUnavailable") outage = message
         return Effect.succeed({ name, reason: message })
       })

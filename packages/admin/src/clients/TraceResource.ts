@@ -1,7 +1,8 @@
 /**
  * `/trace`: the packets of one client, on whichever node it is, for a bounded time.
  */
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as Removed from "@effectmq/runtime/Removed"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { randomId } from "@effectmq/metadata/Controller"
 import type { TraceLine } from "@effectmq/schemas/admin/Trace"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -70,7 +71,7 @@ export const router = handle(coreRoutes, "GET /trace", function* (request) {
     }
     return yield* Effect.fail(Option.none())
   })
-  return HttpServerResponse.stream(Stream.concat(Stream.succeed(started), Stream.repeatEffectOption(next)), {
+  return HttpServerResponse.stream(Stream.concat(Stream.succeed(started), Removed.repeatEffectOption(next)), {
     contentType: "application/x-ndjson",
     headers: { "cache-control": "no-store", "x-accel-buffering": "no" }
   })

@@ -13,8 +13,8 @@ import { NodeRole } from "@effectmq/schemas/metadata/Node"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata, msWithoutQuorum } from "@effectmq/metadata/Metadata"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpRouter from "../http/Router.js"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { audited, badRequest, done, ofMetadata, ok, pathPart } from "../http/AdminRequest.js"
@@ -40,7 +40,7 @@ const status = handle(coreRoutes, "GET /cluster", function* () {
   // For each node with groups that have no other replica, all partitions and queues are looked at.
   const pause = makePause("admin.cluster")
   const nodes = yield* Effect.forEach(answer.nodes, (node) =>
-    Effect.zipLeft(
+    Effect.tap(
       Effect.sync(() => ({ ...node, holds: holdingsOf(image, node.nodeId), roles: rolesOf(image, node.nodeId) })),
       pause
     )

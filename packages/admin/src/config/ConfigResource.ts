@@ -11,9 +11,9 @@ import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { handle } from "../http/handle.js"
 import { runningEntries } from "./ConfigEntries.js"
 import { clashes, configuredNow, ServerSettings } from "../ServerSettings.js"
@@ -37,14 +37,14 @@ const judged = (name: string, value: unknown) =>
     const configured = configuredNow(yield* ServerSettings)
     const stored: Iterable<readonly [string, StoredValue]> = (yield* Metadata).image().configByKey.inOrder()
     const verdict = judgeChange(configured, stored, clashes, name, value)
-    if (Either.isRight(verdict)) return verdict.right
-    if (verdict.left._tag === "ConfigError") return yield* Effect.fail(badRequest(verdict.left.message))
+    if (Result.isSuccess(verdict)) return verdict.success
+    if (verdict.failure._tag === "ConfigError") return yield* Effect.fail(badRequest(verdict.failure.message))
     return yield* Effect.fail(
       new AdminError({
         status: 409,
         error: "ReadAtStart",
         message:
-          `${name} is read when a node starts: ${verdict.left.reason}. It needs a restart: ` +
+          `${name} is read when a node starts: ${verdict.failure.reason}. It needs a restart: ` +
           `set it in the file, as ${environmentNameOf(name)} or with --set, and start the node again` +
           (restartNote(name) === undefined ? "" : `. ${restartNote(name)}`)
       })

@@ -12,7 +12,7 @@ export const readSecret = (
 ): Effect.Effect<string, string> => {
   if (source === "env") {
     if (!settings["connectors.secrets.variables"].includes(name)) return Effect.fail("not listed in connectors.secrets.variables")
-    return Effect.mapError(Config.string(name), () => "the variable is not set on this node")
+    return Effect.mapError(Config.String(name), () => "the variable is not set on this node")
   }
   const folder = settings["connectors.secrets.folder"]
   if (folder === undefined) return Effect.fail("connectors.secrets.folder is not set")

@@ -14,6 +14,7 @@
  *
  * The node that receives a request authenticates its caller, and passes the identity on. A node that does not answer is left out of a list: see `untilComplete`.
  */
+import type * as Removed from "@effectmq/runtime/Removed"
 import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
@@ -27,10 +28,9 @@ import { isLoading } from "@effectmq/metrics/StoredGauges"
 import type { NodeTarget } from "@effectmq/network/NodeTransport"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import type * as HttpApp from "@effect/platform/HttpApp"
-import type { RouteNotFound } from "@effect/platform/HttpServerError"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import type { RouteNotFound } from "effect/http/HttpServerError"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -53,7 +53,7 @@ import { loadingReason, restoringReason, untilComplete } from "./internal/untilC
 import type { Resources } from "../Protocol.js"
 import type { Routes } from "../Routes.js"
 
-type App<R> = HttpApp.Default<AdminError | RouteNotFound, R>
+type App<R> = Removed.HttpApp<AdminError | RouteNotFound, R>
 type Api = App<HttpServerRequest.HttpServerRequest>
 
 const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })
@@ -78,8 +78,8 @@ const answerOf = (app: Api, { body, caller = administrator, method, takesStream,
   return (takesStream === true ? app : Effect.flatMap(app, Portion.wholeResponseOf)).pipe(
     withErrors,
     Effect.flatMap(answered),
-    Effect.catchAllCause((cause) =>
-      Effect.zipRight(
+    Effect.catchCause((cause) =>
+      Effect.andThen(
         Effect.logError("a request of another node to the admin API failed", cause),
         answered(
           errorResponse(
@@ -186,7 +186,7 @@ export const make = (
     /** Returns the whole answer. One that breaks off counts as none. */
     const ask = (target: NodeTarget, asked: Asked, waitMsMax = answerMsMax): Effect.Effect<Answered | undefined> => {
       const completed = (first: Answered | undefined) =>
-        first === undefined ? Effect.succeed(first) : Effect.catchAllDefect(Portion.whole(first), () => Effect.succeed(undefined))
+        first === undefined ? Effect.succeed(first) : Effect.catchDefect(Portion.whole(first), () => Effect.succeed(undefined))
       return within(waitMsMax, Effect.flatMap(begin(target, asked), completed))
     }
     const others = () => nodes.alive().filter(({ nodeId }) => nodeId !== nodes.transport.nodeId)

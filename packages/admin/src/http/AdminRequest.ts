@@ -1,6 +1,7 @@
 /**
  * What the resources of the admin API share: reading path, query and body, and answering JSON. Every refusal is an `AdminError`.
  */
+import { issuesOf } from "@effectmq/schemas/internal/issuesOf"
 import { retryOnConflict } from "@effectmq/metadata/retryOnConflict"
 import { fingerprintOf } from "@effectmq/metadata/core/preconditions"
 import { isConflict } from "@effectmq/metadata/core/expectationOf"
@@ -16,13 +17,11 @@ import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJ
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Audit } from "@effectmq/security/Audit"
 import { currentActor } from "@effectmq/security/AuditActor"
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpRouter from "./Router.js"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import * as FiberRef from "effect/FiberRef"
-import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import type { Stream } from "effect/Stream"
 import { AdminCaller } from "../callers/AdminCaller.js"
@@ -96,9 +95,9 @@ export const checkIfMatch = (what: string, current: unknown) =>
 /** A message repeats the value that it refuses. */
 const issueLengthMax = 1000
 
-const parseErrorToString = (error: ParseResult.ParseError): string => {
+const parseErrorToString = (error: Schema.SchemaError): string => {
   try {
-    const issues = ParseResult.ArrayFormatter.formatErrorSync(error)
+    const issues = issuesOf(error)
     // An optional field also fails as `undefined` or `null`, which tells the caller nothing.
     const useful = issues.filter(({ message }) => !/^Expected (undefined|null), actual /.test(message))
     return (useful.length === 0 ? issues : useful)
@@ -149,12 +148,12 @@ export const limitedBody = (request: HttpServerRequest.HttpServerRequest, wanted
     return new AdminError({ status: 413, error: "BodyTooLarge", message })
   }
   const checkLength = Number(request.headers["content-length"] ?? 0) > bytesMax ? Effect.failSync(tooLarge) : Effect.void
-  return { checkLength, text: Effect.zipRight(checkLength, Effect.mapError(bodyText(request, bytesMax), tooLarge)) }
+  return { checkLength, text: Effect.andThen(checkLength, Effect.mapError(bodyText(request, bytesMax), tooLarge)) }
 }
 
 /** The JSON body; refused where it has a field too many. An absent body is an empty object. */
 export const body = <A, I>(
-  schema: Schema.Schema<A, I>,
+  schema: Schema.Codec<A, I>,
   {
     bytesMax = bodyBytesMax,
     hasBigInts = false,
@@ -180,16 +179,16 @@ export const body = <A, I>(
   })
 
 /** Parsed JSON as the schema reads it. It stops at the first error: describing all of them can take seconds. */
-export const decoded = <A, I>(schema: Schema.Schema<A, I>, content: unknown, ignoresOthers: boolean) => {
+export const decoded = <A, I>(schema: Schema.Codec<A, I>, content: unknown, ignoresOthers: boolean) => {
   const onExcessProperty = ignoresOthers ? "ignore" : "error"
-  return Effect.mapError(Schema.decodeUnknown(schema, { onExcessProperty })(content), (error) =>
+  return Effect.mapError(Schema.decodeUnknownEffect(schema, { onExcessProperty })(content), (error) =>
     badRequest(parseErrorToString(error))
   )
 }
 
 /** The query's parameters; refused where there is one too many. */
 export const query = <A, I extends Readonly<Record<string, string | ReadonlyArray<string> | undefined>>>(
-  fields: Schema.Schema<A, I>
+  fields: Schema.Codec<A, I>
 ) =>
   Effect.mapError(HttpServerRequest.schemaSearchParams(fields, { onExcessProperty: "error" }), (error) =>
     badRequest(parseErrorToString(error))
@@ -224,7 +223,7 @@ export const audited = (tenantId: string, change: string, target: string, detail
     const { user } = yield* AdminCaller
     const by = user === undefined ? "admin API" : `admin API, user ${user}`
     const span = yield* CurrentSpan
-    const actor = yield* FiberRef.get(currentActor)
+    const actor = yield* currentActor
     if (actor !== undefined) actor.isRecorded = true
     ;(yield* Audit).record({
       kind: "admin-change",
@@ -281,7 +280,7 @@ export const created = <A>(value: A): Answer<A> => json(value, 201)
 export const done: Answer<undefined> = HttpServerResponse.empty({ status: 204 })
 
 export const errorResponse = (error: AdminError) =>
-  HttpServerResponse.unsafeJson(
+  HttpServerResponse.jsonUnsafe(
     { error: error.error, message: error.message },
     // The rest of a body that was not read must not be taken for the next request.
     { status: error.status, ...(error.status === 413 ? { headers: { connection: "close" } } : {}) }

@@ -1,8 +1,8 @@
 /**
  * Spans of admin calls, by OpenTelemetry's conventions for HTTP servers. They name the route, never the path or the query.
  */
-import type * as HttpApp from "@effect/platform/HttpApp"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import type * as Removed from "@effectmq/runtime/Removed"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { formatTraceparent, parseTraceparent, traceparentName } from "@effectmq/metrics/core/Traceparent"
 import { CurrentSpan, traced } from "@effectmq/metrics/Spans"
 import * as Cause from "effect/Cause"
@@ -25,14 +25,14 @@ const routeOf = (routes: ReadonlyArray<string>, method: string, url: string): st
 }
 
 const outcome = (exit: Exit.Exit<{ readonly status: number }, unknown>) => {
-  if (Exit.isInterrupted(exit)) return { error: "interrupted" }
-  const answer = Exit.isSuccess(exit) ? exit.value : Option.getOrElse(Cause.failureOption(exit.cause), () => ({ status: 500 }))
+  if (Exit.hasInterrupts(exit)) return { error: "interrupted" }
+  const answer = Exit.isSuccess(exit) ? exit.value : Option.getOrElse(Cause.findErrorOption(exit.cause), () => ({ status: 500 }))
   // Only a route that is not found has none.
   const { status = 404 } = answer as { readonly status?: number }
   return { error: status >= 500 ? String(status) : undefined, attributes: { "http.response.status_code": status } }
 }
 
-export const withSpans = <E, R>(app: HttpApp.Default<E, R>, routes: ReadonlyArray<string>): HttpApp.Default<E, R> =>
+export const withSpans = <E, R>(app: Removed.HttpApp<E, R>, routes: ReadonlyArray<string>): Removed.HttpApp<E, R> =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers, method, url }) => {
     const route = routeOf(routes, method, url)
     return traced(app, route === undefined ? method : `${method} ${route}`, {

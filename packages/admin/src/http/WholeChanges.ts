@@ -2,10 +2,10 @@
  * Changes that were begun are done whole, with all they bring along, whether or not their caller still listens: a tenant is not deleted
  * without its sessions, and no change is without its line in the audit.
  */
+import type * as Removed from "@effectmq/runtime/Removed"
 import type { AdminError } from "./AdminRequest.js"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import type * as HttpApp from "@effect/platform/HttpApp"
-import type { RouteNotFound } from "@effect/platform/HttpServerError"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import type { RouteNotFound } from "effect/http/HttpServerError"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -16,7 +16,7 @@ import type { Scope } from "effect/Scope"
 /** How long the end of the node waits for changes whose callers have gone. */
 const endWait = "2 seconds"
 
-type Whole = <R>(app: HttpApp.Default<AdminError | RouteNotFound, R>) => HttpApp.Default<AdminError | RouteNotFound, R>
+type Whole = <R>(app: Removed.HttpApp<AdminError | RouteNotFound, R>) => Removed.HttpApp<AdminError | RouteNotFound, R>
 
 export const make: Effect.Effect<Whole, never, Scope> = Effect.gen(function* () {
   const changes = yield* FiberSet.make<unknown, unknown>()

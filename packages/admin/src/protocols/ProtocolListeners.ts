@@ -11,7 +11,7 @@ import type { ListenerLimits, TcpListenOptions, TlsListenOptions } from "@effect
 import type { ListenerProtocol } from "@effectmq/schemas/config/ListenerKeys"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as Data from "effect/Data"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { connectionRate, proxyOptions, tlsOptions } from "./ListenerSettings.js"
 import { isLoopback } from "@effectmq/network/Loopback"
 
@@ -44,13 +44,13 @@ export const transportListeners = <P extends ListenerProtocol>(
   { settings, sources }: Resolved,
   open: boolean,
   { outputBytesMax, rate }: ListenerLimits
-): Either.Either<ReadonlyArray<ProtocolListener>, OpenBeyondLoopback> => {
+): Result.Result<ReadonlyArray<ProtocolListener>, OpenBeyondLoopback> => {
   const isSecure = /\.(tls|wss)$/.test(name)
   const tls = isSecure ? tlsOptions(protocol, settings) : undefined
-  if (!settings[`${name}.enabled` as const] || (isSecure && tls === undefined)) return Either.right([])
+  if (!settings[`${name}.enabled` as const] || (isSecure && tls === undefined)) return Result.succeed([])
   const key = `${name}.host` as const
   const given = settings[key]
-  if (open && given !== undefined && !isLoopback(given)) return Either.left(new OpenBeyondLoopback({ key, host: given }))
+  if (open && given !== undefined && !isLoopback(given)) return Result.fail(new OpenBeyondLoopback({ key, host: given }))
   const portSetting = `${name}.port` as const
   const port = settings[portSetting]
   const at = (host: string, ifUnavailable: IfUnavailable): ProtocolListener => {
@@ -66,7 +66,7 @@ export const transportListeners = <P extends ListenerProtocol>(
     return tls === undefined ? { kind: "tcp", ...common } : { kind: "tls", ...common, tls }
   }
   const first = at(given ?? (open ? "127.0.0.1" : "0.0.0.0"), sources[portSetting].kind === "default" ? "warn" : "fail")
-  return Either.right(given === undefined && port !== 0 ? [first, at("::1", "ignore")] : [first])
+  return Result.succeed(given === undefined && port !== 0 ? [first, at("::1", "ignore")] : [first])
 }
 
 /** `open`: nobody has configured any authentication. */
@@ -75,9 +75,9 @@ export const protocolListeners = <P extends ListenerProtocol>(
   atStart: Resolved,
   open: boolean,
   limits: ListenerLimits
-): Either.Either<ReadonlyArray<ProtocolListener>, OpenBeyondLoopback> =>
-  Either.map(
-    Either.all([
+): Result.Result<ReadonlyArray<ProtocolListener>, OpenBeyondLoopback> =>
+  Result.map(
+    Result.all([
       transportListeners(protocol, `${protocol}.tcp`, atStart, open, limits),
       transportListeners(protocol, `${protocol}.tls`, atStart, open, limits)
     ]),

@@ -1,7 +1,8 @@
 /**
  * `/routing/try`: the route explorer. `/subscribers`: the MQTT subscribers of a topic, by the route tables.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as Removed from "@effectmq/runtime/Removed"
+import * as HttpRouter from "../http/Router.js"
 import type { Destination } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { topicNameError } from "@effectmq/messaging/core/TopicFilter"
@@ -17,7 +18,7 @@ import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import { AdminError, badRequest, knownTenant, ok, tenant } from "../http/AdminRequest.js"
 import { handle, routesOf } from "../http/handle.js"
@@ -76,14 +77,14 @@ const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
   if (protocol === "mqtt" && key !== undefined) return yield* badRequest("an MQTT message has no key")
   if (protocol !== "mqtt" && retain === true) return yield* badRequest("only an MQTT message can be retained")
   const authorizer = yield* Effect.mapError(
-    Effect.serviceOptional(Authorizer),
+    Removed.serviceOptional(Authorizer),
     () => new AdminError({ status: 501, error: "NotImplemented", message: "the admin API was composed without an Authorizer" })
   )
   const look = yield* ClusterLook
   const ask = <A>(path: string, parameters: Record<string, string>) =>
     Effect.map(look(`${path}?${new URLSearchParams({ tenant: tenantId, ...parameters })}`, "viewer"), ({ status, text }) => {
       const answer = JSON.parse(text)
-      return { status, result: status === 200 ? Either.right(answer as A) : Either.left(String(answer.message)) }
+      return { status, result: status === 200 ? Result.succeed(answer as A) : Result.fail(String(answer.message)) }
     })
   const settings = (yield* ServerSettings).live.current
   const options = {

@@ -8,7 +8,7 @@ import type { DelayedSummary, DelayedView } from "@effectmq/schemas/admin/Messag
 import { type DelayedEntry, exchangeTopic } from "@effectmq/messaging/delayed/Delayed"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import { audited, done, notFound, ok, pathPart, tenant } from "../http/AdminRequest.js"
 import { checkMayRead, checkNotDenied } from "../callers/CallerRights.js"

@@ -31,7 +31,7 @@ export interface HistoryService {
   samples(): ReadonlyArray<HistorySample>
 }
 
-export class History extends Context.Tag("@effectmq/server/History")<History, HistoryService>() {}
+export class History extends Context.Service<History, HistoryService>()("@effectmq/server/History") {}
 
 /** How long a sync took since it was asked last; undefined where there was none. */
 const meanSyncMs = (meters: typeof Meters.Service) => {
@@ -44,7 +44,7 @@ const meanSyncMs = (meters: typeof Meters.Service) => {
   }
 }
 
-export const layer: Layer.Layer<History, never, Meters | ServedProtocols | Metadata | ServerSettings> = Layer.scoped(
+export const layer: Layer.Layer<History, never, Meters | ServedProtocols | Metadata | ServerSettings> = Layer.effect(
   History,
   Effect.gen(function* () {
     const meters = yield* Meters

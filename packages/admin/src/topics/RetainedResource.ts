@@ -11,7 +11,7 @@ import { findRetained, removeFromOwners } from "@effectmq/messaging/retained/fin
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { filterError, hasWildcard, isNodeFigure } from "@effectmq/messaging/core/TopicFilter"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "../http/Router.js"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "../ServerSettings.js"
@@ -47,7 +47,7 @@ const inTime = Timeouts.timeoutFail({
 })
 
 const find = (space: TenantSpace, filter: string, countMax: number) =>
-  Effect.async<ReadonlyArray<Message>>((resume, signal) =>
+  Effect.callback<ReadonlyArray<Message>>((resume, signal) =>
     findRetained(
       space,
       filter,
@@ -94,7 +94,7 @@ const deleteRetained = handle(coreRoutes, "DELETE /retained/:topic", function* (
   if (first?.peers?.retained !== undefined && !isNodeFigure(topic)) {
     yield* findOne(first, topic)
     const error = yield* inTime(
-      Effect.async<StorageError | undefined>(
+      Effect.callback<StorageError | undefined>(
         (resume) => void removeFromOwners(first, topic, (one) => resume(Effect.succeed(one)))
       )
     )

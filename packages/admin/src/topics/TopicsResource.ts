@@ -9,7 +9,7 @@ import { streamOfTopic, type Topic, topicSettingName } from "@effectmq/schemas/m
 import { identityOf, topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "../http/Router.js"
 import { holdsCopies, isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { engineProblemOf } from "@effectmq/storage/topics/TopicShard"

@@ -9,7 +9,6 @@ import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import type { AdminCallerService } from "../callers/AdminCaller.js"
 import { isSameAnswer } from "./internal/answerBytes.js"
@@ -26,7 +25,7 @@ export interface Answer {
 export type Look = (path: string, role: AdminRole, caller?: AdminCallerService) => Effect.Effect<Answer>
 
 /** Asks the admin API of the whole cluster from within a request. */
-export class ClusterLook extends Context.Tag("@effectmq/admin/ClusterLook")<ClusterLook, Look>() {}
+export class ClusterLook extends Context.Service<ClusterLook, Look>()("@effectmq/admin/ClusterLook") {}
 
 type Listener = (answer: Answer) => void
 
@@ -34,7 +33,7 @@ interface Watch {
   readonly tenant: string | undefined
   last: Answer | undefined
   readonly listeners: Set<Listener>
-  fiber: Fiber.RuntimeFiber<never> | undefined
+  fiber: Fiber.Fiber<never> | undefined
 }
 
 const restMs = 2000
@@ -52,12 +51,12 @@ export interface WatchesService {
   onEnd(ended: () => void): () => void
 }
 
-export class Watches extends Context.Tag("@effectmq/server/Watches")<Watches, WatchesService>() {}
+export class Watches extends Context.Service<Watches, WatchesService>()("@effectmq/server/Watches") {}
 
 /** `pathsMax` counts different paths. The pages of many people show the same few. */
 export const make = (look: Look, pathsMax: () => number = () => 1000): Effect.Effect<WatchesService, never, Scope> =>
   Effect.gen(function* () {
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const byKey = new Map<string, Watch>()
     const enders = new Set<() => void>()
 

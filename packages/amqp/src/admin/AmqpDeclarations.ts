@@ -86,7 +86,7 @@ export const bind = (host: VirtualHost, given: AmqpBindingBody, bindersOf: Binde
 
 /** Makes bindings with as few changes of the metadata as possible. Returns those that were not made, for which `bind` tells the reason. */
 export const bindAll = (host: VirtualHost, all: ReadonlyArray<AmqpBindingBody>, bindersOf: BindersOf) =>
-  Effect.async<ReadonlyArray<AmqpBindingBody>>((resume) => {
+  Effect.callback<ReadonlyArray<AmqpBindingBody>>((resume) => {
     const made = new Set<AmqpBindingBody>()
     const answers = new Gathering(
       all.length + 1,

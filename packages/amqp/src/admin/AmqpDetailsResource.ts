@@ -2,7 +2,7 @@
  * `/amqp/details`: queues and exchanges with the policies that apply, and rates. `/amqp-connections`: connections, channels and consumers.
  */
 import { closeConnection, closeReason } from "@effectmq/admin/clients/ConnectionsResource"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
 import { knownTenant, notFound, ok, okList, tenant } from "@effectmq/admin/http/AdminRequest"
 import { pageOf } from "@effectmq/admin/http/NamePages"

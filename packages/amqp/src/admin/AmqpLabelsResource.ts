@@ -1,7 +1,7 @@
 /**
  * `/amqp-labels`: description and tags of a virtual host.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, done, ok, readThenWrite, tenant } from "@effectmq/admin/http/AdminRequest"
 import { handle } from "@effectmq/admin/http/handle"
 import * as Definitions from "@effectmq/metadata/Definitions"

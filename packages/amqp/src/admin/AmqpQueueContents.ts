@@ -1,7 +1,7 @@
 /**
  * `/amqp/queues/:name/messages` shows the head of a queue and changes nothing. `/send-back` returns its dead letters.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, knownTenant, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerPermissions, checkMayRead } from "@effectmq/admin/callers/CallerRights"
 import { handle } from "@effectmq/admin/http/handle"

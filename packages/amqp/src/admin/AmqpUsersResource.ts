@@ -13,7 +13,7 @@ import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
 import { sameAccounts, sameUser, sameUserRules } from "@effectmq/metadata/core/preconditions"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { AdminCaller, mayAs } from "@effectmq/admin/callers/AdminCaller"
 import {
   AdminError,

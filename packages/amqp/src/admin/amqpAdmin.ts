@@ -1,7 +1,7 @@
 /**
  * AMQP's part in the admin API.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { Homes, ProtocolAdmin } from "@effectmq/admin/Protocol"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
@@ -34,7 +34,7 @@ const ofOneHost = HttpRouter.concatAll(
 )
 
 const router = HttpRouter.concatAll(
-  HttpRouter.use(ofOneHost, (handler) => Effect.zipRight(checkHostOfRequest, handler)),
+  HttpRouter.use(ofOneHost, (handler) => Effect.andThen(checkHostOfRequest, handler)),
   AmqpUsersResource.router,
   HostsResource.router,
   NodesResource.router,

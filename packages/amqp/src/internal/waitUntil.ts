@@ -8,7 +8,7 @@ const checkMs = 5
 
 /** It uses the host's timers, because a test clock must not hold up a stop. */
 export const waitUntil = (holds: () => boolean, durationMsMax: number): Effect.Effect<void> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const untilMs = performance.now() + durationMsMax
     const check = (): void => {
       if (holds() || performance.now() >= untilMs) resume(Effect.void)

@@ -20,7 +20,6 @@ import { type StorageError, withUnknownOutcome } from "@effectmq/storage/Storage
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { reserveReached } from "@effectmq/storage/disk/withinReserve"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { decodeDelayed } from "../messages/DelayedMessage.js"
 import type { Binding } from "../exchanges/Binding.js"
@@ -432,6 +431,6 @@ export const openTopics = (
   metadata?: MetadataService,
   opening = messaging.space(tenant)
 ): Effect.Effect<SharedTopics> =>
-  Effect.map(Effect.all([Effect.orDie(opening), Effect.runtime<never>()]), ([space, runtime]) => {
-    return new Joined(space, Runtime.runFork(runtime), pressure, metadata)
+  Effect.map(Effect.all([Effect.orDie(opening), Effect.context<never>()]), ([space, runtime]) => {
+    return new Joined(space, Effect.runForkWith(runtime), pressure, metadata)
   })

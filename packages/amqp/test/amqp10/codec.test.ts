@@ -310,7 +310,7 @@ describe("messages", () => {
     )
   })
 
-  it("that were accepted can be converted, changed and delivered, whatever they hold", () => {
+  it("that were accepted can be converted, changed and delivered, whatever they hold", async () => {
     const keys = fc.oneof(
       fc.constantFrom("x-opt-deaths", "x-death", "x-a", "CC", "x-message-id", "x-reply-to-topic").map(symbol),
       anyValue
@@ -326,7 +326,7 @@ describe("messages", () => {
           described(0x77, body)
         )
       )
-    fc.assert(
+    await fc.assert(
       fc.property(changed(published), (all) => {
         const message = attempt(() => messageOf(all))
         if (message === undefined) return

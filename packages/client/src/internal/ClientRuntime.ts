@@ -4,12 +4,11 @@
  * Timeouts use the global timers and not Effect's `Clock`. They wait for sockets, which a `TestClock` does not drive, and the simulator
  * replaces the global timers.
  */
+import type * as Context from "effect/Context"
 import * as Backoff from "@effectmq/runtime/clock/Backoff"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Redacted from "effect/Redacted"
-import * as Runtime from "effect/Runtime"
 import * as Scope from "effect/Scope"
 import { AccessDenied, type ClientError, Refused, Unavailable } from "../ClientError.js"
 import type { ClientOptions, Login } from "../ClientOptions.js"
@@ -17,14 +16,13 @@ import type { ClientOptions, Login } from "../ClientOptions.js"
 /** Node runs a longer timer at once. */
 const timerMsMax = 2 ** 31 - 1
 
-export const timerMsOf = (duration: Duration.DurationInput): number =>
-  Math.min(timerMsMax, Math.ceil(Duration.toMillis(duration)))
+export const timerMsOf = (duration: Duration.Input): number => Math.min(timerMsMax, Math.ceil(Duration.toMillis(duration)))
 
 export const backoffMs = (failures: number): number =>
   Backoff.backoffMs({ firstMs: 50, maxMs: 2000, jitter: [0.5, 1] }, failures, Math.random())
 
 export const sleep = (milliseconds: number): Effect.Effect<void> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const timer = setTimeout(() => resume(Effect.void), milliseconds)
     return Effect.sync(() => clearTimeout(timer))
   })
@@ -74,7 +72,7 @@ export class ClientRuntime {
     readonly options: ClientOptions,
     /** Workers and subscriptions live in it. It closes first, because they still publish while they end. */
     readonly scope: Scope.Scope,
-    private readonly runtime: Runtime.Runtime<never>
+    private readonly runtime: Context.Context<never>
   ) {
     this.timeoutMs = timerMsOf(options.timeout ?? "30 seconds")
     this.clientId = options.clientId ?? "effectmq-client"
@@ -82,7 +80,7 @@ export class ClientRuntime {
   }
 
   warn(text: string, annotations: Record<string, unknown>): void {
-    Runtime.runFork(this.runtime)(Effect.annotateLogs(Effect.logWarning(text), annotations))
+    Effect.runForkWith(this.runtime)(Effect.annotateLogs(Effect.logWarning(text), annotations))
   }
 
   /** Repeats the attempt while it fails as `Unavailable`, until the timeout. `action` completes the sentence "could not ...". */
@@ -92,7 +90,7 @@ export class ClientRuntime {
     attempt: () => Promise<A>,
     timeoutMs = this.timeoutMs
   ): Effect.Effect<A, ClientError> {
-    return Effect.async<A, ClientError>((resume) => {
+    return Effect.callback<A, ClientError>((resume) => {
       if (this.onIdle !== undefined) {
         return resume(Effect.fail(new Unavailable({ message: `could not ${action}: the client is closed` })))
       }
@@ -142,10 +140,10 @@ export class ClientRuntime {
 
 export const makeClientRuntime = (options: ClientOptions): Effect.Effect<ClientRuntime, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const scope = yield* Scope.make(ExecutionStrategy.parallel)
-    const runtime = new ClientRuntime(options, scope, yield* Effect.runtime<never>())
+    const scope = yield* Scope.make("parallel")
+    const runtime = new ClientRuntime(options, scope, yield* Effect.context<never>())
     yield* Effect.addFinalizer((exit) =>
-      Effect.zipRight(
+      Effect.andThen(
         Scope.close(scope, exit),
         Effect.promise(() => runtime.close())
       )

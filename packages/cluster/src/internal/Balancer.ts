@@ -177,7 +177,7 @@ export const makeBalancer = (nodeId: number, transport: NodeTransportService | u
         const line = Effect.logInfo("moving a shard group to balance the traffic")
         yield* Effect.annotateLogs(line, { group: groups[0]?.groupId })
       } else if (batchMax() > 0 && automatic.spreadsConnections(connectionsOf(image, loads))) yield* beginSpreading
-    }).pipe(Effect.catchAll(({ message }) => Effect.logWarning(`automatic balancing skips a move: ${message}`)))
+    }).pipe(Effect.catch(({ message }) => Effect.logWarning(`automatic balancing skips a move: ${message}`)))
 
     const runSampling = yield* FiberHandle.makeRuntime<never>()
     let samplingMs = 0

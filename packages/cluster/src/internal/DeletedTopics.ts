@@ -22,7 +22,7 @@ const sweepInterval = "30 seconds"
 
 const namesPerStep = 64
 
-const retriedLater = Effect.catchAll(({ message }: StorageError) =>
+const retriedLater = Effect.catch(({ message }: StorageError) =>
   Effect.logWarning(`the data of deleted topics or tenants cannot be removed now: ${message}`)
 )
 
@@ -55,7 +55,7 @@ const follow = (groupId: number, owners: NameOwners) =>
 
     const removeTopics = Effect.flatMap(guard.staleKeys, (keys) => retriedLater(guard.settle(keys)))
     yield* removeTopics
-    const sweep = Effect.zipRight(removeTopics, retriedLater(recordTenants(undefined)))
+    const sweep = Effect.andThen(removeTopics, retriedLater(recordTenants(undefined)))
     yield* sweep.pipe(Effect.delay(sweepInterval), Effect.forever, Effect.forkScoped)
     return guard
   })
@@ -63,11 +63,11 @@ const follow = (groupId: number, owners: NameOwners) =>
 /** `engine` stores the owners of the names. Returns undefined if they cannot be stored. */
 export const make = (groupId: number, engine: ShardEngineService) =>
   Effect.gen(function* () {
-    const owners = yield* Effect.either(NameOwners.open(engine, groupId))
-    if (owners._tag === "Right") return yield* follow(groupId, owners.right)
+    const owners = yield* Effect.result(NameOwners.open(engine, groupId))
+    if (owners._tag === "Success") return yield* follow(groupId, owners.success)
     // If records exist and are not kept up to date, the next activation could take a new topic for a deleted one.
     const stored = yield* Effect.orDie(engine.list)
-    if (stored.some((id) => shardIdToString(id) === shardIdToString(nameOwnersId))) return yield* Effect.die(owners.left)
-    yield* Effect.logWarning(`topics are identified by their names alone until the next start: ${owners.left.message}`)
+    if (stored.some((id) => shardIdToString(id) === shardIdToString(nameOwnersId))) return yield* Effect.die(owners.failure)
+    yield* Effect.logWarning(`topics are identified by their names alone until the next start: ${owners.failure.message}`)
     return undefined
   })

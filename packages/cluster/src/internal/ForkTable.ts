@@ -28,7 +28,7 @@ export class ForkTable {
   /** Must succeed before the rows are read. */
   load(): Effect.Effect<void, StorageError> {
     if (this.isLoaded) return Effect.void
-    const loadOnce = Effect.gen(this, function* () {
+    const loadOnce = Effect.gen({ self: this }, function* () {
       if (this.isLoaded) return
       const ids = yield* this.engine.list
       if (ids.some(({ tenant, topic }) => topic === forksId.topic && tenant === forksId.tenant)) yield* this.open()
@@ -43,10 +43,10 @@ export class ForkTable {
 
   /** Succeeds once the row is durable. undefined removes it. */
   store(key: string, row: PartitionForks | undefined): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       if (row === undefined && this.get(key) === undefined) return
       const { table } = this.opened ?? (yield* this.oneAtATime(this.open()))
-      yield* Effect.async<void, StorageError>((resume) =>
+      yield* Effect.callback<void, StorageError>((resume) =>
         table.set(key, row, (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
       )
     })
@@ -66,7 +66,7 @@ export class ForkTable {
   }
 
   private open() {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       this.opened ??= yield* Effect.mapError(
         openGroupTable(this.engine, forksId, codec, {
           groupId: this.groupId,

@@ -13,11 +13,11 @@ const StoredGenerations = Schema.Struct({
   number: Schema.Int,
   isRolledBack: Schema.Boolean,
   /** By node id. */
-  seen: Schema.Array(Schema.Tuple(Schema.Int, Generation))
+  seen: Schema.Array(Schema.Tuple([Schema.Int, Generation]))
 })
 export type StoredGenerations = typeof StoredGenerations.Type
 
-const decode = Schema.decodeUnknownOption(Schema.parseJson(StoredGenerations))
+const decode = Schema.decodeUnknownOption(Schema.fromJsonString(StoredGenerations))
 
 export const readGenerations = async (disk: DiskService, path: string): Promise<StoredGenerations | undefined> =>
   Option.getOrUndefined(decode((await readWhole(disk, path).catch(() => undefined))?.toString()))

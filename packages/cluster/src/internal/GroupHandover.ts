@@ -58,7 +58,7 @@ export class GroupHandover implements Handover {
   }
 
   receive(engines: ReadonlyArray<ShardEngineService>): Effect.Effect<void, unknown> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const engine = (this.engine = engines.find(({ name }) => name === "memory"))
       if (engine !== undefined && (yield* engine.list).some(({ topic }) => topic === shardId.topic)) {
         const found = new Map<string, Array<Buffer>>()
@@ -94,17 +94,17 @@ export class GroupHandover implements Handover {
   }
 
   /** Runs after the controllers have closed. */
-  readonly store: Effect.Effect<void> = Effect.gen(this, function* () {
+  readonly store: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     const { batches, builder, engine, group } = this
     if (builder === undefined || engine === undefined || group.isOver) return
     this.save(endMark, Buffer.from(String(group.epoch)))
     const shard = yield* engine.open(shardId, shardOptions)
     yield* forEachInSteps("cluster.group-handover", [...batches.splice(0), builder.finish()], (batch) =>
-      Effect.async<void, StorageError>((resume) => {
+      Effect.callback<void, StorageError>((resume) => {
         shard.append(batch, (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
       })
     )
-  }).pipe(Effect.catchAll(({ message }) => Effect.logWarning(`a shard group cannot hand over its clients: ${message}`)))
+  }).pipe(Effect.catch(({ message }) => Effect.logWarning(`a shard group cannot hand over its clients: ${message}`)))
 
   private save(name: string, record: Uint8Array): void {
     const builder = (this.builder ??= new RecordBatchBuilder())

@@ -89,7 +89,7 @@ export class GroupLinks {
       host: nodes?.host ?? "",
       port: nodes?.port ?? 0,
       accept: (channel, acceptor) =>
-        Effect.gen(this, function* () {
+        Effect.gen({ self: this }, function* () {
           const key = `${groupId}/${channel}`
           hosts.set(key, { own, acceptor })
           yield* Effect.addFinalizer(() => Effect.sync(() => hosts.delete(key)))

@@ -11,7 +11,6 @@ import { Ticker } from "@effectmq/runtime/clock/Ticks"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { Doubt, doubtMs, observeMs } from "../core/Doubt.js"
 import type { Confirmed, Ownership, OwnershipWaiter } from "../Ownership.js"
@@ -42,7 +41,7 @@ const leaseMs = 250
 
 export const makeOwnershipHost = (metadata: MetadataService): Effect.Effect<OwnershipHost, never, Scope> =>
   Effect.gen(function* () {
-    const run = Runtime.runPromise(yield* Effect.runtime<never>())
+    const run = Effect.runPromiseWith(yield* Effect.context<never>())
     const doubt = new Doubt(performance.now())
     const observe = () => doubt.observe(performance.now(), metadata.isStale(), metadata.mayBeFenced?.())
     let cutOffTicks = 0

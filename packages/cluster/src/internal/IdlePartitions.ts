@@ -4,6 +4,7 @@
  * An engine learns how a shard is kept when it is opened. So this opens all that are stored: at the start, and when their topic is changed.
  * The pass at the start runs slowly in the background. Clients open the partitions that they use themselves, and never wait for it.
  */
+import * as Latch from "effect/Latch"
 import { thresholds } from "@effectmq/runtime/Thresholds"
 import { forEachInSteps, slicesOf, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
@@ -48,7 +49,7 @@ class IdlePartitions {
 
   openAll(): Effect.Effect<void> {
     return this.insist(
-      Effect.gen(this, function* () {
+      Effect.gen({ self: this }, function* () {
         const ids: Array<ShardId> = []
         yield* visitInSteps(
           "cluster.idle-partitions",
@@ -95,9 +96,9 @@ class IdlePartitions {
     // A failure does not interrupt the other openings.
     const openSome = (some: ReadonlyArray<ShardId>, step: number) =>
       Effect.mapError(
-        Effect.zipRight(
+        Effect.andThen(
           step === 0 ? Effect.void : pause,
-          Effect.suspend(() => Effect.validateAll(some, openOne, { concurrency: "unbounded", discard: true }))
+          Effect.suspend(() => Effect.validate(some, openOne, { concurrency: "unbounded", discard: true }))
         ),
         ([first]) => first
       )
@@ -106,7 +107,7 @@ class IdlePartitions {
 
   /** Waits for a store that is down. A retention may have been raised while this node was down, so the metadata are synced first. */
   private insist(work: Effect.Effect<void, StorageError>): Effect.Effect<void> {
-    return Effect.zipRight(this.metadata.sync, work).pipe(
+    return Effect.andThen(this.metadata.sync, work).pipe(
       Effect.tapError(({ message }) => Effect.logWarning(`retention of idle partitions waits: ${message}`)),
       Effect.retry(Schedule.spaced(retryMs)),
       Effect.orDie
@@ -115,26 +116,26 @@ class IdlePartitions {
 }
 
 export const layer = (groupId: number): Layer.Layer<never, never, Metadata | ShardEngines> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const metadata = yield* Metadata
       const engines = yield* ShardEngines
       for (const engine of engines.all) {
         const idle = new IdlePartitions(engines, engine, groupId, metadata)
         const dueByName = new Map<string, Topic>()
-        const isDue = Effect.unsafeMakeLatch(false)
+        const isDue = Latch.makeUnsafe(false)
         const stop = metadata.onChange(({ topics }) => {
           for (const [key, { after, before }] of topics.changed) {
             if (!idle.isStoredHere(after) || !haveOptionsChanged(before, after)) continue
             dueByName.set(key, after)
-            isDue.unsafeOpen()
+            isDue.openUnsafe()
           }
         })
         yield* Effect.addFinalizer(() => Effect.sync(stop))
         const openDue = Effect.suspend(() => {
           const due = [...dueByName.values()]
           dueByName.clear()
-          isDue.unsafeClose()
+          isDue.closeUnsafe()
           return idle.openTopics(due)
         })
         if (topicCountsByEngine(metadata.image()).has(engine.name)) yield* Effect.forkScoped(idle.openAll())

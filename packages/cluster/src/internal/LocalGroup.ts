@@ -57,12 +57,12 @@ export class LocalGroup {
   }
 
   /** Ends when the node stops. */
-  readonly run: Effect.Effect<void> = Effect.gen(this, function* () {
+  readonly run: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     while (!this.host.isStopping()) {
       const { group } = this
       const turn =
-        group?.primary === this.host.nodeId ? this.own(group) : Effect.zipRight(this.tidy(group), this.wakeup.sleep(idleMs))
-      yield* Effect.catchAllCause(turn, (cause) => this.failed(cause))
+        group?.primary === this.host.nodeId ? this.own(group) : Effect.andThen(this.tidy(group), this.wakeup.sleep(idleMs))
+      yield* Effect.catchCause(turn, (cause) => this.failed(cause))
     }
   })
 
@@ -72,7 +72,7 @@ export class LocalGroup {
 
   /** A journal's epoch is used once: by the first process that claims it, for one tenure. */
   private own(found: ShardGroup): Effect.Effect<void, unknown> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { host, incarnation } = this
       if (!isDirect(found) || !found.isOpen || found.owner !== host.nodeId) {
         const epoch = found.epoch + (found.incarnation === "" ? 0 : 1)
@@ -107,6 +107,6 @@ export class LocalGroup {
     const line = problem === this.problem ? Effect.void : Effect.logError("a shard group failed on this node; retrying", cause)
     this.problem = problem
     this.failedAtMs = performance.now()
-    return Effect.zipRight(line, Effect.sleep(retryMs))
+    return Effect.andThen(line, Effect.sleep(retryMs))
   }
 }

@@ -71,7 +71,7 @@ export class NameOwners {
   /** The changes take effect once they are durable. */
   store(changes: ReadonlyArray<OwnerChange>): Effect.Effect<void, StorageError> {
     if (changes.length === 0) return Effect.void
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       let unanswered = changes.length
       let failure: StorageError | undefined
       const done = (error: StorageError | undefined) => {

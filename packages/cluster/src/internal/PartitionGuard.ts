@@ -64,4 +64,4 @@ const make = (group: PartitionHistories.Group) =>
 
 /** To be built before anything opens a shard. */
 export const layer = (group: PartitionHistories.Group): Layer.Layer<ShardEngines, never, Metadata | ShardEngines> =>
-  Layer.scoped(ShardEngines, make(group))
+  Layer.effect(ShardEngines, make(group))

@@ -48,7 +48,7 @@ const asLeader = (
       const leader = controller.leadership?.()
       return leader === undefined ? prepare(metadata.image()) : step(leader, metadata.image())
     }).pipe(
-      Effect.catchAll(({ message }) => Effect.logDebug(`placement waits: ${message}`)),
+      Effect.catch(({ message }) => Effect.logDebug(`placement waits: ${message}`)),
       Effect.flatMap(() => wakeup.sleep(msUntilTick(lookMs))),
       Effect.forever,
       Effect.interruptible,

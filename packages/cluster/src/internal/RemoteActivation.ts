@@ -42,7 +42,7 @@ export class RemoteActivation {
       this.connect((link) => (this.server = new ShardServer(link, { ...this.options, engines, changed })).link)
         .then(() => (this.isOver ? this.abandon() : this.server?.offer()))
         .catch(() => this.abandon())
-    return Effect.zipRight(Effect.sync(begin), Effect.never).pipe(Effect.ensuring(this.leave))
+    return Effect.andThen(Effect.sync(begin), Effect.never).pipe(Effect.ensuring(this.leave))
   }
 
   end(): void {
@@ -58,7 +58,7 @@ export class RemoteActivation {
     this.options.changed()
   }
 
-  private readonly leave = Effect.gen(this, function* () {
+  private readonly leave = Effect.gen({ self: this }, function* () {
     const link = this.server?.link
     let storedCount = 0
     this.gate.onStored = () => {

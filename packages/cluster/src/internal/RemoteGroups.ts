@@ -71,16 +71,16 @@ export class RemoteGroups {
       if (!isNamed(host.metadata.image())) remote.close("the epoch is over")
       wakeup.wake()
     }
-    const serve = Effect.gen(this, function* () {
+    const serve = Effect.gen({ self: this }, function* () {
       if (!isNamed(host.metadata.image())) yield* host.metadata.sync
       if (!isNamed(host.metadata.image()) || !host.takesGroups() || remote.failure !== undefined) return
       this.open.add(follow)
       activation = new Activation(groupId, epoch, host, () => remote.readBarrier())
       const engines = remote.engines.map((engine) => wrapEngine(engine, { takeDiscardRequest: host.takeDiscardRequest }))
-      const serving = yield* Effect.fork(activation.run(engines))
+      const serving = yield* Effect.forkChild(activation.run(engines))
       yield* Effect.logInfo("this node owns a shard group").pipe(Effect.annotateLogs({ epoch, primary }))
       for (let isTold = false; remote.failure === undefined && !remote.mustLeave && host.takesGroups();) {
-        if (serving.unsafePoll() !== null) return yield* Fiber.join(serving)
+        if (serving.pollUnsafe() !== undefined) return yield* Fiber.join(serving)
         if (!isTold && activation.isServing) remote.serving()
         isTold = activation.isServing
         yield* wakeup.sleep(isTold ? idleMs : lookMs)
@@ -97,7 +97,7 @@ export class RemoteGroups {
     }
     host.fork(
       serve.pipe(
-        Effect.catchAllCause((cause) => {
+        Effect.catchCause((cause) => {
           this.failedAtMs.set(groupId, performance.now())
           return Effect.logError("a shard group failed on this node", cause)
         }),

@@ -6,7 +6,7 @@ import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { type Generation, GenerationAdvance, GenerationReport, generationReportBytesMax } from "@effectmq/schemas/rpc/Generations"
 import * as Schema from "effect/Schema"
 
-const decodeReport = Schema.decodeUnknownSync(Schema.parseJson(GenerationReport))
+const decodeReport = Schema.decodeUnknownSync(Schema.fromJsonString(GenerationReport))
 
 const arrayStart = 0x5b
 

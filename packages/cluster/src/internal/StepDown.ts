@@ -8,7 +8,6 @@ import { isCutOff } from "@effectmq/metadata/catchUp"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { machineOf, mustStepDown, workingNodesOf } from "../core/mustStepDown.js"
 import type { StepDown } from "./ShardGroupsPort.js"
@@ -25,7 +24,7 @@ export const watchQuorum = (
   probe: (nodeId: number) => Promise<boolean>
 ): Effect.Effect<StepDown, never, Scope> =>
   Effect.gen(function* () {
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const listeners = new Set<() => void>()
     const reachedAtTick = new Map<number, number>()
     const probing = new Set<number>()

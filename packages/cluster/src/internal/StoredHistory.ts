@@ -164,7 +164,7 @@ export class StoredHistory implements PartitionHistory {
 
   /** Writes the row wherever it is not durable yet. */
   store(): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { row } = this
       const slot = row.forks.length === 0 ? undefined : this.shard?.forkSlot?.()
       if (slot !== undefined && !haveSameForks(slot.read() ?? unforked, row))

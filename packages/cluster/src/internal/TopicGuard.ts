@@ -53,7 +53,7 @@ export class TopicGuard {
   ) {}
 
   /** The names whose shards belong to a topic that the metadata do not have. */
-  readonly staleKeys: Effect.Effect<ReadonlyArray<string>> = Effect.gen(this, function* () {
+  readonly staleKeys: Effect.Effect<ReadonlyArray<string>> = Effect.gen({ self: this }, function* () {
     const { topicsByName } = this.metadata.image()
     const stale: Array<string> = []
     if (topicsByName === this.cleanTopics) return stale
@@ -80,7 +80,7 @@ export class TopicGuard {
 
   /** Removes the shards of deleted topics under these names, and gives each name to the topic that has it now. */
   settle(keys: ReadonlyArray<string>): Effect.Effect<void, StorageError> {
-    const settleNow = Effect.gen(this, function* () {
+    const settleNow = Effect.gen({ self: this }, function* () {
       const isUncertain = (key: string) => this.isStale(key) && !this.wasDeleted(this.metadata.image(), key)
       if (keys.some(isUncertain)) yield* Effect.mapError(this.metadata.sync, unconfirmed)
       const image = this.metadata.image()
@@ -92,7 +92,7 @@ export class TopicGuard {
       // A topic may have been created while its name was being released.
       this.record(stale)
     }).pipe(this.oneAtATime)
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       while (keys.some((key) => this.isStale(key))) {
         if (keys.some((key) => this.isStale(key) && !this.callsByKey.has(key))) yield* Fiber.join(this.fork(settleNow))
         else yield* new Wakeup().sleep(lookMs)
@@ -127,7 +127,7 @@ export class TopicGuard {
     const attempt: Effect.Effect<A, StorageError> = Effect.suspend(() => {
       if (topicId !== undefined && topicWithId(this.metadata.image(), id.tenant, id.topic, topicId) === undefined)
         return deleted(id)
-      return this.isStale(key) ? Effect.zipRight(this.settle([key]), attempt) : this.counted(key, open)
+      return this.isStale(key) ? Effect.andThen(this.settle([key]), attempt) : this.counted(key, open)
     })
     return attempt
   }
@@ -178,7 +178,7 @@ export class TopicGuard {
     const removeFrom = (engine: ShardEngineService, key: string) => {
       const [tenant, topic] = [key.slice(0, key.indexOf("/")), key.slice(key.indexOf("/") + 1)]
       const removeOne = (partition: number) =>
-        Effect.zipRight(
+        Effect.andThen(
           engine.remove({ tenant, topic, partition }),
           Effect.annotateLogs(Effect.logDebug("removed a partition of a deleted topic"), { tenant, topic, partition })
         )

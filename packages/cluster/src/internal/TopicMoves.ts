@@ -40,7 +40,7 @@ const move = (groupId: number, { engine: goal, name, tenant }: Topic): Effect.Ef
   )
 
 export const layer = (groupId: number): Layer.Layer<never, never, Metadata | ShardEngines> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const metadata = yield* Metadata
       const run = yield* FiberSet.makeRuntime<Metadata | ShardEngines>()

@@ -15,7 +15,7 @@ export class Wakeup {
   }
 
   sleep(msMax: number): Effect.Effect<void> {
-    return Effect.async<void>((resume) => {
+    return Effect.callback<void>((resume) => {
       const timer = setTimeout(this.wake, msMax)
       this.resume = () => {
         clearTimeout(timer)

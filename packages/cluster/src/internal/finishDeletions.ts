@@ -42,7 +42,7 @@ const removeTopic = (store: ShardEngineService, listed: Readonly<Record<string, 
     const image = markers.length > 0 ? yield* metadata.sync : metadata.image()
     if (topicOfStored(image, stored) !== undefined) return
     const ids = [...(topicOf(image, tenant, name)?.formerEngines === undefined ? markers : []), ...listedAs(stored)]
-    yield* Effect.validateAll(ids, (id) => store.remove(id), { concurrency: removalsAtOnce, discard: true }).pipe(
+    yield* Effect.validate(ids, (id) => store.remove(id), { concurrency: removalsAtOnce, discard: true }).pipe(
       Effect.mapError(([first]) => first)
     )
     yield* store.definitions?.remove(tenant, stored.topic) ?? Effect.void
@@ -57,7 +57,7 @@ const removeTopics = (store: ShardEngineService, topics: ReadonlyArray<DeletedTo
     if (topics.length === 0) return []
     const listed = Arr.groupBy(yield* store.list, ({ tenant, topic }) => nameKey(tenant, topic))
     return yield* Effect.filter(topics, (topic) => Effect.isFailure(Effect.tapError(removeTopic(store, listed, topic), warn)))
-  }).pipe(Effect.catchAll((error) => Effect.as(warn(error), topics)))
+  }).pipe(Effect.catch((error) => Effect.as(warn(error), topics)))
 
 /** Runs until it is interrupted. */
 export const finishDeletions = (stores: ReadonlyArray<ShardEngineService>, nodeId: number) =>
@@ -83,5 +83,5 @@ export const finishDeletions = (stores: ReadonlyArray<ShardEngineService>, nodeI
         .map(({ name }) => Definitions.remove(deletedTopics, name))
       for (const some of Arr.chunksOf(steps, recordsPerChange)) yield* Definitions.change(defaultTenant, some)
     })
-    return yield* pass.pipe(Effect.catchAll(warn), Effect.delay(intervalMs), Effect.forever)
+    return yield* pass.pipe(Effect.catch(warn), Effect.delay(intervalMs), Effect.forever)
   })

@@ -31,8 +31,8 @@ type Work = Effect.Effect<unknown, { readonly message: string }, Needs>
 const persist = (work: Work) =>
   Effect.gen(function* () {
     const problems: Array<string> = []
-    for (let outcome = yield* Effect.either(work); outcome._tag === "Left"; outcome = yield* Effect.either(work)) {
-      const { message } = outcome.left
+    for (let outcome = yield* Effect.result(work); outcome._tag === "Failure"; outcome = yield* Effect.result(work)) {
+      const { message } = outcome.failure
       if (problems[0] === message && problems[1] !== message)
         yield* Effect.logWarning(`the move of a partition waits: ${message}`)
       problems.splice(0, 2, message, problems[0] ?? "")
@@ -62,16 +62,16 @@ export const followMoves = (group: MovingGroup) =>
         ]
       if (isOwn && move?.sealedAt !== undefined) {
         const resume = advance(group, topic, partition, "resume", move.sealedAt)
-        return [`resume ${move.sealedAt}`, Effect.zipRight(new Wakeup().sleep(sealedMsMax), resume)]
+        return [`resume ${move.sealedAt}`, Effect.andThen(new Wakeup().sleep(sealedMsMax), resume)]
       }
       if (topic.copies?.some((copy) => copy.partition === partition && copy.groupId === groupId) !== true) return undefined
       const remove = isOwn ? Effect.void : removeCopy(group, topic, partition)
-      return [`forget ${topic.topicId} ${isOwn}`, Effect.zipRight(remove, advance(group, topic, partition, "forget"))]
+      return [`forget ${topic.topicId} ${isOwn}`, Effect.andThen(remove, advance(group, topic, partition, "forget"))]
     }
 
     /** The copy was opened with other options. */
     const reopen = (topic: Topic, partition: number): Work =>
-      Effect.zipRight(openPartition(engines, topic, partition), Effect.logInfo("a partition has moved into this shard group"))
+      Effect.andThen(openPartition(engines, topic, partition), Effect.logInfo("a partition has moved into this shard group"))
 
     const follow = (before: Topic, after: Topic | undefined): void => {
       if (before.copies === undefined && after?.copies === undefined && gate.departed.size === 0) return
@@ -89,7 +89,7 @@ export const followMoves = (group: MovingGroup) =>
         if (name === taskByShard.get(key)) continue
         if (name === undefined) taskByShard.delete(key)
         else taskByShard.set(key, name)
-        run(key, Effect.annotateLogs(Effect.zipRight(Effect.yieldNow(), persist(work)), { topic: before.name, partition }))
+        run(key, Effect.annotateLogs(Effect.andThen(Effect.yieldNow, persist(work)), { topic: before.name, partition }))
       }
     }
 

@@ -25,7 +25,7 @@ export const namespace = (engine: ShardEngineService, groupId: number, nodeId: n
   const damage = engine.damage?.bind(engine)
   const repair = engine.repair?.bind(engine)
   return wrapEngine(engine, {
-    ...(damage && { damage: () => damage().flatMap((one) => Arr.fromNullable(inGroup(one.id)).map((id) => ({ ...one, id }))) }),
+    ...(damage && { damage: () => damage().flatMap((one) => Arr.fromNullishOr(inGroup(one.id)).map((id) => ({ ...one, id }))) }),
     ...(repair && { repair: (id, copy) => repair(stored(id), copy) }),
     // Moves between engines are made above the journal, so that all replicas see them.
     open: (id, options) =>

@@ -31,6 +31,6 @@ export const openGroupTable = <V>(engine: ShardEngineService, id: ShardId, codec
     const refusal = error.reason === "corrupt" ? refusalToDiscard(engine, state, error) : error
     if (refusal !== undefined) return Effect.fail(refusal)
     const warning = Effect.logWarning(`${state.subject} is damaged, and is discarded on request: ${error.message}`)
-    return warning.pipe(Effect.zipRight(engine.remove(id)), Effect.zipRight(read))
+    return warning.pipe(Effect.andThen(engine.remove(id)), Effect.andThen(read))
   })
 }

@@ -76,15 +76,15 @@ export const serveCopies = (group: MovingGroup) =>
     const run = yield* FiberSet.makeRuntime<Metadata | ShardEngines>()
     const accept = streamed((stream) => {
       const drained = new Wakeup()
-      let answering: Fiber.RuntimeFiber<unknown, unknown> | undefined
-      const stop = () => answering?.unsafeInterruptAsFork(answering.id())
+      let answering: Fiber.Fiber<unknown, unknown> | undefined
+      const stop = () => answering?.interruptUnsafe()
       return {
         onFrame: (frame) => {
           stop()
-          answering = Schema.decodeUnknown(Schema.parseJson(CopyRequest))(Buffer.from(frame).toString()).pipe(
+          answering = Schema.decodeUnknownEffect(Schema.fromJsonString(CopyRequest))(Buffer.from(frame).toString()).pipe(
             Effect.flatMap((request) => answer(group, request, stream, drained)),
-            Effect.catchAll(({ message }) => Effect.succeed({ problem: message })),
-            Effect.map((end) => stream.send(Buffer.from(Schema.encodeSync(Schema.parseJson(CopyEnd))(end)))),
+            Effect.catch(({ message }) => Effect.succeed({ problem: message })),
+            Effect.map((end) => stream.send(Buffer.from(Schema.encodeSync(Schema.fromJsonString(CopyEnd))(end)))),
             run
           )
         },

@@ -1,6 +1,7 @@
 /**
  * Partitions in a shared store go to another group while theirs is offline. A group opens what it is given, which fences the former owner in the store.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { has, isOnLostNode, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -36,7 +37,7 @@ export const followOwners = (shared: SharedEngine, groupId: number, gate?: Pick<
     const inTurn = inTurns(partitionsAtOnce)
     const begin = (topic: Topic, partition: number, failure: string, work: Effect.Effect<unknown, StorageError>) =>
       run(
-        Effect.catchAll(work, (error) => Effect.logWarning(`${failure}: ${error.message}`)).pipe(
+        Effect.catch(work, (error) => Effect.logWarning(`${failure}: ${error.message}`)).pipe(
           Effect.annotateLogs({ topic: topic.name, partition })
         )
       )
@@ -60,7 +61,7 @@ export const followOwners = (shared: SharedEngine, groupId: number, gate?: Pick<
             return now?.engine === engine.name ? Effect.asVoid(openPartitionIn(engine, now, partition)) : Effect.void
           })
           const tell = isTaken ? Effect.logInfo(`taken over from group ${former}`) : Effect.void
-          begin(after, partition, "a partition is opened with its next client", Effect.zipRight(inTurn(open), tell))
+          begin(after, partition, "a partition is opened with its next client", Effect.andThen(inTurn(open), tell))
         }
       }
     }
@@ -70,12 +71,12 @@ export const followOwners = (shared: SharedEngine, groupId: number, gate?: Pick<
         gate?.departed.delete(shardIdToString(idOf(topic, partition)))
         const isOthers = (ownerOf(image, topic, partition) ?? groupId) !== groupId && !isOnLostNode(image, topic, partition)
         if (isOthers && !shared.wasOpened(topic, partition)) continue
-        const close = Effect.when(engine.remove(idOf(topic, partition)), () => shared.wasOpened(topic, partition))
+        const close = Removed.whenLazy(engine.remove(idOf(topic, partition)), () => shared.wasOpened(topic, partition))
         const remove = Effect.retry(inTurn(shared.removeDeleted(topic, partition)), {
           schedule: Schedule.spaced(removeAgainMs),
           while: ({ reason }) => reason === "io"
         })
-        begin(topic, partition, "records of a deleted topic stay in the store", Effect.zipRight(Effect.ignore(close), remove))
+        begin(topic, partition, "records of a deleted topic stay in the store", Effect.andThen(Effect.ignore(close), remove))
       }
     }
 

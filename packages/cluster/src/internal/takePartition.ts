@@ -39,7 +39,8 @@ const connect = (from: number, copy: Shard | undefined) =>
     const accept = (stream: NodeStream): NodeLinkHandler => ({
       onFrame: (frame) => {
         if (problem !== undefined) return
-        if (frame[0] === brace) round.end = Schema.decodeUnknownSync(Schema.parseJson(CopyEnd))(Buffer.from(frame).toString())
+        if (frame[0] === brace)
+          round.end = Schema.decodeUnknownSync(Schema.fromJsonString(CopyEnd))(Buffer.from(frame).toString())
         else if (batchBaseOffset(frame) !== copy?.endOffset()) problem = "a batch does not continue the copy"
         else {
           const release = stream.hold()

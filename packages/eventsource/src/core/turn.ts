@@ -3,7 +3,7 @@
  *
  * A decider that throws has a bug: its command dies, with no effect on the others.
  */
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
 import type { Decider, EventCodec } from "../Decider.js"
 
@@ -30,15 +30,15 @@ export const decideTurn = <State, Command, Event, Reply, Failure>(
     const start = events.length
     try {
       const decision = decider.decide(state, command)
-      if (Either.isLeft(decision)) return Exit.fail(decision.left)
+      if (Result.isFailure(decision)) return Exit.fail(decision.failure)
       let next = state
-      for (const event of decision.right.events) {
+      for (const event of decision.success.events) {
         lines.push(codec.encode(event))
         events.push(event)
         next = decider.apply(next, event, sequence + events.length)
       }
       state = next
-      return Exit.succeed(decision.right.reply)
+      return Exit.succeed(decision.success.reply)
     } catch (defect) {
       events.length = start
       lines.length = start

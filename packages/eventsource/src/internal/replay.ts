@@ -3,7 +3,7 @@
  */
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { Decider, EventCodec } from "../Decider.js"
 import type { EventStoreService } from "../EventStore.js"
 import { EventStoreError, ReplayFailed } from "../EventStoreError.js"
@@ -28,8 +28,9 @@ export const replay = <State, Command, Event, Reply, Failure>(
     let failure: ReplayFailed | undefined
     const apply = (line: string, sequence: number): boolean => {
       const event = codec.decode(line)
-      if (Either.isLeft(event)) failure = new ReplayFailed({ sequence, message: `event ${sequence}: ${event.left.message}` })
-      else state = decider.apply(state, event.right, sequence)
+      if (Result.isFailure(event))
+        failure = new ReplayFailed({ sequence, message: `event ${sequence}: ${event.failure.message}` })
+      else state = decider.apply(state, event.success, sequence)
       return failure === undefined
     }
 
@@ -49,7 +50,7 @@ export const replay = <State, Command, Event, Reply, Failure>(
         if (!apply(line, sequence + 1)) break
         sequence++
       }
-      if (lines.length === 0) return yield* Effect.dieMessage("the event store ends before its last event")
+      if (lines.length === 0) return yield* Effect.die(new Error("the event store ends before its last event"))
     }
     return failure === undefined ? { state, sequence, snapshotSequence } : yield* Effect.fail(failure)
   })

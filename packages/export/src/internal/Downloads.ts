@@ -2,14 +2,14 @@
  * Shares a node's exports between tenants and addresses. Each export holds a few groups of records in memory, so their number is limited,
  * and a client that has stopped reading loses its turn.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as Removed from "@effectmq/runtime/Removed"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { addressOf, disconnect } from "@effectmq/admin/callers/AdminGuard"
 import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { currentRequester, FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
-import * as FiberRef from "effect/FiberRef"
 import * as Stream from "effect/Stream"
 import { affordableExports } from "./exportMemory.js"
 
@@ -67,10 +67,10 @@ export class Downloads {
 
   /** Waits for a turn, which lasts until the request's scope closes. The response's content must pass through the returned function. */
   begin(tenant: string) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const request = yield* HttpServerRequest.HttpServerRequest
       const address = addressOf(request)
-      const turn = Effect.interruptible(this.queue.hold({ ...(yield* FiberRef.get(currentRequester)), tenant }))
+      const turn = Effect.interruptible(this.queue.hold({ ...(yield* currentRequester), tenant }))
       yield* Effect.acquireUseRelease(
         add(this.waitingByTenant, tenant, 1),
         () => Timeouts.timeoutFail(turn, { duration: waitMsMax, onTimeout: () => this.busy() }),
@@ -79,7 +79,7 @@ export class Downloads {
       yield* Effect.acquireRelease(add(this.runningByTenant, tenant, 1), () => add(this.runningByTenant, tenant, -1))
       /** Undefined while the export waits for records, which is not the client's fault. */
       let idleMs: number | undefined
-      const watch = Effect.gen(this, function* () {
+      const watch = Effect.gen({ self: this }, function* () {
         while ((idleMs ?? 0) < this.idleMsMaxOf(tenant)) {
           yield* Effect.sleep(checkEveryMs)
           if (idleMs !== undefined) idleMs += checkEveryMs
@@ -95,9 +95,9 @@ export class Downloads {
         Effect.sync(() => {
           idleMs = value
         })
-      const accepted = Stream.execute(setIdle(undefined))
+      const accepted = Stream.fromEffectDrain(setIdle(undefined))
       return <E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Uint8Array, E> =>
-        Stream.flatMap(Stream.mapConcat(content, piecesOf), (piece) =>
+        Stream.flatMap(Removed.mapConcat(content, piecesOf), (piece) =>
           Stream.concat(Stream.fromEffect(Effect.as(setIdle(0), piece)), accepted)
         )
     })

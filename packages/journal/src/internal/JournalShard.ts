@@ -45,7 +45,7 @@ export type ShardCopy = Pick<
 >
 
 export const submitted = (writer: JournalWriter, operation: Operation): Effect.Effect<void, StorageError> =>
-  Effect.async((resume) => writer.submit(operation, (error) => resume(error === undefined ? Effect.void : Effect.fail(error))))
+  Effect.callback((resume) => writer.submit(operation, (error) => resume(error === undefined ? Effect.void : Effect.fail(error))))
 
 export class JournalShard implements Shard {
   readonly id: ShardId

@@ -20,7 +20,7 @@ export class MessageLink<Sent, Received> implements NodeLinkHandler {
 
   constructor(
     link: NodeLink,
-    private readonly schema: Schema.Schema<Received>,
+    private readonly schema: Schema.Codec<Received>,
     private readonly received: (message: Received | Buffer) => void,
     /** `problem` is set if the other node sent an invalid message. */
     private readonly closed: (problem?: string) => void,

@@ -15,4 +15,4 @@ export interface ConsumerGroupsService {
   clients?(tenant: string): Iterable<ConnectedClient>
 }
 
-export class ConsumerGroups extends Context.Tag("@effectmq/server/ConsumerGroups")<ConsumerGroups, ConsumerGroupsService>() {}
+export class ConsumerGroups extends Context.Service<ConsumerGroups, ConsumerGroupsService>()("@effectmq/server/ConsumerGroups") {}

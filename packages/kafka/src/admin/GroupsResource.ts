@@ -1,7 +1,7 @@
 /**
  * `/groups`: the consumer groups of Kafka clients, and how far they are.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { handle } from "@effectmq/admin/http/handle"
 import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
 import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "../groups/GroupOperations.js"

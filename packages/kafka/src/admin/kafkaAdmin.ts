@@ -1,7 +1,7 @@
 /**
  * Kafka's part in the admin API.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
 import type * as Groups from "@effectmq/schemas/admin/Groups"

@@ -97,7 +97,7 @@ export const alterUserScramCredentials = api(
     }
 
     const alter = (wish: Wish, call: Call) =>
-      Effect.zipRight(
+      Effect.andThen(
         admin.freshImage,
         admin.update(call, (image) => changeOf(image, wish, call))
       )

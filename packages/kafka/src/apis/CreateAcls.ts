@@ -49,5 +49,5 @@ export const createAcls = apiWith(table, Administration, ({ creations }, call, a
       { change: "acl-put", target: rule.id, detail }
     )
   }
-  return Effect.zipRight(admin.freshImage, answerList(call, table, { field: "results", rest: {}, items: creations, each }))
+  return Effect.andThen(admin.freshImage, answerList(call, table, { field: "results", rest: {}, items: creations, each }))
 })

@@ -89,6 +89,6 @@ export const deleteAcls = apiWith(table, Administration, ({ filters }, call, adm
       const deleted = deletions.filter((deletion) => deletion !== undefined)
       return { ...succeeded, matchingAcls: yield* innerList(call, table, matchingAcls, deleted) }
     })
-    return Effect.zipRight(collect, answerList(call, table, { field: "filterResults", rest: {}, items: filters, each }))
+    return Effect.andThen(collect, answerList(call, table, { field: "filterResults", rest: {}, items: filters, each }))
   })
 )

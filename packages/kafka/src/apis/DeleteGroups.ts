@@ -26,7 +26,7 @@ const table = new ApiTable({
 const groupsAtOnce = 64
 
 const remove = (groupId: string, call: Call, audit: AuditChange, transactions: TransactionsService): Effect.Effect<number> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const { client } = call
     const refusal = groupProblem(client, groupId, "delete")
     if (refusal !== undefined) return resume(Effect.succeed(refusal))

@@ -83,7 +83,7 @@ const trim = (
         errorCode: ErrorCode.none
       }))
     }),
-    Effect.catchAll((error) => refuse(error._tag === "StorageError" ? storageErrorCode(error) : ErrorCode.offsetOutOfRange))
+    Effect.catch((error) => refuse(error._tag === "StorageError" ? storageErrorCode(error) : ErrorCode.offsetOutOfRange))
   )
 }
 

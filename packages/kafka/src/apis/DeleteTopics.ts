@@ -66,7 +66,7 @@ export const deleteTopics = api(
         return Effect.succeed(maySee(quietly(client), topic) ? refused : { ...refused, ...named })
       }
       return maker.delete(topic).pipe(
-        Effect.zipRight(client.topics.removeStored(topic)),
+        Effect.andThen(client.topics.removeStored(topic)),
         Effect.match({
           onSuccess: () => answer(ErrorCode.none),
           onFailure: (error) => {

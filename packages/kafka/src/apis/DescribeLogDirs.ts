@@ -91,5 +91,5 @@ export const describeLogDirs = apiWith(table, Broker, ({ topics }, call, { optio
       isCordoned: false
     }))
     return { errorCode: ErrorCode.none, results }
-  }).pipe(Effect.catchAll((error) => Effect.succeed({ errorCode: storageErrorCode(error), results: [] })))
+  }).pipe(Effect.catch((error) => Effect.succeed({ errorCode: storageErrorCode(error), results: [] })))
 )

@@ -150,7 +150,7 @@ const follow = Effect.fnUntraced(function* (set: FetchSet, { forgottenTopicsData
 
 /** Until something new is there, or the time is over. */
 const wait = (set: FetchSet, waitMs: number): Effect.Effect<void> =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     const stop = () => {
       set.onReady = undefined
       stopTimer()

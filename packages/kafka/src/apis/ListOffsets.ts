@@ -173,7 +173,7 @@ const answerOf = (
               ...found
             }))
     ),
-    Effect.catchAll((error) =>
+    Effect.catch((error) =>
       Effect.succeed(refused(error._tag === "StorageError" ? storageErrorCode(error) : ErrorCode.offsetNotAvailable))
     )
   )

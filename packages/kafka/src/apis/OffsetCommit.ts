@@ -71,7 +71,7 @@ const attemptsMax = 3
 
 type Request = RequestOf<typeof table>
 type Checked = ReturnType<typeof checkOffsets>
-type AuditCommit = Effect.Effect.Success<typeof auditCommits>
+type AuditCommit = Effect.Success<typeof auditCommits>
 
 const check = ({ groupId, topics }: Pick<Request, "groupId" | "topics">, { client, version }: Call): Checked =>
   checkOffsets(topics, { refusal: groupProblem(client, groupId), isById: version >= byIdSince }, client)

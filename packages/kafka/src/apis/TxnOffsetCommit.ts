@@ -78,7 +78,7 @@ const store = Effect.fnUntraced(function* (
   const { errorCode, serial } = yield* transactions.enlist(enlisting)
   if (errorCode !== ErrorCode.none) return codeOfCoordinator(errorCode, version)
   // One turn from here to the write, so that neither a marker nor a rebalance comes between.
-  return yield* Effect.async<number>((resume) => {
+  return yield* Effect.callback<number>((resume) => {
     const answer = (code: number) => resume(Effect.succeed(code))
     if (transactions.hostOf(tenant, groupId) !== host) return answer(ErrorCode.notCoordinator)
     const identity = { memberId, instanceId: groupInstanceId ?? undefined, generation: generationId }

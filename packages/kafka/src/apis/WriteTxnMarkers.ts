@@ -47,7 +47,7 @@ const abort = (marker: Marker, name: string, index: number, call: Call, audit: A
   }
   if (transactionResult) return Effect.succeed(ErrorCode.invalidRequest)
   return Effect.flatMap(openLed(call, client.topics.get(name), index), (partition) =>
-    Effect.async<number>((resume) => {
+    Effect.callback<number>((resume) => {
       const answer = (errorCode: number) => resume(Effect.succeed(errorCode))
       if (typeof partition === "number") return answer(partition)
       const { sequences, transactions } = partition.producers

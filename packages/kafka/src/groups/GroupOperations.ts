@@ -171,9 +171,9 @@ export class GroupOperations {
     target: ResetTarget,
     partitions?: ReadonlyArray<number>
   ): Effect.Effect<void, GroupRefused> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { commits } = yield* this.planReset(groupId, topicName, target, partitions)
-      yield* Effect.async<void, GroupRefused>((resume) => {
+      yield* Effect.callback<void, GroupRefused>((resume) => {
         const done = (error: StorageError | undefined) =>
           resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
         const found = this.coordinator.group(groupId)
@@ -191,7 +191,7 @@ export class GroupOperations {
 
   /** Deletes a group that nobody is in, and the offsets that open transactions have committed for it. */
   remove(groupId: string): Effect.Effect<void, GroupRefused> {
-    return Effect.async<void, GroupRefused>((resume) => {
+    return Effect.callback<void, GroupRefused>((resume) => {
       if (this.elsewhere(groupId) !== undefined) return resume(Effect.fail(unknownGroup(groupId)))
       const pending = this.pendingOf(groupId)
       if (pending === "loading") {
@@ -214,7 +214,7 @@ export class GroupOperations {
   }
 
   private planReset(groupId: string, topicName: string | undefined, target: ResetTarget, partitions?: ReadonlyArray<number>) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const group = this.coordinator.group(groupId)
       if (group === undefined && (topicName === undefined || target.to === "shift")) yield* this.find(groupId)
       if (group?.classic.isDeserted === false || (group?.modern?.size ?? 0) > 0) return yield* Effect.fail(inUse(groupId))
@@ -252,7 +252,7 @@ export class GroupOperations {
     target: ResetTarget,
     pause: Effect.Effect<void>
   ): Effect.Effect<OffsetChange, GroupRefused> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const shard = yield* this.topics.look(topic, partition)
       const found = target.to === "time" ? yield* new TimestampSearch().firstSince(shard, target.timeMs, pause) : undefined
       const position = { offset, startOffset: shard.startOffset(), endOffset: shard.committedOffset() }

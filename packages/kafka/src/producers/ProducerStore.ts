@@ -317,7 +317,7 @@ export class ProducerStore implements ProducerTableHost {
   }
 
   /** Finishes the recovery of the partitions that were opened while their tier was unreachable. Called every few seconds. */
-  readonly completeRecovery: Effect.Effect<void> = Effect.gen(this, function* () {
+  readonly completeRecovery: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     for (const kept of [...this.recovering]) {
       const { table, unfinished } = kept
       if (unfinished === undefined || !this.isCurrent(table)) {
@@ -385,7 +385,7 @@ export class ProducerStore implements ProducerTableHost {
       const warning = Effect.logWarning(
         "the tier cannot be read: partitions take writes, and their read_committed consumers wait"
       )
-      return Effect.zipRight(Effect.annotateLogs(warning, { topic: recovery.shard.id.topic, error: message }), partial)
+      return Effect.andThen(Effect.annotateLogs(warning, { topic: recovery.shard.id.topic, error: message }), partial)
     })
   }
 
@@ -449,7 +449,7 @@ export class ProducerStore implements ProducerTableHost {
   }
 
   private appendRecord(key: string, value: Uint8Array | undefined): Effect.Effect<void, StorageError> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       this.builder.append(this.time.nowMs(), key, value)
       this.shard.append(this.builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
     })

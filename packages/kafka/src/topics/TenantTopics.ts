@@ -240,7 +240,7 @@ export class TenantTopics {
       const known = this.opened(topic.name, index)
       if (known?.topic === topic && this.latest(topic) === topic) return Effect.succeed(known)
       if (!this.isColdPartition(topic, index)) return this.openInTurn(topic, index, "serial")
-      return Effect.zipRight(this.ahead.from(topic, index, true), this.openInTurn(topic, index, "concurrent"))
+      return Effect.andThen(this.ahead.from(topic, index, true), this.openInTurn(topic, index, "concurrent"))
     })
   }
 
@@ -286,7 +286,7 @@ export class TenantTopics {
 
   /** The offsets of up to a few thousand partitions, in their order, whichever nodes have them. */
   endsOf(wanted: ReadonlyArray<TopicPartition>): Effect.Effect<ReadonlyArray<PartitionEnds>> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { elsewhere } = this
       const ends = new Array<PartitionEnds>(wanted.length)
       const [remote, others]: Array<Array<number>> = [[], []]
@@ -308,7 +308,7 @@ export class TenantTopics {
         }
         const group = this.groupOf(topic, index)
         if (group !== undefined && (last?.topic !== topic || last.group !== group))
-          last = { topic, group, used: yield* Effect.zipLeft(TopicShards.usedPartitions(group.engines, topic), pause) }
+          last = { topic, group, used: yield* Effect.tap(TopicShards.usedPartitions(group.engines, topic), pause) }
         if (group !== undefined && last?.used?.has(index) === false) ends[at] = { startOffset: 0, endOffset: 0 }
         else others.push(at)
       }
@@ -328,7 +328,7 @@ export class TenantTopics {
 
   /** Returns the error code for the client if it cannot be opened. A partition that has moved meanwhile is no fault of the disk. */
   openOrCode(topic: Topic, index: number): Effect.Effect<Partition | number> {
-    return Effect.catchAll(this.open(topic, index), (error) => {
+    return Effect.catch(this.open(topic, index), (error) => {
       const hasMoved = (error._tag === "StorageError" && error.reason === "not-owner") || !this.leads(topic, index)
       const line = (hasMoved ? Effect.logDebug : Effect.logError)("a partition cannot be opened")
       return Effect.as(
@@ -352,7 +352,7 @@ export class TenantTopics {
   stored(topics: ReadonlyArray<Topic>): Effect.Effect<ReadonlyMap<string, ReadonlySet<number>>, StorageError> {
     const enginesOf = ({ engine, formerEngines = [] }: Topic) => [engine, ...formerEngines]
     const used = new Set(topics.flatMap(enginesOf))
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const indexesByTopic = new Map<string, Set<number>>()
       for (const engine of this.groups
         .all()
@@ -379,9 +379,9 @@ export class TenantTopics {
 
   /** Whoever wants the topic that comes next under that name waits meanwhile. */
   removeHere(topic: Topic): Effect.Effect<void, StorageError> {
-    const remove = Effect.gen(this, function* () {
+    const remove = Effect.gen({ self: this }, function* () {
       this.closeDeparted([topic.name])
-      yield* Effect.validateAll(this.groups.all(), ({ engines }) => TopicShards.remove(engines, topic), {
+      yield* Effect.validate(this.groups.all(), ({ engines }) => TopicShards.remove(engines, topic), {
         concurrency: "unbounded"
       }).pipe(Effect.mapError(([first]) => first))
     })
@@ -426,19 +426,19 @@ export class TenantTopics {
 
   /** A partition that cannot take its new options does not hold up the others. */
   private whenChanged(names: ReadonlyArray<string>): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       this.closeDeparted(names)
       const partitions = names.flatMap((name) => this.partitionsByTopic.get(name) ?? []).filter((one) => one !== undefined)
       const errors: Array<StorageError> = []
       yield* forEachInSteps("kafka.tenant-topics", partitions, (partition) =>
-        Effect.catchAll(this.update(partition), (error) => Effect.succeed(errors.push(error)))
+        Effect.catch(this.update(partition), (error) => Effect.succeed(errors.push(error)))
       )
       if (errors.length > 0) yield* Effect.fail(errors[0])
     })
   }
 
   private update(partition: Partition): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const topic = this.latest(partition.topic)
       if (topic === undefined || partition.topic === topic || partition.isClosed) return
       // The engine applies a new retention at once, and cannot wait for the next regular snapshot of the producers.

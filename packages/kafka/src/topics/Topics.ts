@@ -21,7 +21,6 @@ import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import { trimFrames } from "@effectmq/storage/batches/FrameMemory"
 import { configWarnings } from "./configWarnings.js"
 import { TenantTopics } from "./TenantTopics.js"
@@ -40,7 +39,7 @@ export interface TopicsService {
   of(tenant: string): Effect.Effect<TenantTopics, StorageError | OffsetOutOfRange>
 }
 
-export class Topics extends Context.Tag("@effectmq/kafka/Topics")<Topics, TopicsService>() {}
+export class Topics extends Context.Service<Topics, TopicsService>()("@effectmq/kafka/Topics") {}
 
 /** While this stays the same, a partition has another group only if its topic has changed. */
 const placementOf = (image: Image): string => String([sharesPartitions(image), ...groupsOf(image).map(({ groupId }) => groupId)])
@@ -55,7 +54,7 @@ const make = (given: Options<TopicsOptions>) =>
     const metadata = yield* Metadata
 
     const elsewhere = yield* topicPartitions
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const topicsByTenant = yield* makeTenantMap<TenantTopics>(metadata)
     const groups = yield* register((group) => {
       group.onLeave(() => {
@@ -75,7 +74,7 @@ const make = (given: Options<TopicsOptions>) =>
       topicsOf(topic.tenant)
         .removeHere(topic)
         .pipe(
-          Effect.catchAll((error) =>
+          Effect.catch((error) =>
             Effect.logError("a deleted topic's data remains on this node").pipe(
               Effect.annotateLogs({ topic: topic.name, error: error.message })
             )
@@ -99,7 +98,7 @@ const make = (given: Options<TopicsOptions>) =>
       if (mayAllDepart) for (const [, topics] of topicsByTenant.entries()) topics.closeRegrouped()
       if (isMoving || sharesPartitions(after)) for (const topic of delta.topics.removed.values()) runFork(forgotten(topic))
       for (const [tenant, names] of namesByTenant) {
-        const follow = Effect.catchAll(topicsByTenant.get(tenant)?.applyChanges(names) ?? Effect.void, (error) =>
+        const follow = Effect.catch(topicsByTenant.get(tenant)?.applyChanges(names) ?? Effect.void, (error) =>
           Effect.logError("a topic change is not applied yet").pipe(Effect.annotateLogs({ error: error.message }))
         )
         runFork(follow)
@@ -112,11 +111,11 @@ const make = (given: Options<TopicsOptions>) =>
       trimFrames()
     }).pipe(repeatEvery(maintainIntervalMs), Effect.forkScoped)
     yield* Effect.suspend(() =>
-      Effect.forEach(stores(), (store) => Effect.zipRight(store.reportEvictions, store.completeRecovery), { discard: true })
+      Effect.forEach(stores(), (store) => Effect.andThen(store.reportEvictions, store.completeRecovery), { discard: true })
     ).pipe(repeatEvery(maintainIntervalMs), Effect.forkScoped)
 
     return Topics.of({ of: (tenant) => Effect.sync(() => topicsOf(tenant)) })
   })
 
 export const layer = (options: Options<TopicsOptions>): Layer.Layer<Topics, never, Metadata | ShardEngines> =>
-  Layer.scoped(Topics, make(options))
+  Layer.effect(Topics, make(options))

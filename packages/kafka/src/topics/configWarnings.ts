@@ -5,7 +5,6 @@ import { topicsWhere } from "@effectmq/metadata/core/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic, TopicSetting } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import { defaultKafkaOptions } from "../KafkaOptions.js"
 import { settingOf } from "./ConfigDefinition.js"
 import { durabilityFor } from "./flushConfigs.js"
@@ -56,7 +55,7 @@ const topicsWithPassiveSetting = topicsWhere(
 /** Until the scope ends. */
 export const configWarnings = Effect.gen(function* () {
   const metadata = yield* Metadata
-  const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+  const runFork = Effect.runForkWith(yield* Effect.context<never>())
   const stop = metadata.onChange(({ after, before, topics }) => {
     if (before.topicsByName !== after.topicsByName) runFork(warn([...asNew(topics.added.values()), ...topics.changed.values()]))
   })

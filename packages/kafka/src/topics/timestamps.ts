@@ -49,7 +49,7 @@ export class TimestampSearch {
 
   /** The first record with the greatest timestamp, which is found by halves. */
   newest(shard: Shard, pause: Pause): Found {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const end = shard.committedOffset()
       if (end === shard.startOffset()) return undefined
       let low = 0

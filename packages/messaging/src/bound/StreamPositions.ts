@@ -93,7 +93,7 @@ export class StreamPositions {
 
   /** Like `set`, and waits until it is stored. */
   store(topicId: number, partition: number, position: number | undefined, reader?: string): Effect.Effect<void, StorageError> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       const done = (error: StorageError | undefined) => resume(error === undefined ? Effect.void : Effect.fail(error))
       this.table.set(keyOf(topicId, partition, reader), position, done)
     })

@@ -6,7 +6,6 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as FiberMap from "effect/FiberMap"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 
 export interface WantedLink extends NodeTarget {
@@ -21,7 +20,7 @@ export const keepLinks = (
   transport: NodeTransportService
 ): Effect.Effect<(wanted: ReadonlyArray<WantedLink>) => void, never, Scope> =>
   Effect.gen(function* () {
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const fibers = yield* FiberMap.make<string>()
     const run = yield* FiberMap.runtime(fibers)<never>()
     const call = ({ address, channel, nodeId, open }: WantedLink) =>
@@ -34,12 +33,12 @@ export const keepLinks = (
             onDrain: () => handler.onDrain?.(),
             onClose: (reason) => {
               handler.onClose(reason)
-              Deferred.unsafeDone(closed, Exit.void)
+              Deferred.doneUnsafe(closed, Exit.void)
             }
           }
         })
         yield* Effect.onInterrupt(Deferred.await(closed), () => Effect.sync(() => link.close("no longer needed")))
-      }).pipe(Effect.ignore, Effect.zipRight(Effect.sleep(retryMs)), Effect.forever)
+      }).pipe(Effect.ignore, Effect.andThen(Effect.sleep(retryMs)), Effect.forever)
     let called = new Set<string>()
     return (links) => {
       const wanted = new Map(links.map((link) => [`${link.nodeId}@${link.address} ${link.channel}`, link]))

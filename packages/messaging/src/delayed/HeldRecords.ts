@@ -7,6 +7,7 @@
  * - In a cluster, a due record is appended only after a proof of ownership that began after the record was due. A former owner would
  *   otherwise append the records that the new owner has delivered or recalled.
  */
+import * as Latch from "effect/Latch"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { type Ownership, requireOwnership, soleOwnership } from "@effectmq/cluster/Ownership"
@@ -105,7 +106,7 @@ export class HeldRecords {
   /** Ids of those that are being appended. */
   private readonly leaving = new Set<string>()
   /** Each opens when the commit or rollback of its record has ended, with or without success. */
-  private readonly resolutionsById = new Map<string, Effect.Latch>()
+  private readonly resolutionsById = new Map<string, Latch.Latch>()
   private readonly inTurn = inTurns(appendingMax)
   /** A commit is a short request that makes the node copy a whole record, so a burst of commits takes turns. */
   private readonly commits = new FairQueue({ runningMax: () => (this.committing.isFull ? 0 : Number.POSITIVE_INFINITY) })
@@ -140,7 +141,7 @@ export class HeldRecords {
   }
 
   hold(call: CallOf<"Hold">): Effect.Effect<void, ConsumerRefused> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       const { dueMs, id, owner, partition, producer, record, topic, topicId, user } = call
       if (call.isNew === true && this.delayed.isAtReserve) return resume(Effect.fail(unavailable(reserveReached)))
       const target: HeldTarget = { topic, topicId, partition, producer, owner }
@@ -173,16 +174,16 @@ export class HeldRecords {
       if (entry === undefined) return Effect.succeed(isCommitted && (this.committed.has(key) || this.committedBefore.has(key)))
       if ((entry.scheduling?.user ?? "") !== user) return Effect.succeed(false)
       const earlier = this.resolutionsById.get(entry.id)
-      if (earlier !== undefined) return restore(Effect.zipRight(earlier.await, this.resolve(call)))
+      if (earlier !== undefined) return restore(Effect.andThen(earlier.await, this.resolve(call)))
       if (this.leaving.has(entry.id)) return Effect.fail(refused("elsewhere", "the message is being delivered"))
       if (isCommitted && !this.checks.has(entry.id)) return Effect.succeed(false)
       const commit = Effect.map(this.commit(entry.message), () => this.noteCommit(key))
-      const resolved = Effect.zipRight(isCommitted ? commit : Effect.void, this.remove(entry))
-      const resolution = Effect.unsafeMakeLatch()
+      const resolved = Effect.andThen(isCommitted ? commit : Effect.void, this.remove(entry))
+      const resolution = Latch.makeUnsafe()
       this.resolutionsById.set(entry.id, resolution)
       const end = Effect.sync(() => {
         this.resolutionsById.delete(entry.id)
-        resolution.unsafeOpen()
+        resolution.openUnsafe()
       })
       return Effect.as(Effect.ensuring(this.leave(entry.id, resolved), end), true)
     })
@@ -210,7 +211,7 @@ export class HeldRecords {
   private commit(message: Message): Effect.Effect<void, ConsumerRefused> {
     const bytes = Math.max(message.sizeBytes, commitBytesMin)
     // The bytes count as soon as the turn is given, because the queue then asks whether the next commit may start too.
-    const turn = Effect.async<() => void>((resume) => {
+    const turn = Effect.callback<() => void>((resume) => {
       const leave: () => void = this.commits.enter({ tenant: this.tenant }, () => {
         this.committing.add(bytes)
         resume(Effect.succeed(() => leave()))
@@ -244,7 +245,7 @@ export class HeldRecords {
   }
 
   private remove({ id }: DelayedEntry): Effect.Effect<void, ConsumerRefused> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       this.checks.delete(id)
       const done = (error: StorageError | undefined) =>
         resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
@@ -258,7 +259,7 @@ export class HeldRecords {
     const again = ({ message }: { readonly message: string }) => done(definiteError({ reason: "io", message }))
     if (this.leaving.has(id)) return again({ message: "it is being resolved" })
     if (!this.checks.delete(id)) {
-      const appended = Effect.zipRight(this.confirmOwnership(), this.append(message))
+      const appended = Effect.andThen(this.confirmOwnership(), this.append(message))
       return this.ports.run(Effect.match(this.leave(id, this.inTurn(appended)), { onFailure: again, onSuccess: () => done() }))
     }
     const line = Effect.logWarning("a transactional message is rolled back: no producer has resolved it")
@@ -272,7 +273,7 @@ export class HeldRecords {
 
   /** The record of a deleted topic is dropped, and so is one whose owner has lost the right to the topic. */
   private append(message: Message): Effect.Effect<void, ConsumerRefused> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { metadata, rules, writers } = this.ports
       const { owner, partition, topic: name, topicId } = targetOf(message)
       const record = unpackRecord(message.payload)

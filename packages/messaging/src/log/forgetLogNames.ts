@@ -20,7 +20,7 @@ export const forgetLogNames = (engine: ShardEngineService): Effect.Effect<void, 
       const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
       const builder = new RecordBatchBuilder()
       builder.append(0, "log", undefined)
-      yield* Effect.async<void, StorageError>((resume) => {
+      yield* Effect.callback<void, StorageError>((resume) => {
         shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
       })
     }

@@ -15,7 +15,6 @@ import { type Attributes, isSampled, Spans, type SpansService } from "@effectmq/
 import { ClientLines } from "@effectmq/network/core/ClientLines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import * as Interceptor from "../Interceptor.js"
 import type { Draft, Refusal } from "./Draft.js"
 import { PublishTrace } from "./MessageTrace.js"
@@ -225,13 +224,13 @@ export class Pipeline {
 }
 
 /** Provides the waiting interceptor, which runs before all others. */
-export class Waiting extends Context.Reference<Waiting>()("@effectmq/messaging/Pipeline/Waiting", {
+export class Waiting extends Context.Reference("@effectmq/messaging/Pipeline/Waiting", {
   defaultValue: (): WaitingInterceptor | undefined => undefined
 }) {}
 
 /** With the interceptors and the `Spans` that were provided. */
 export const makePipeline: Effect.Effect<Pipeline> = Effect.gen(function* () {
-  const run = Runtime.runFork(yield* Effect.runtime<never>())
+  const run = Effect.runForkWith(yield* Effect.context<never>())
   const lineOf = { info: Effect.logInfo, warning: Effect.logWarning, error: Effect.logError }
   const log: Log = (level, message, fields) => void run(Effect.annotateLogs(lineOf[level](message), fields))
   const [waiting, others] = [yield* Waiting, yield* Interceptor.all]

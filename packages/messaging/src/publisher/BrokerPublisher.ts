@@ -112,10 +112,9 @@ export interface BrokerPublisherService {
 }
 
 /** Adapter: `NodePublisher.layer`. */
-export class BrokerPublisher extends Context.Tag("@effectmq/messaging/BrokerPublisher")<
-  BrokerPublisher,
-  BrokerPublisherService
->() {}
+export class BrokerPublisher extends Context.Service<BrokerPublisher, BrokerPublisherService>()(
+  "@effectmq/messaging/BrokerPublisher"
+) {}
 
 /** Of a payload for MQTT, for a topic, or for an exchange on another node. */
 export const payloadBytesMax = 10 * 1024 * 1024

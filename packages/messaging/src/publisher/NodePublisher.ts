@@ -181,9 +181,9 @@ const make = Effect.gen(function* () {
 })
 
 export const layer: Layer.Layer<BrokerPublisher, never, Metadata | Messaging | ShardEngines | TopicPartitions | Authorizer> =
-  Layer.scoped(BrokerPublisher, make)
+  Layer.effect(BrokerPublisher, make)
 
-export const started: Layer.Layer<never, never, BrokerPublisher> = Layer.scopedDiscard(
+export const started: Layer.Layer<never, never, BrokerPublisher> = Layer.effectDiscard(
   Effect.flatMap(BrokerPublisher, (publisher) => {
     const set = (isStarted: boolean) => Effect.sync(() => void Object.assign(publisher, { isStarted }))
     return Effect.acquireRelease(set(true), () => set(false))

@@ -391,7 +391,7 @@ export class Retained {
     const entry = this.entries.get(topic)
     if (offset < 0) return Effect.succeed(undefined)
     if (entry?.offset === offset) return Effect.succeed(entry.message)
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       if (offset < this.shard.startOffset() || offset >= this.shard.committedOffset()) return undefined
       const { batches } = yield* this.shard.read(offset, { bytesMax: 1 })
       let found: Message | undefined

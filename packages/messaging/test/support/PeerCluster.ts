@@ -40,7 +40,7 @@ export const eventually = async (check: () => void): Promise<void> => {
 }
 
 class OneNode {
-  scope: Scope.CloseableScope | undefined
+  scope: Scope.Closeable | undefined
   space: TenantSpace | undefined
   messaging: Messaging.MessagingService | undefined
   readonly acknowledged: Array<number> = []

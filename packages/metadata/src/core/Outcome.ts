@@ -4,7 +4,7 @@
 import type { MetadataRefusal } from "@effectmq/schemas/errors/MetadataError"
 import type { CommandOf, MetadataCommandTag, ReplyOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { ConfiguredLimits } from "./ConfiguredLimits.js"
 import type { Image } from "./Image.js"
 
@@ -19,17 +19,17 @@ export type DecideOne<Tag extends MetadataCommandTag> = (
   command: CommandOf<Tag>,
   passedMs: number | undefined,
   configured?: ConfiguredLimits
-) => Either.Either<Outcome<ReplyOf<Tag>>, MetadataRefusal>
+) => Result.Result<Outcome<ReplyOf<Tag>>, MetadataRefusal>
 
-export const refuse = (refusal: MetadataRefusal): Either.Either<never, MetadataRefusal> => Either.left(refusal)
+export const refuse = (refusal: MetadataRefusal): Result.Result<never, MetadataRefusal> => Result.fail(refusal)
 
-export const done = (...events: ReadonlyArray<MetadataEvent>): Either.Either<Outcome<object>, never> =>
-  Either.right({ events, reply: {} })
+export const done = (...events: ReadonlyArray<MetadataEvent>): Result.Result<Outcome<object>, never> =>
+  Result.succeed({ events, reply: {} })
 
 export const put = (
   created: boolean,
   ...events: ReadonlyArray<MetadataEvent>
-): Either.Either<Outcome<{ created: boolean }>, never> => Either.right({ events, reply: { created } })
+): Result.Result<Outcome<{ created: boolean }>, never> => Result.succeed({ events, reply: { created } })
 
 /** Without fields that are undefined: an event in memory is the event as it is read back. */
 export const defined = <A extends object>(fields: A): A =>

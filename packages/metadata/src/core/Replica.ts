@@ -7,7 +7,7 @@
  */
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { apply } from "./apply.js"
 import { type ChainPoint, chainAfter, chainStart, entryLines } from "./EntryChain.js"
 import { emptyImage, type Image } from "./Image.js"
@@ -22,20 +22,20 @@ export interface Step {
 }
 
 /** Left is in words why the entry cannot be applied. */
-export const stepOf = (before: Image, data: Uint8Array): Either.Either<Step, string> => {
+export const stepOf = (before: Image, data: Uint8Array): Result.Result<Step, string> => {
   let after = before
   const events: Array<MetadataEvent> = []
   for (const line of entryLines(data)) {
     const decoded = metadataEventCodec.decode(line)
-    if (Either.isLeft(decoded)) return Either.left(decoded.left.message)
+    if (Result.isFailure(decoded)) return Result.fail(decoded.failure.message)
     try {
-      after = apply(after, decoded.right, after.version + 1)
+      after = apply(after, decoded.success, after.version + 1)
     } catch (defect) {
-      return Either.left(String(defect))
+      return Result.fail(String(defect))
     }
-    events.push(decoded.right)
+    events.push(decoded.success)
   }
-  return Either.right({ before, after, events })
+  return Result.succeed({ before, after, events })
 }
 
 export class Replica {
@@ -65,12 +65,12 @@ export class Replica {
   }
 
   /** `known`: the step as whoever decided it took it; it is taken again only where it was made on another image. */
-  apply(index: number, data: Uint8Array, known?: Step | undefined): Either.Either<Step, string> {
-    if (index <= this.pointNow.index) return Either.left(`entry ${index} comes after entry ${this.pointNow.index}`)
-    const step = known?.before === this.imageNow ? Either.right(known) : stepOf(this.imageNow, data)
-    if (Either.isLeft(step)) return step
+  apply(index: number, data: Uint8Array, known?: Step | undefined): Result.Result<Step, string> {
+    if (index <= this.pointNow.index) return Result.fail(`entry ${index} comes after entry ${this.pointNow.index}`)
+    const step = known?.before === this.imageNow ? Result.succeed(known) : stepOf(this.imageNow, data)
+    if (Result.isFailure(step)) return step
     const hash = chainAfter(this.pointNow.hash, index, data)
-    this.imageNow = step.right.after
+    this.imageNow = step.success.after
     this.pointNow = { index, hash }
     this.recentNow.push({ index, data, hash })
     return step

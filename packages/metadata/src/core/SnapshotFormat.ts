@@ -14,7 +14,7 @@ import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { stableJson } from "@effectmq/schemas/metadata/StableJson"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { apply, withAmqpDefinitions } from "./apply.js"
 import { type ChainPoint, hashOfHex, hashToHex } from "./EntryChain.js"
 import { emptyImage, type Image } from "./Image.js"
@@ -149,12 +149,12 @@ export class SnapshotReader {
   }
 
   /** After the last chunk: what it held, or in words why it cannot be used. */
-  end(): Either.Either<SnapshotContent, string> {
-    if (this.problemFound !== undefined) return Either.left(this.problemFound)
-    if (this.header === undefined || !this.ended || this.rest.length > 0) return Either.left("it ends too early")
+  end(): Result.Result<SnapshotContent, string> {
+    if (this.problemFound !== undefined) return Result.fail(this.problemFound)
+    if (this.header === undefined || !this.ended || this.rest.length > 0) return Result.fail("it ends too early")
     // A snapshot without events is that of the empty image, and its version is nowhere else.
     const { sequence, ...rest } = this.header
-    return Either.right({ image: { ...this.image, version: sequence }, ...rest })
+    return Result.succeed({ image: { ...this.image, version: sequence }, ...rest })
   }
 
   private first(line: string): void {
@@ -175,12 +175,12 @@ export class SnapshotReader {
 
   private event(line: string, sequence: number): void {
     const decoded = metadataEventCodec.decode(line)
-    if (Either.isLeft(decoded)) {
-      this.problemFound = decoded.left.message
+    if (Result.isFailure(decoded)) {
+      this.problemFound = decoded.failure.message
       return
     }
     try {
-      this.take(decoded.right, sequence)
+      this.take(decoded.success, sequence)
       this.lines++
     } catch (defect) {
       this.problemFound = `event ${this.lines + 1} is invalid: ${String(defect)}`

@@ -12,7 +12,7 @@ import type { MetadataCommand, MetadataCommandTag } from "@effectmq/schemas/meta
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { apply } from "./apply.js"
 import { keepLevel } from "./compatibility.js"
 import { deleteAcl, deleteBan, deleteUser, putAcl, putBan, putUser, setAclDefault } from "./decideAccess.js"
@@ -90,26 +90,26 @@ export const decide = (
   /** A time that the cluster agrees has passed; undefined where there is none. A command's own time is that of one node's clock. */
   passedMs?: number | undefined,
   configured?: ConfiguredLimits
-): Either.Either<Decision<MetadataEvent, MetadataReply>, MetadataRefusal> => {
+): Result.Result<Decision<MetadataEvent, MetadataReply>, MetadataRefusal> => {
   const wrong = checkCommand(command)
-  if (wrong !== undefined) return Either.left(wrong)
+  if (wrong !== undefined) return Result.fail(wrong)
   const { commandId, _tag } = command
   const earlier = recentCommandOf(image.recentCommands, commandId)
   if (earlier !== undefined) {
     return earlier.command === _tag
-      ? Either.right({ events: [], reply: earlier.reply })
-      : Either.left(new CommandIdReused({ commandId, command: earlier.command }))
+      ? Result.succeed({ events: [], reply: earlier.reply })
+      : Result.fail(new CommandIdReused({ commandId, command: earlier.command }))
   }
   const conflict = checkPreconditions(image, command)
-  if (conflict !== undefined) return Either.left(conflict)
+  if (conflict !== undefined) return Result.fail(conflict)
   // The table pairs every tag with its own function; the compiler cannot follow that through a union.
   const decideOne = decideByTag[_tag] as unknown as DecideOne<MetadataCommandTag>
-  return Either.flatMap(decideOne(image, command, passedMs, configured), (outcome) => {
+  return Result.flatMap(decideOne(image, command, passedMs, configured), (outcome) => {
     const decided = recordDeletedTopics(image, outcome.events, configured)
     const tooOld = upgradeNeeded(image, decided)
-    if (tooOld !== undefined) return Either.left(tooOld)
+    if (tooOld !== undefined) return Result.fail(tooOld)
     const events = withLevelKept(image, decided)
     const reply = { ...outcome.reply, version: image.version + events.length + 1 } as MetadataReply
-    return Either.right({ events: [...events, { _tag: "CommandApplied", commandId, command: _tag, reply }], reply })
+    return Result.succeed({ events: [...events, { _tag: "CommandApplied", commandId, command: _tag, reply }], reply })
   })
 }

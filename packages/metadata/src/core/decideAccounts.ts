@@ -3,7 +3,7 @@
  */
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { apply } from "./apply.js"
 import { deleteAcl, deleteUser, putAcl, putUser } from "./decideAccess.js"
 import type { ConfiguredLimits } from "./ConfiguredLimits.js"
@@ -32,8 +32,8 @@ export const changeAccounts: DecideOne<"ChangeAccounts"> = (before, { atMs, comm
   let image = before
   for (const step of steps) {
     const outcome: ReturnType<DecideOne<"ChangeAccounts">> = decideStep(image, { ...step, commandId, atMs }, configured)
-    if (Either.isLeft(outcome)) return refuse(outcome.left)
-    for (const event of outcome.right.events) {
+    if (Result.isFailure(outcome)) return refuse(outcome.failure)
+    for (const event of outcome.success.events) {
       image = apply(image, event, image.version + 1)
       events.push(event)
     }

@@ -11,7 +11,7 @@ import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
 import { decide } from "./decide.js"
 import type { ConfiguredLimits } from "./ConfiguredLimits.js"
@@ -48,7 +48,7 @@ const deciderAt = (
   decide: (image, { command, basisVersion }) => {
     const recent = image.recentCommands
     const known = recentCommandOf(recent, command.commandId) !== undefined
-    return known || reachesBackTo(recent, basisVersion) ? decide(image, command, passedMs, configured) : Either.left(forgotten)
+    return known || reachesBackTo(recent, basisVersion) ? decide(image, command, passedMs, configured) : Result.fail(forgotten)
   }
 })
 

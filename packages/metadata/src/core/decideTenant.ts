@@ -9,7 +9,7 @@ import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { limitInForce, settingByLimit } from "./ConfiguredLimits.js"
 import { aclRulesOf, type Image, nameKey } from "./Image.js"
 import { type DecideOne, defined, done, refuse } from "./Outcome.js"
@@ -113,7 +113,7 @@ const recordOfDeletedHost = (image: Image, tenant: string, atMs: number): Metada
 export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, atMs, tenant }) => {
   const whole = asVirtualHost === true ? virtualHostDeletion(image, tenant) : undefined
   if (whole !== undefined)
-    return Either.right({
+    return Result.succeed({
       events: hasQueues(image, tenant) ? [...whole, recordOfDeletedHost(image, tenant, atMs)] : whole,
       reply: {}
     })
@@ -129,5 +129,5 @@ export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, 
     if (hasShortForm && length > listedLengthMax) return withContents()
     events.push(event)
   }
-  return Either.right({ events: [...events, { _tag: "TenantDeleted", tenant }], reply: {} })
+  return Result.succeed({ events: [...events, { _tag: "TenantDeleted", tenant }], reply: {} })
 }

@@ -17,7 +17,7 @@ import {
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Topic, TopicConfig } from "@effectmq/schemas/metadata/Topic"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { type Image, topicOf, topicWithId } from "./Image.js"
 import { limits } from "./limits.js"
 import type { ConfiguredLimits } from "./ConfiguredLimits.js"
@@ -116,7 +116,7 @@ export const createTopic: DecideOne<"CreateTopic"> = (image, command, _passedMs,
   const made = defined({ tenant, name, topicId, engine, ...config, owners, createdAtMs: command.atMs })
   const tooLarge = checkMirroredPartitions(image, made)
   if (tooLarge !== undefined) return refuse(tooLarge)
-  return Either.right({ events: [...placed.groups.map(groupPut), { _tag: "TopicCreated", ...made }], reply: { topicId } })
+  return Result.succeed({ events: [...placed.groups.map(groupPut), { _tag: "TopicCreated", ...made }], reply: { topicId } })
 }
 
 /** null takes away, undefined leaves. */

@@ -89,11 +89,11 @@ export const make = (parts: ControlParts): Control => {
         const leader = leaders.now()
         if (leader !== undefined) {
           const leftMs = untilMs - (yield* uptimeMs)
-          const outrun = Effect.zipRight(leaders.after(leader), Effect.fail(lost))
+          const outrun = Effect.andThen(leaders.after(leader), Effect.fail(lost))
           const called = Timeouts.timeoutFail(call(peerOf(leader.member), leftMs), { duration: leftMs, onTimeout: () => lost })
-          const answer = yield* Effect.either(Effect.raceFirst(called, outrun))
-          if (answer._tag === "Right") return answer.right
-          const error = answer.left
+          const answer = yield* Effect.result(Effect.raceFirst(called, outrun))
+          if (answer._tag === "Success") return answer.success
+          const error = answer.failure
           // Another leader, or this one a little later.
           const passes = error._tag === "PeerUnavailable" || (error._tag === "MetadataUnavailable" && isPassing.has(error.reason))
           if (!passes) return yield* Effect.fail(error)
@@ -191,7 +191,7 @@ const exportOf = (content: SnapshotContent): Stream.Stream<Uint8Array> =>
     const next: Effect.Effect<Uint8Array | undefined> = Effect.suspend(() => {
       const { value, done } = writing.next()
       if (done === true) return Effect.succeed(undefined)
-      return value === undefined ? Effect.zipRight(nextTurnOf("metadata.control"), next) : Effect.succeed(value)
+      return value === undefined ? Effect.andThen(nextTurnOf("metadata.control"), next) : Effect.succeed(value)
     })
-    return Stream.takeWhile(Stream.repeatEffect(next), (chunk) => chunk !== undefined) as Stream.Stream<Uint8Array>
+    return Stream.takeWhile(Stream.fromEffectRepeat(next), (chunk) => chunk !== undefined) as Stream.Stream<Uint8Array>
   })

@@ -48,6 +48,6 @@ export class Deadlines {
       return Effect.void
     }
     const expire = Effect.map(uptimeMs, (now) => this.expire(now))
-    return Effect.zipRight(Effect.zipRight(Effect.sleep(lookMs), expire), this.look)
+    return Effect.andThen(Effect.andThen(Effect.sleep(lookMs), expire), this.look)
   })
 }

@@ -64,7 +64,7 @@ export const follow = (parts: FollowSourceParts, from: FollowFrom): Stream.Strea
     const chunk = (writing: Generator<Uint8Array | undefined>): Effect.Effect<Followed> =>
       Effect.suspend(() => {
         const { value, done } = writing.next()
-        if (done !== true && value === undefined) return Effect.zipRight(nextTurnOf("metadata.follow-source"), chunk(writing))
+        if (done !== true && value === undefined) return Effect.andThen(nextTurnOf("metadata.follow-source"), chunk(writing))
         const data = pending
         pending = done === true ? undefined : (value as Uint8Array)
         if (data === undefined) return chunk(writing)
@@ -102,8 +102,8 @@ export const follow = (parts: FollowSourceParts, from: FollowFrom): Stream.Strea
         onSuccess: (shown) => (shown._tag === "Some" ? next : position)
       })
     })
-    return Stream.repeatEffect(next)
+    return Stream.fromEffectRepeat(next)
   })
 
-  return Stream.unwrap(Effect.zipRight(checked, items))
+  return Stream.unwrap(Effect.andThen(checked, items))
 }

@@ -6,11 +6,12 @@
  * - Only what is committed is sent by members, so that whoever is followed, the replica is a prefix of the same log.
  * - An entry that cannot be applied, or a chain that is another than the one followed, stops the replica for good, loudly.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import { type ClusterPeersService, PeerUnavailable } from "../ClusterPeers.js"
 import { hashToHex } from "../core/EntryChain.js"
@@ -40,7 +41,7 @@ const pauseMsMax = 300
 const itemBytesMax = 256 * 1024
 
 /** Unlike `nextTurn`, it does not wait behind other long work, because proofs of ownership and revoked rights arrive with the log. */
-const afterPoll = Effect.async<void>((resume) => void setImmediate(() => resume(Effect.void)))
+const afterPoll = Effect.callback<void>((resume) => void setImmediate(() => resume(Effect.void)))
 
 /** It was stopped from elsewhere while it followed. */
 const over = new FollowRefused({ reason: "fenced", message: "this node has stopped following" })
@@ -89,7 +90,7 @@ export class Following {
     const source = sources[this.next++ % Math.max(1, sources.length)]
     const followed = source === undefined ? Effect.void : this.follow(source)
     const pause = Effect.suspend(() => Effect.sleep(pauseMsMin + Math.random() * (pauseMsMax - pauseMsMin)))
-    return Effect.zipRight(Effect.zipRight(followed, pause), this.run)
+    return Effect.andThen(Effect.andThen(followed, pause), this.run)
   })
 
   private follow(source: Member): Effect.Effect<void> {
@@ -101,7 +102,7 @@ export class Following {
       if (this.failed) return Effect.fail(over)
       this.source = source
       if (item._tag !== "SnapshotChunk")
-        return Effect.zipRight(
+        return Effect.andThen(
           Effect.suspend(() => this.take(item, source)),
           afterPoll
         )
@@ -112,7 +113,7 @@ export class Following {
     }
     const silent = new PeerUnavailable({ reason: "broken", message: `node ${source.nodeId} has stopped responding` })
     return items.pipe(
-      Stream.timeoutFail(() => silent, silentMsMax),
+      Removed.streamTimeoutFail(() => silent, silentMsMax),
       Stream.runForEach(take),
       Effect.matchEffect({
         onSuccess: () => Effect.void,
@@ -136,18 +137,18 @@ export class Following {
     source: Member
   ): Effect.Effect<void, FollowRefused> {
     const { replica, view } = this.parts
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       for (const _ of reader.read(data)) yield* nextTurnOf("metadata.following")
       if (!last && reader.problem === undefined) return
       if (this.failed) return yield* Effect.fail(over)
       const content = reader.end()
-      if (Either.isLeft(content)) {
-        this.stop(`the snapshot of node ${source.nodeId} cannot be used: ${content.left}`)
-        return yield* Effect.fail(new FollowRefused({ reason: "fenced", message: content.left }))
+      if (Result.isFailure(content)) {
+        this.stop(`the snapshot of node ${source.nodeId} cannot be used: ${content.failure}`)
+        return yield* Effect.fail(new FollowRefused({ reason: "fenced", message: content.failure }))
       }
-      const change = yield* view.changeToSnapshot(replica.image, content.right.image)
+      const change = yield* view.changeToSnapshot(replica.image, content.success.image)
       if (this.failed) return yield* Effect.fail(over)
-      replica.replace(content.right)
+      replica.replace(content.success)
       this.show(change)
     })
   }
@@ -177,11 +178,11 @@ export class Following {
     const events = []
     for (const { index, data } of item.entries) {
       const step = replica.apply(index, data)
-      if (Either.isLeft(step)) {
+      if (Result.isFailure(step)) {
         this.show({ before, after: replica.image, events: undefined })
-        return stopWith(`entry ${index} of the metadata log cannot be applied here: ${step.left}`)
+        return stopWith(`entry ${index} of the metadata log cannot be applied here: ${step.failure}`)
       }
-      events.push(...step.right.events)
+      events.push(...step.success.events)
     }
     this.show({ before, after: replica.image, events })
     return Effect.void

@@ -86,7 +86,7 @@ export class Forwarder {
 
   /** Runs until it is interrupted; what is not on its way by then goes nowhere, nor does what comes later. */
   run(scope: Scope.Scope): Effect.Effect<never> {
-    const work = Effect.async<void>((resume) => {
+    const work = Effect.callback<void>((resume) => {
       if (this.mayCall()) resume(Effect.void)
       else this.wakeUp = () => resume(Effect.void)
     })
@@ -105,14 +105,14 @@ export class Forwarder {
         Effect.forkIn(scope)
       )
     })
-    const turns = Effect.forever(Effect.zipRight(Effect.zipRight(work, Effect.yieldNow()), calls))
+    const turns = Effect.forever(Effect.andThen(Effect.andThen(work, Effect.yieldNow), calls))
     const notSent = Effect.sync(() => {
       this.isOver = true
       for (const { answer } of this.waiting.splice(0)) answer(notLeader(0, 0))
       // A call whose fiber was ended before its first step has nobody else who answers.
       for (const batch of this.notBegun) for (const { answer } of batch) answer(leaderLost)
     })
-    return Effect.zipRight(
+    return Effect.andThen(
       Effect.forkIn(this.sweeps.run, scope),
       Effect.onInterrupt(turns, () => notSent)
     )
@@ -158,7 +158,7 @@ export class Forwarder {
     const answerAll = (outcome: SubmitOutcome) => {
       for (const entry of batch) entry.answer(outcome)
     }
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       this.notBegun.delete(batch)
       const now = yield* uptimeMs
       const waitMsMax = Math.max(0, ...batch.map((entry) => entry.deadlineMs - now))
@@ -168,22 +168,22 @@ export class Forwarder {
         .submit(request)
         .pipe(Timeouts.timeoutOption(waitMsMax + returnMs))
       const outrun = Effect.as(this.leaders.after(leader), undefined)
-      const answer = yield* Effect.either(Effect.raceFirst(call, outrun))
-      if (answer._tag === "Left") {
-        if (answer.left.reason === "unreachable") return answerAll(notLeader(0, 0))
+      const answer = yield* Effect.result(Effect.raceFirst(call, outrun))
+      if (answer._tag === "Failure") {
+        if (answer.failure.reason === "unreachable") return answerAll(notLeader(0, 0))
         this.leaders.silent(leader)
         return answerAll(leaderLost)
       }
-      if (answer.right === undefined || answer.right._tag === "None") {
-        if (answer.right !== undefined) this.leaders.silent(leader)
+      if (answer.success === undefined || answer.success._tag === "None") {
+        if (answer.success !== undefined) this.leaders.silent(leader)
         return answerAll(leaderLost)
       }
-      const outcomes = answer.right.value
+      const outcomes = answer.success.value
       for (const [at, entry] of batch.entries()) entry.answer(outcomes[at] ?? leaderLost)
     }).pipe(
       // A defect of the call, or the node stops.
       Effect.onExit((exit) => Effect.sync(() => (exit._tag === "Failure" ? answerAll(leaderLost) : undefined))),
-      Effect.catchAllCause((cause) => Effect.logError("commands could not be passed on to the leader", cause))
+      Effect.catchCause((cause) => Effect.logError("commands could not be passed on to the leader", cause))
     )
   }
 }

@@ -5,6 +5,7 @@
  * - Listeners are told after `image()` shows a change, in the order of changes, and never of one twice.
  * - A view that was stopped shows what it last had and changes no more.
  */
+import * as Latch from "effect/Latch"
 import type { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
@@ -42,7 +43,7 @@ export class ImageView {
 
   /** The change to the image of a snapshot. Its delta is computed in steps, during which the caller must show nothing else. */
   changeToSnapshot(before: Image, after: Image): Effect.Effect<Change> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const change = { before, after, events: undefined }
       if (this.listeners.size === 0) return change
       const steps = snapshotDeltaInSteps(before, after)
@@ -99,7 +100,7 @@ export class ImageView {
   }
 
   whenShown(version: number): Effect.Effect<void, MetadataUnavailable> {
-    return Effect.async<void, MetadataUnavailable>((resume) => {
+    return Effect.callback<void, MetadataUnavailable>((resume) => {
       const stop = this.wait(version, (stopped) => resume(stopped === undefined ? Effect.void : Effect.fail(stopped)))
       return Effect.sync(stop)
     })
@@ -115,21 +116,21 @@ export class ImageView {
   }
 
   /** The whole current image, then what changes; a slow reader gets several changes as one. */
-  readonly changes: Stream.Stream<Delta> = Stream.unwrapScoped(
+  readonly changes: Stream.Stream<Delta> = Stream.unwrap(
     Effect.suspend(() => {
       const unread = new UnreadChanges(this.imageNow)
-      const hasUnread = Effect.unsafeMakeLatch(true)
+      const hasUnread = Latch.makeUnsafe(true)
       const stop = this.onChange((delta) => {
         unread.add(delta)
-        hasUnread.unsafeOpen()
+        hasUnread.openUnsafe()
       })
       const take = Effect.sync(() => {
-        hasUnread.unsafeClose()
+        hasUnread.closeUnsafe()
         return unread.take()
       })
       return Effect.as(
         Effect.addFinalizer(() => Effect.sync(stop)),
-        Stream.repeatEffect(hasUnread.whenOpen(take))
+        Stream.fromEffectRepeat(hasUnread.whenOpen(take))
       )
     }).pipe(Effect.uninterruptible)
   )

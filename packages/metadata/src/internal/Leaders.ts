@@ -29,7 +29,7 @@ const isGuess = ({ term }: Leader): boolean => term === 0
 
 /** Listens until it is answered; `now` is asked first and with every change. */
 const waitFor = (now: () => Leader | undefined, than: Leader | undefined, onChange: (listener: () => void) => () => void) =>
-  Effect.async<Leader>((resume) => {
+  Effect.callback<Leader>((resume) => {
     // One guess after another, where each is refused at once, would be a loop in which no time passes.
     const isNews = (leader: Leader | undefined): leader is Leader =>
       isOther(leader, than) && !(isGuess(leader) && than !== undefined && isGuess(than))

@@ -7,7 +7,7 @@
 import { sleepUntilTick } from "@effectmq/runtime/clock/Ticks"
 import type { Leadership } from "../Controller.js"
 import type { Heartbeat } from "@effectmq/schemas/rpc/MetadataRpcs"
-import type * as Rpc from "@effect/rpc/Rpc"
+import type * as Rpc from "effect/rpc/Rpc"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -110,7 +110,7 @@ export const heartbeats = (parts: HeartbeatParts, options: LivenessOptions): Eff
   Effect.suspend(() => {
     // Before it is registered that is no news.
     const told = { removed: true }
-    return Effect.forever(Effect.zipRight(sleepUntilTick(options.heartbeatMs), beat(parts, options, told)))
+    return Effect.forever(Effect.andThen(sleepUntilTick(options.heartbeatMs), beat(parts, options, told)))
   })
 
 export interface FencingParts {
@@ -176,9 +176,9 @@ export const fencing = (parts: FencingParts, options: LivenessOptions): Effect.E
   Effect.suspend(() => {
     const looked = look(parts, options, new FencingPatience(options.silentMsMax))
     return Effect.forever(
-      Effect.zipRight(
+      Effect.andThen(
         sleepUntilTick(options.heartbeatMs),
-        Effect.catchAll(looked, (error) => Effect.logDebug(`fencing waits: ${error.message}`))
+        Effect.catch(looked, (error) => Effect.logDebug(`fencing waits: ${error.message}`))
       )
     )
   })

@@ -12,7 +12,7 @@ import { sleepUntilTick } from "@effectmq/runtime/clock/Ticks"
 import type { RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { Identify } from "@effectmq/schemas/rpc/MetadataRpcs"
-import type * as Rpc from "@effect/rpc/Rpc"
+import type * as Rpc from "effect/rpc/Rpc"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
@@ -176,5 +176,5 @@ export const watchMembership = (parts: MembershipWatchParts, lookMs: number): Ef
     membershipState.wasToldWhy(reason)
     raft.fence(reason)
   })
-  return Effect.forever(Effect.zipLeft(look, sleepUntilTick(lookMs)))
+  return Effect.forever(Effect.tap(look, sleepUntilTick(lookMs)))
 }

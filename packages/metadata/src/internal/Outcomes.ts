@@ -41,7 +41,7 @@ export const leaderLost: SubmitOutcome = { _tag: "Lost" }
 /** Of a decision; a decider that threw has a bug, its command had no effect. */
 export const outcomeOf = (exit: Exit.Exit<MetadataReply, Refusal>): SubmitOutcome => {
   if (exit._tag === "Success") return doneWith(exit.value)
-  const failure = Option.getOrUndefined(Cause.failureOption(exit.cause))
+  const failure = Option.getOrUndefined(Cause.findErrorOption(exit.cause))
   if (failure === undefined) return unavailable("io", `the change failed with an internal error: ${Cause.pretty(exit.cause)}`)
   return failure._tag === "MetadataUnavailable" ? { _tag: "Unavailable", error: failure } : refusedBy(failure)
 }

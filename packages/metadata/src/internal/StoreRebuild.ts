@@ -8,11 +8,12 @@
  * - The store is marked before the cluster learns its id, and only the complete snapshot ends the mark. So a crash leads to another rebuild.
  * - The member casts no vote in the leader's term or in an earlier one.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import assert from "node:assert"
 import type { RaftStoreError, RaftStoreService, StoredRaft } from "@effectmq/raft/RaftStore"
 import { MetadataUnavailable, type NodeIdTaken } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import type { MetadataPeer } from "../ClusterPeers.js"
 import { rebuildStoreAt } from "./rebuildStoreAt.js"
@@ -43,23 +44,26 @@ export class StoreRebuild {
 
   /** One attempt. After `MetadataUnavailable` another one may succeed. */
   from(leader: MetadataPeer): Effect.Effect<void, MetadataUnavailable | NodeIdTaken | RaftStoreError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { keepsShards, nodeId, store } = this.parts
       const { storeId } = store.stored
       if (!isBeingRebuilt(this.stored, nodeId)) yield* this.abstainIn(1)
       const [position, ...rest] = yield* rebuildStoreAt(leader, { nodeId, storeId, keepsShards }).pipe(
-        Stream.timeoutFail(() => notYet("the leader does not answer"), silenceMsMax),
+        Removed.streamTimeoutFail(() => notYet("the leader does not answer"), silenceMsMax),
         Stream.runCollect,
         Effect.mapError((error) => (error._tag === "NodeIdTaken" ? error : notYet(error.message)))
       )
       const content = yield* readContent(rest.flatMap((item) => (item._tag === "Chunk" ? [item.data] : [])))
-      if (position?._tag !== "Position" || Either.isLeft(content)) return yield* notYet("the leader's snapshot is incomplete")
+      if (position?._tag !== "Position" || Result.isFailure(content)) return yield* notYet("the leader's snapshot is incomplete")
       const { membership, term } = position
-      assert(content.right.image.nodesById.get(String(nodeId))?.storeId === storeId, "the snapshot lacks the change of the store")
+      assert(
+        content.success.image.nodesById.get(String(nodeId))?.storeId === storeId,
+        "the snapshot lacks the change of the store"
+      )
       assert(term >= this.stored.hardState.term, "a leader has committed an entry after its term had ended")
       yield* this.abstainIn(term)
-      this.stored = { ...this.stored, snapshot: yield* install(store, content.right, term, membership) }
-      const { index } = content.right.point
+      this.stored = { ...this.stored, snapshot: yield* install(store, content.success, term, membership) }
+      const { index } = content.success.point
       yield* Effect.logWarning(
         `this node had lost its Raft store, and has rebuilt it from the leader's metadata at entry ${index}`
       )

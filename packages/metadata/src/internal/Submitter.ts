@@ -116,7 +116,7 @@ export const make = (parts: SubmitterParts): ControllerService => {
   }
 
   const attempt = (one: Try, isUnknown: boolean): Effect.Effect<MetadataReply, MetadataError> =>
-    Effect.async((resume) => {
+    Effect.callback((resume) => {
       const fault = parts.fault()
       if (fault !== undefined) return resume(Effect.fail(isUnknown ? unknownStopped : fault))
       const noSpace = parts.noSpace?.now()

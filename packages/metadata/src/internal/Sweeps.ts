@@ -21,13 +21,13 @@ export class Sweeps {
     begin?.()
   }
 
-  private readonly need = Effect.async<void>((resume) => {
+  private readonly need = Effect.callback<void>((resume) => {
     if (this.isNeeded()) resume(Effect.void)
     else this.begin = () => resume(Effect.void)
   })
 
   readonly run: Effect.Effect<never> = Effect.suspend(() => {
     const sweep = Effect.map(uptimeMs, (now) => this.sweep(now))
-    return Effect.forever(Effect.zipRight(Effect.zipRight(this.need, Effect.sleep(this.everyMs)), sweep))
+    return Effect.forever(Effect.andThen(Effect.andThen(this.need, Effect.sleep(this.everyMs)), sweep))
   })
 }

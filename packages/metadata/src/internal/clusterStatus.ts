@@ -33,7 +33,7 @@ export const clusterStatus = (parts: ClusterStatusParts): Effect.Effect<ClusterS
     )
 
   return Effect.gen(function* () {
-    const synced = yield* Effect.either(Timeouts.timeout(metadata.sync, reportMsMax))
+    const synced = yield* Effect.result(Timeouts.timeout(metadata.sync, reportMsMax))
     const image = metadata.image()
     const members = membership()
     const addressById = new Map(members.members.map(({ nodeId, address }) => [nodeId, address]))
@@ -74,7 +74,7 @@ export const clusterStatus = (parts: ClusterStatusParts): Effect.Effect<ClusterS
       askedNodeId: own,
       leaderId: newest.leaderId,
       term: newest.leaderId === 0 ? Math.max(0, ...reports.map((report) => report.term)) : newest.term,
-      stale: synced._tag === "Left",
+      stale: synced._tag === "Failure",
       nodes: nodes.map((node) =>
         end === undefined || node.report === undefined ? node : { ...node, lag: Math.max(0, end - node.report.appliedIndex) }
       )

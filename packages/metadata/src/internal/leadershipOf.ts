@@ -20,7 +20,7 @@ export const leadershipOf = (machine: MetadataMachine, members: ReadonlyArray<Me
     memberIds: members.map(({ nodeId }) => nodeId),
     submit: (command) =>
       Effect.flatMap(uptimeMs, (nowMs) =>
-        Effect.async<void, MetadataError>((resume) => {
+        Effect.callback<void, MetadataError>((resume) => {
           const takeBack = machine.offer(term, {
             command,
             basisVersion: machine.view.image().version,

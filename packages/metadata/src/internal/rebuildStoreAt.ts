@@ -3,7 +3,7 @@
  */
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { RebuildItem, RebuildStore } from "@effectmq/schemas/rpc/MetadataRpcs"
-import type * as Rpc from "@effect/rpc/Rpc"
+import type * as Rpc from "effect/rpc/Rpc"
 import * as Stream from "effect/Stream"
 import type { MetadataPeer } from "../ClusterPeers.js"
 

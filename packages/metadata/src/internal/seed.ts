@@ -44,7 +44,7 @@ export const seed = (
   hash: Uint8Array,
   members: ReadonlyArray<Member>
 ): Effect.Effect<SnapshotMeta, RaftStoreError> =>
-  Effect.zipRight(
+  Effect.andThen(
     store.persist({ hardState: { term: seedTerm, votedFor: 0, commitIndex: 0 } }),
     install(store, { image, point: { index: seedIndex, hash } }, seedTerm, firstMembership(members))
   )

@@ -39,9 +39,9 @@ export const sharedRuns = <A, E>(
       return Effect.void
     }
     const answered = Effect.onExit(run, (exit) =>
-      Effect.sync(() => answer(waiters, Exit.isInterrupted(exit) ? Exit.fail(over) : exit))
+      Effect.sync(() => answer(waiters, Exit.hasInterrupts(exit) ? Exit.fail(over) : exit))
     )
-    return Effect.zipRight(Effect.exit(answered), runNext)
+    return Effect.andThen(Effect.exit(answered), runNext)
   })
   const runs = Effect.onInterrupt(runNext, () =>
     Effect.sync(() => {
@@ -50,7 +50,7 @@ export const sharedRuns = <A, E>(
     })
   )
 
-  return Effect.async<A, E>((resume) => {
+  return Effect.callback<A, E>((resume) => {
     if (isOver) return resume(Effect.fail(over))
     const waiters = next
     const waiter: Waiter<A, E> = (exit) => {

@@ -3,7 +3,7 @@
  */
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
-import type * as Either from "effect/Either"
+import type * as Result from "effect/Result"
 import { type SnapshotContent, SnapshotReader, writeSnapshot } from "../core/SnapshotFormat.js"
 
 /** Of the image as it is when this is called. */
@@ -17,7 +17,7 @@ export const writeContent = (content: SnapshotContent, bytesMax: number): Effect
     return chunks
   })
 
-export const readContent = (chunks: ReadonlyArray<Uint8Array>): Effect.Effect<Either.Either<SnapshotContent, string>> =>
+export const readContent = (chunks: ReadonlyArray<Uint8Array>): Effect.Effect<Result.Result<SnapshotContent, string>> =>
   Effect.gen(function* () {
     const reader = new SnapshotReader()
     for (const chunk of chunks) {

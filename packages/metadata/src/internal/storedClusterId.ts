@@ -7,14 +7,14 @@
 import type { RaftStoreService } from "@effectmq/raft/RaftStore"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { entryLines } from "../core/EntryChain.js"
 
 const lineFeed = 10
 
 /** undefined where the line is no such event: whoever loads the metadata says what is wrong with it. */
 const clusterIdIn = (line: string): string | undefined => {
-  const event = Either.getOrUndefined(metadataEventCodec.decode(line))
+  const event = Result.getOrUndefined(metadataEventCodec.decode(line))
   return event?._tag === "ClusterCreated" ? event.clusterId : undefined
 }
 

@@ -3,14 +3,13 @@
  */
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 import { isAbsencePlanned } from "../core/admission.js"
 import type { ImageView } from "./ImageView.js"
 
 export const watchOwnFencing = (nodeId: number, view: ImageView): Effect.Effect<void, never, Scope.Scope> =>
   Effect.gen(function* () {
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const key = String(nodeId)
     const isFenced = () => view.image().nodesById.get(key)?.fencedAtMs !== undefined
     const tellFenced = Effect.flatMap(Clock.currentTimeMillis, (nowMs) =>

@@ -81,7 +81,7 @@ export interface SessionsService {
   slowSubscribers(tenant: string): ReadonlyArray<SlowSubscriberSummary>
 }
 
-export class Sessions extends Context.Tag("@effectmq/server/Sessions")<Sessions, SessionsService>() {}
+export class Sessions extends Context.Service<Sessions, SessionsService>()("@effectmq/server/Sessions") {}
 
 export const deleteAllOf = (sessions: TenantSessions): void => {
   if (sessions.deleteAll !== undefined) sessions.deleteAll()

@@ -6,7 +6,7 @@ import { handle } from "@effectmq/admin/http/handle"
 import type { InflightMessage, SessionSummary, SessionView, SubscriptionSummary } from "@effectmq/schemas/admin/Sessions"
 import { mqttRoutes } from "@effectmq/schemas/admin/routes/mqttRoutes"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import * as Effect from "effect/Effect"
 import { AdminError, audited, done, knownTenant, notFound, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { finds, firstOf, isPaged, pageOf } from "@effectmq/admin/http/NamePages"
@@ -29,7 +29,7 @@ const none: TenantSessions = {
 }
 
 const sessionsOf = (tenantId: string) =>
-  Effect.zipRight(
+  Effect.andThen(
     knownTenant(tenantId),
     Effect.map(Sessions, (sessions) => sessions.ofTenant(tenantId) ?? none)
   )

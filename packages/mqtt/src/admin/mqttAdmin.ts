@@ -1,7 +1,7 @@
 /**
  * MQTT's part in the admin API.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { by, byClientId } from "@effectmq/admin/forwarding/ListOrder"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"

@@ -9,7 +9,7 @@ import { defaultConnectionOptions } from "@effectmq/network/ConnectionOptions"
 import type { AnyListenOptions, ListenerLimits } from "@effectmq/network/ListenOptions"
 import { defaultWebSocketOptions } from "@effectmq/network/WebSocketOptions"
 import { OpenBeyondLoopback } from "@effectmq/admin/protocols/ProtocolListeners"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { connectionRate, proxyOptions, tlsOptions } from "@effectmq/admin/protocols/ListenerSettings"
 import { isLoopback } from "@effectmq/network/Loopback"
 
@@ -39,8 +39,8 @@ export const listenerLimits = (settings: Settings): ListenerLimits => {
 export const mqttListeners = (
   settings: Settings,
   open: boolean
-): Either.Either<ReadonlyArray<NamedListener>, OpenBeyondLoopback> =>
-  Either.gen(function* () {
+): Result.Result<ReadonlyArray<NamedListener>, OpenBeyondLoopback> =>
+  Result.gen(function* () {
     const { messageBytesMax, ...limits } = listenerLimits(settings)
     const common = { ...limits, proxyProtocol: proxyOptions("mqtt", settings) }
     const tls = tlsOptions("mqtt", settings)
@@ -49,7 +49,7 @@ export const mqttListeners = (
     const at = function* (transport: "tcp" | "ws" | "tls" | "wss" | "quic") {
       const key = `mqtt.${transport}.host` as const
       const host = settings[key]
-      if (open && host !== undefined && !isLoopback(host)) return yield* Either.left(new OpenBeyondLoopback({ key, host }))
+      if (open && host !== undefined && !isLoopback(host)) return yield* Result.fail(new OpenBeyondLoopback({ key, host }))
       return {
         host: host ?? (open ? thisMachine : anyAddress),
         port: settings[`mqtt.${transport}.port`],

@@ -106,7 +106,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
           )
         }
       })
-    const endLost = Effect.zipRight(
+    const endLost = Effect.andThen(
       awaitArrivals(lostGapMs),
       visitInSteps("mqtt.session-group", parking.clients, (parked) => active.isDeparting || parked.end())
     )

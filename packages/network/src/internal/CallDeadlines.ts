@@ -3,7 +3,6 @@
  * one timer is enough for any number of calls.
  */
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type * as Scope from "effect/Scope"
 
 export class CallDeadlines {
@@ -20,7 +19,7 @@ export class CallDeadlines {
   static make(timeoutMs: number, expired: (id: string) => Effect.Effect<void>): Effect.Effect<CallDeadlines, never, Scope.Scope> {
     return Effect.gen(function* () {
       const scope = yield* Effect.scope
-      const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+      const runFork = Effect.runForkWith(yield* Effect.context<never>())
       return new CallDeadlines(timeoutMs, expired, (effect) => void runFork(Effect.forkIn(effect, scope)))
     })
   }
@@ -44,9 +43,9 @@ export class CallDeadlines {
   private readonly watch: Effect.Effect<void> = Effect.suspend(() => {
     for (const [id, deadlineMs] of this.deadlinesMs) {
       const leftMs = deadlineMs - performance.now()
-      if (leftMs > 0) return Effect.zipRight(Effect.sleep(Math.ceil(leftMs)), this.watch)
+      if (leftMs > 0) return Effect.andThen(Effect.sleep(Math.ceil(leftMs)), this.watch)
       this.deadlinesMs.delete(id)
-      return Effect.zipRight(this.expired(id), this.watch)
+      return Effect.andThen(this.expired(id), this.watch)
     }
     this.timing = false
     return Effect.void

@@ -38,7 +38,7 @@ const encode = (message: DetourMessage): Buffer => Buffer.from(JSON.stringify(me
 const decode = (frame: Uint8Array): DetourMessage | undefined =>
   frame.length > detourMessageBytesMax
     ? undefined
-    : Option.getOrUndefined(Schema.decodeUnknownOption(Schema.parseJson(DetourMessage))(Buffer.from(frame).toString()))
+    : Option.getOrUndefined(Schema.decodeUnknownOption(Schema.fromJsonString(DetourMessage))(Buffer.from(frame).toString()))
 
 /** Gives the first frame to `begin`, and everything after it to the handler that `begin` returns. */
 const afterFirstFrame = (
@@ -76,7 +76,7 @@ export class DetourLinks {
     })
 
   connect(via: NodeTarget, nodeId: number, channel: string, acceptor: NodeLinkAcceptor): Effect.Effect<NodeLink, DetourFailure> {
-    return Effect.async<NodeLink, DetourFailure>((resume) => {
+    return Effect.callback<NodeLink, DetourFailure>((resume) => {
       let isSettled = false
       const giveUp = (message: string, isReached = false): NodeLinkHandler => {
         if (isSettled) return ignoring

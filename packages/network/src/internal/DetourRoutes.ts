@@ -6,10 +6,11 @@
  *   paused or slow treats both paths alike.
  * - A detour ends only after the direct path has worked for several probes in a row, so an unstable link does not make connections flap.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { detourChannel } from "@effectmq/schemas/rpc/Detour"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
+import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import type { NodeDetour, NodeLinkAcceptor, NodeTarget, NodeTransportService } from "../NodeTransport.js"
 import { type DetourLinks, ignoring } from "./DetourLinks.js"
@@ -37,7 +38,7 @@ const probe: NodeLinkAcceptor = (link) => {
 
 export class DetourRoutes {
   private readonly viaByNode = new Map<number, NodeTarget>()
-  private readonly fibersByNode = new Map<number, Fiber.RuntimeFiber<void>>()
+  private readonly fibersByNode = new Map<number, Fiber.Fiber<void>>()
   private readonly waiters = new Set<{ readonly nodeId: number; readonly resume: () => void }>()
   private searchCount = 0
 
@@ -62,7 +63,7 @@ export class DetourRoutes {
 
   /** Succeeds when the node has a detour. */
   whenFound(nodeId: number): Effect.Effect<void> {
-    return Effect.async<void>((resume) => {
+    return Effect.callback<void>((resume) => {
       if (this.viaByNode.has(nodeId)) return resume(Effect.void)
       const waiter = { nodeId, resume: () => resume(Effect.void) }
       this.waiters.add(waiter)
@@ -76,13 +77,13 @@ export class DetourRoutes {
     const fiber = this.fibersByNode.get(nodeId)
     this.viaByNode.delete(nodeId)
     this.fibersByNode.delete(nodeId)
-    if (fiber !== undefined) this.parts.run(Fiber.interruptFork(fiber))
+    if (fiber !== undefined) this.parts.run(Removed.interruptFork(fiber))
   }
 
   private follow(target: NodeTarget): Effect.Effect<void> {
     const { links, onFound, tickMs } = this.parts
     const { nodeId } = target
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const via = yield* this.search(target)
       if (via === undefined) return yield* Effect.sleep(searchAgainTicks * tickMs)
       this.viaByNode.set(nodeId, via)
@@ -103,7 +104,7 @@ export class DetourRoutes {
 
   private search(target: NodeTarget): Effect.Effect<NodeTarget | undefined> {
     const { candidates, direct, links, tickMs } = this.parts
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const all = candidates().filter(
         ({ nodeId }) => nodeId !== direct.nodeId && nodeId !== target.nodeId && !this.viaByNode.has(nodeId)
       )
@@ -117,9 +118,9 @@ export class DetourRoutes {
       if (Option.isNone(found)) return undefined
       // On a busy machine both probes are slow, so the direct one gets more time than the detour took.
       const waitMs = Math.max(tickMs, 2 * (performance.now() - beganMs))
-      const confirmed = Effect.zipRight(Effect.sleep(waitMs), links.connect(found.value, target.nodeId, detourChannel, probe))
+      const confirmed = Effect.andThen(Effect.sleep(waitMs), links.connect(found.value, target.nodeId, detourChannel, probe))
       // The direct probe stays open meanwhile: a node that stalls between the probes answers that one first.
-      const answered = Effect.orElse(direct.connect(target, detourChannel, probe), () => Effect.never)
+      const answered = Effect.catch(direct.connect(target, detourChannel, probe), () => Effect.never)
       return yield* Effect.raceFirst(Effect.as(answered, undefined), Effect.as(confirmed, found.value)).pipe(
         Timeouts.timeout(2 * waitMs),
         Effect.orElseSucceed(() => undefined)

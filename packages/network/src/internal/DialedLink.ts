@@ -2,14 +2,15 @@
  * A link to another node on one channel, as its caller has it from the first moment on: what is sent before it is open waits, and an
  * attempt that fails is its end. The handler never hears of that end during the constructor, when its owner cannot have registered anything yet.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import * as Effect from "effect/Effect"
-import * as Fiber from "effect/Fiber"
+import type * as Fiber from "effect/Fiber"
 import type { NodeLink, NodeLinkHandler, NodeTarget, NodeTransportService } from "../NodeTransport.js"
 
 /** Sent and not yet on a link, above which it is saturated. */
 const waitingBytesMax = 4 * 1024 * 1024
 
-export type RunFork = <A, E>(effect: Effect.Effect<A, E>) => Fiber.RuntimeFiber<A, E>
+export type RunFork = <A, E>(effect: Effect.Effect<A, E>) => Fiber.Fiber<A, E>
 
 export class DialedLink {
   isEnded = false
@@ -17,7 +18,7 @@ export class DialedLink {
   private waiting: Array<Uint8Array> = []
   private waitingBytes = 0
   private isConstructed = false
-  private readonly attempt: Fiber.RuntimeFiber<void>
+  private readonly attempt: Fiber.Fiber<void>
 
   constructor(
     transport: Pick<NodeTransportService, "connect">,
@@ -38,7 +39,7 @@ export class DialedLink {
         })
         .pipe(
           Effect.asVoid,
-          Effect.catchAll((error) => Effect.sync(() => this.ended(error.message)))
+          Effect.catch((error) => Effect.sync(() => this.ended(error.message)))
         )
     )
     this.isConstructed = true
@@ -62,7 +63,7 @@ export class DialedLink {
   close(reason: string): void {
     if (this.link !== undefined) this.link.close(reason)
     else if (!this.isEnded) {
-      Effect.runFork(Fiber.interruptFork(this.attempt))
+      Effect.runFork(Removed.interruptFork(this.attempt))
       this.ended(reason)
     }
   }

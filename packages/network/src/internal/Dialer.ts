@@ -67,7 +67,7 @@ export class Dialer {
           for (const home of homes) home.destroyAll()
         })
     ).pipe(
-      Effect.zipRight(options.tls === undefined ? chosenHandles : Effect.succeed(undefined)),
+      Effect.andThen(options.tls === undefined ? chosenHandles : Effect.succeed(undefined)),
       Effect.map((handles) => new Dialer(options, meters, homes, handles))
     )
   }

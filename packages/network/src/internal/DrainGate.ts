@@ -15,14 +15,14 @@ export class DrainGate {
   send(frame: () => Uint8Array | undefined): Effect.Effect<void> {
     return Effect.suspend(() => {
       if (this.isClosed) return Effect.void
-      if (this.link.saturated) return Effect.zipRight(this.drained, this.send(frame))
+      if (this.link.saturated) return Effect.andThen(this.drained, this.send(frame))
       const bytes = frame()
       if (bytes !== undefined) this.link.send(bytes)
       return Effect.void
     })
   }
 
-  private readonly drained: Effect.Effect<void> = Effect.async((resume) => {
+  private readonly drained: Effect.Effect<void> = Effect.callback((resume) => {
     const wake = () => resume(Effect.void)
     this.waiting.add(wake)
     return Effect.sync(() => void this.waiting.delete(wake))

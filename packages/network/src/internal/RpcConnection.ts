@@ -12,7 +12,6 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Random from "effect/Random"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { NodeCallFailed } from "../NodeCallFailed.js"
 import type { NodeTarget, NodeTransportService } from "../NodeTransport.js"
@@ -48,7 +47,7 @@ export const makeRpcConnection = (
 ): Effect.Effect<RpcConnection, never, Scope> =>
   Effect.gen(function* () {
     const scope = yield* Effect.scope
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     let gate: DrainGate | undefined
     let connecting: Deferred.Deferred<DrainGate, NodeCallFailed> | undefined
     let failures = 0
@@ -87,7 +86,7 @@ export const makeRpcConnection = (
         isRejected = isRejection
         const pauseMs = backoffMs({ firstMs: backOffMs, maxMs: backOffMsMax, jitter: [0.5, 1.5] }, failures - 1, random)
         quietUntilMs = performance.now() + pauseMs
-        return Effect.zipRight(tell, Effect.fail(unreachable()))
+        return Effect.andThen(tell, Effect.fail(unreachable()))
       })
 
     const connect = transport
@@ -122,8 +121,8 @@ export const makeRpcConnection = (
       connecting = done
       const settle = (exit: Exit.Exit<DrainGate, NodeCallFailed>) => {
         connecting = undefined
-        if (Exit.isInterrupted(exit)) problem = noMore
-        return Deferred.done(done, closed || Exit.isInterrupted(exit) ? Exit.fail(unreachable()) : exit)
+        if (Exit.hasInterrupts(exit)) problem = noMore
+        return Deferred.done(done, closed || Exit.hasInterrupts(exit) ? Exit.fail(unreachable()) : exit)
       }
       runFork(Effect.forkIn(Effect.ignore(Effect.onExit(connect, settle)), scope))
       return done
@@ -135,7 +134,7 @@ export const makeRpcConnection = (
         problem = noMore
         gate?.link.close("no more calls")
         // A fiber that is interrupted before its first step runs no exit handler, so `settle` may not have run.
-        if (connecting !== undefined) Deferred.unsafeDone(connecting, Exit.fail(unreachable()))
+        if (connecting !== undefined) Deferred.doneUnsafe(connecting, Exit.fail(unreachable()))
       })
     )
 

@@ -2,9 +2,7 @@
  * A client for each node, made when it is first asked for, and made anew when its node moves.
  */
 import * as Effect from "effect/Effect"
-import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Exit from "effect/Exit"
-import * as Runtime from "effect/Runtime"
 import * as Scope from "effect/Scope"
 import type { NodeTarget } from "../NodeTransport.js"
 
@@ -17,7 +15,7 @@ export interface NodeClients<Client> {
 
 interface Peer<Client> {
   readonly address: string
-  readonly scope: Scope.CloseableScope
+  readonly scope: Scope.Closeable
   readonly client: Client
 }
 
@@ -27,9 +25,9 @@ export const clientsByNode = <Client, R>(
 ): Effect.Effect<NodeClients<Client>, never, Scope.Scope | Exclude<R, Scope.Scope>> =>
   Effect.gen(function* () {
     const whole = yield* Effect.scope
-    const runtime = yield* Effect.runtime<Exclude<R, Scope.Scope>>()
-    const runSync = Runtime.runSync(runtime)
-    const runFork = Runtime.runFork(runtime)
+    const runtime = yield* Effect.context<Exclude<R, Scope.Scope>>()
+    const runSync = Effect.runSyncWith(runtime)
+    const runFork = Effect.runForkWith(runtime)
     const peersByNode = new Map<number, Peer<Client>>()
 
     const end = (nodeId: number, { scope }: Peer<Client>): void => {
@@ -42,8 +40,8 @@ export const clientsByNode = <Client, R>(
         const known = peersByNode.get(target.nodeId)
         if (known?.address === target.address) return known.client
         if (known !== undefined) end(target.nodeId, known)
-        const scope = runSync(Scope.fork(whole, ExecutionStrategy.sequential))
-        const made = runSync(Scope.extend(make(target), scope))
+        const scope = runSync(Scope.fork(whole, "sequential"))
+        const made = runSync(Scope.provide(make(target), scope))
         peersByNode.set(target.nodeId, { address: target.address, scope, client: made })
         return made
       },

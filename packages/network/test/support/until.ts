@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 const patienceMs = 20_000
 
 export const until = (name: string, condition: () => boolean): Effect.Effect<void> =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     const giveUpAt = performance.now() + patienceMs
     let timer: NodeJS.Timeout | undefined
     const look = (): void => {

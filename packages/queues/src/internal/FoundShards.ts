@@ -60,13 +60,13 @@ export class FoundShards {
     wasDeleted?: WasDeleted
   ): Effect.Effect<void, StorageError> {
     const { journal, usual } = this
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const all: Array<FoundShard> = []
       for (const engine of new Set([usual, ...engines])) {
-        const listed = yield* Effect.either(engine.list)
-        if (listed._tag === "Right")
-          yield* visitInSteps("queues.found-shards", listed.right, (id) => isOfQueue(id) && all.push({ engine, id }))
-        else if (engine === usual) return yield* listed.left
+        const listed = yield* Effect.result(engine.list)
+        if (listed._tag === "Success")
+          yield* visitInSteps("queues.found-shards", listed.success, (id) => isOfQueue(id) && all.push({ engine, id }))
+        else if (engine === usual) return yield* listed.failure
         else this.unlisted.add(engine)
       }
       const dead: Array<FoundShard> = []
@@ -89,7 +89,7 @@ export class FoundShards {
         tenants,
         shards: ofDeletedHosts.length
       })
-      this.run(Effect.ignoreLogged(this.remove(ofDeletedHosts)))
+      this.run(Effect.ignore(this.remove(ofDeletedHosts), { log: "Debug" }))
     })
   }
 
@@ -140,7 +140,7 @@ export class FoundShards {
 
   /** Lists the engines that were down at the start and may have shards under the key. */
   private listAgain(key: string, engineName: string | undefined): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       for (const engine of this.unlisted) {
         if (engine.name !== engineName && (this.shardsByKey.has(key) || !this.journal.knows(key))) continue
         const ids = yield* engine.list
@@ -184,17 +184,17 @@ export class FoundShards {
   remove(shards: ReadonlyArray<FoundShard>, lanes: ReadonlyArray<ShardLane> = []): Effect.Effect<void, StorageError> {
     const queues = [...queuesOf(shards)]
     const marked = Effect.forEach(queues, (queue) => this.journal.markRemoved(queue))
-    return Effect.zipRight(marked, this.erase(shards, queues, lanes))
+    return Effect.andThen(marked, this.erase(shards, queues, lanes))
   }
 
   /** Nobody waits for another engine than the usual one. What fails there is done at the next start. */
   private erase(shards: ReadonlyArray<FoundShard>, queues: ReadonlyArray<string>, lanes: ReadonlyArray<ShardLane>) {
-    const erased = Effect.zipRight(
+    const erased = Effect.andThen(
       forEachInSteps("queues.found-shards", shards, ({ engine, id }) => engine.remove(id)),
       Effect.forEach(queues, (queue) => this.journal.forget(queue, lanes), { discard: true })
     )
     if (shards.every(({ engine }) => engine === this.usual)) return erased
     const warn = ({ message }: StorageError) => Effect.logWarning("a deleted queue's space is freed at the next start", message)
-    return Effect.sync(() => this.run(Effect.catchAll(erased, warn)))
+    return Effect.sync(() => this.run(Effect.catch(erased, warn)))
   }
 }

@@ -84,11 +84,11 @@ export class QueueShards implements QueueStorage {
   get remove(): Effect.Effect<void, StorageError> {
     const { declaration, ports, tenant } = this
     const { found, sources } = ports
-    const opened = Effect.async<void>((resume) => {
+    const opened = Effect.callback<void>((resume) => {
       if (this.openingCount === 0) resume(Effect.void)
       else this.whenOpened = () => resume(Effect.void)
     })
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       // Another shard may have begun to open before this fiber runs again.
       while (this.openingCount > 0) yield* opened
       const { lanes, priorities } = this
@@ -121,6 +121,6 @@ export class QueueShards implements QueueStorage {
     })
     this.openingCount++
     const opened = Effect.map(this.engine.open(id, this.options), (shard) => lane.open(shard))
-    this.ports.run(opened.pipe(Effect.catchAll(failed), Effect.ensuring(ended)))
+    this.ports.run(opened.pipe(Effect.catch(failed), Effect.ensuring(ended)))
   }
 }

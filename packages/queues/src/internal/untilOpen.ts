@@ -33,6 +33,6 @@ export const untilOpen = Effect.fnUntraced(function* (
     failed(error)
     const count = lines.take(tenant, error)
     if (count > 0) yield* Effect.annotateLogs(Effect.logError(failure), { tenant, queue: name, error, count })
-    yield* Effect.async<void>((resume) => Effect.sync(time.after(retryMs, () => resume(Effect.void))))
+    yield* Effect.callback<void>((resume) => Effect.sync(time.after(retryMs, () => resume(Effect.void))))
   }
 })

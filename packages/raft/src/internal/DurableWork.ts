@@ -10,7 +10,7 @@ import type { RaftMessage } from "@effectmq/schemas/raft/RaftMessage"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { ChunkRead, ReceivedChunk } from "../core/Ready.js"
 import type { RaftStoreError, RaftStoreService, RaftWrite } from "../RaftStore.js"
 import type { StateMachine } from "../StateMachine.js"
@@ -39,20 +39,20 @@ export const persist = (
   Effect.gen(function* () {
     for (let retries = 0; ; retries++) {
       const startedMs = performance.now()
-      const written = yield* Effect.either(Effect.uninterruptible(store.persist(write)))
-      if (Either.isRight(written)) {
+      const written = yield* Effect.result(Effect.uninterruptible(store.persist(write)))
+      if (Result.isSuccess(written)) {
         meters.writes.value++
         meters.writeSeconds.observe((performance.now() - startedMs) / 1000)
         if (retries === 0) return
         noSpace.over()
         return yield* Effect.logInfo("the raft log has space again, resuming")
       }
-      if (!isFull(written.left)) return yield* written.left
+      if (!isFull(written.failure)) return yield* written.failure
       meters.storeFull.value++
       if (retries === 0) {
-        yield* Effect.logError(`the raft log is out of space, waiting: ${written.left.message}`)
+        yield* Effect.logError(`the raft log is out of space, waiting: ${written.failure.message}`)
       }
-      noSpace.before(written.left.message)
+      noSpace.before(written.failure.message)
       yield* Effect.sleep(backoffMs({ firstMs: fullRetryMsMin, maxMs: fullRetryMsMax }, retries))
       if (noSpace.after()) return
     }

@@ -144,8 +144,8 @@ export class SnapshotTaking {
     }
     return this.stateMachine.snapshot(this.options.snapshotChunkBytesMax).pipe(
       Effect.map(made),
-      Effect.catchAllCause((cause) =>
-        Effect.zipRight(
+      Effect.catchCause((cause) =>
+        Effect.andThen(
           Effect.logError("no snapshot could be made of the state", cause),
           Effect.sync(() => {
             this.pauseTicks = retryTicks
@@ -161,7 +161,7 @@ export class SnapshotTaking {
   private writeChunk(making: Making, chunks: ReadonlyArray<Uint8Array>): Effect.Effect<void, RaftStoreError> {
     const { machine, options, store } = this
     const snapshot = making.snapshot as SnapshotMeta
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const data = chunks[making.nextChunk] as Uint8Array
       yield* store.stageSnapshotChunk(snapshot, making.nextChunk, data)
       making.nextChunk++

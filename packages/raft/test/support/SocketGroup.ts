@@ -42,7 +42,7 @@ export class SocketGroup extends Group {
 
   override transport(nodeId: number): Layer.Layer<RaftTransport, unknown> {
     const wire = this.wire(nodeId)
-    const heard = Layer.scopedDiscard(
+    const heard = Layer.effectDiscard(
       Effect.flatMap(NodeTransport, ({ port }) =>
         Effect.acquireRelease(
           Effect.sync(() => {

@@ -42,7 +42,7 @@ export const saveSnapshot = (
   snapshot: SnapshotMeta,
   chunks: ReadonlyArray<Uint8Array>,
   log: "keep" | "discard"
-) => Effect.zipRight(stage(store, snapshot, chunks), store.completeSnapshot(snapshot, log))
+) => Effect.andThen(stage(store, snapshot, chunks), store.completeSnapshot(snapshot, log))
 
 /** Data as plain bytes, whatever class carries them. */
 export const plain = (entries: ReadonlyArray<Entry>): ReadonlyArray<Entry> =>

@@ -22,4 +22,4 @@ export const decided = <A>(decide: () => A): Effect.Effect<A, RegistryError> =>
 
 /** The same for a decision that waits. */
 export const withRefusals = <A, E, R>(decide: Effect.Effect<A, E, R>): Effect.Effect<A, E | RegistryError, R> =>
-  Effect.catchAllDefect(decide, failureOf)
+  Effect.catchDefect(decide, failureOf)

@@ -71,7 +71,7 @@ const ask = (call: unknown) =>
 type Inspect = (name: keyof Inspections, given: ReadonlyArray<unknown>) => Effect.Effect<InspectionAnswer>
 
 /** Where inspections run. A simulation has no threads, and provides its own. */
-export class Inspector extends Context.Reference<Inspector>()("@effectmq/registry/Inspector", {
+export class Inspector extends Context.Reference("@effectmq/registry/Inspector", {
   defaultValue: (): { readonly inspect: Inspect } => ({
     inspect: (name, given) => turns.runForCurrent(Effect.uninterruptible(Effect.promise(() => ask([name, given]))))
   })

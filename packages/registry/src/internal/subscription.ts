@@ -4,6 +4,7 @@
  * Invariant: a stored position never passes a record that is not acknowledged. Positions are records of the compacted topic
  * `<name>.positions`, written every second and when the stream ends.
  */
+import * as Latch from "effect/Latch"
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
@@ -19,7 +20,6 @@ import { isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
-import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
@@ -46,7 +46,7 @@ const idleBackoff = { firstMs: 2, maxMs: 100 }
 
 const existing = (tenant: string, name: string) =>
   Effect.flatMap(Metadata, (metadata) =>
-    Effect.mapError(Effect.fromNullable(topicOf(metadata.image(), tenant, name)), () => new UnknownTopic({ tenant, name }))
+    Effect.mapError(Effect.fromNullishOr(topicOf(metadata.image(), tenant, name)), () => new UnknownTopic({ tenant, name }))
   )
 
 export const ensureTopic = (tenant: string, name: string, settings: TopicSettings) =>
@@ -98,7 +98,7 @@ const storedPositions = (topic: Topic) =>
 class Cursor {
   /** In the order of their offsets. */
   private readonly open = new Set<number>()
-  private readonly hasRoom = Effect.unsafeMakeLatch(true)
+  private readonly hasRoom = Latch.makeUnsafe(true)
   private readonly reader: TopicReader
   private emptyReads = 0
   private isStopped = false
@@ -120,7 +120,7 @@ class Cursor {
   }
 
   pull<A, E>(deliver: Deliver<A, E>) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       if (this.isStopped) return yield* Effect.never
       yield* this.hasRoom.await
       if (this.emptyReads > 0) yield* Effect.sleep(backoffMs(idleBackoff, this.emptyReads - 1))
@@ -128,7 +128,7 @@ class Cursor {
       this.emptyReads = nextOffset > this.next ? 0 : this.emptyReads + 1
       for (const { offset } of records) this.open.add(offset)
       this.next = nextOffset
-      if (this.open.size >= this.openMax) this.hasRoom.unsafeClose()
+      if (this.open.size >= this.openMax) this.hasRoom.closeUnsafe()
       const delivered: Array<A> = []
       for (const record of records) {
         const ack = Effect.sync(() => this.ack(record.offset))
@@ -137,12 +137,12 @@ class Cursor {
         if (result === "stop") break
         if (result !== "skip") delivered.push(result)
       }
-      return Chunk.unsafeFromArray(delivered)
+      return delivered
     })
   }
 
   private ack(offset: number): void {
-    if (this.open.delete(offset)) this.hasRoom.unsafeOpen()
+    if (this.open.delete(offset)) this.hasRoom.openUnsafe()
   }
 }
 
@@ -150,7 +150,7 @@ export const subscription = <A, E>(
   { engine, group, name, partitions, tenant, unacknowledgedMax = 10_000 }: Subscription,
   deliver: Deliver<A, E>
 ) =>
-  Stream.unwrapScoped(
+  Stream.unwrap(
     Effect.gen(function* () {
       const publisher = yield* BrokerPublisher
       const topic = yield* existing(tenant, name)
@@ -176,7 +176,7 @@ export const subscription = <A, E>(
       })
       /** After a failure it is written the next time. */
       const saveOne = (cursor: Cursor) =>
-        Effect.async<void>((resume) => {
+        Effect.callback<void>((resume) => {
           const { key, position } = cursor
           if (position === cursor.saved) return resume(Effect.void)
           const content = { payload: Buffer.from(String(position)), headers: [], isDurable: true }
@@ -192,7 +192,7 @@ export const subscription = <A, E>(
       yield* Effect.addFinalizer(() => save)
       yield* Effect.forkScoped(Effect.interruptible(save.pipe(repeatEvery(1000))))
       return Stream.mergeAll(
-        cursors.map((cursor) => Stream.repeatEffectChunk(cursor.pull(deliver))),
+        cursors.map((cursor) => Stream.fromIterableEffectRepeat(cursor.pull(deliver))),
         { concurrency: "unbounded", bufferSize: 1 }
       )
     })

@@ -4,6 +4,7 @@
  *
  * Consumer groups and held records share the slots of Kafka's groups, and so are placed, replicated and moved as those are.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
 import { generalGroupsOf, groupOf } from "@effectmq/metadata/core/Groups"
@@ -67,7 +68,7 @@ export const pollMsMax = fetchWaitMsMax
 const remoteReadsMax = (): number => Math.max(2, processMemory.capped(16, 1 / 16 / (1024 * 1024)))
 /** For the `SharedReader`s of this node, from one shard group at once. */
 const sharedReadsMax = (): number => Math.max(2, processMemory.capped(Number.POSITIVE_INFINITY, 1 / 32 / (1024 * 1024)))
-const repeats = Schedule.intersect(Schedule.spaced(100), Schedule.recurs(25))
+const repeats = Schedule.max([Schedule.spaced(100), Schedule.recurs(25)])
 
 type NodeParts = Omit<ConsumerPorts, "ownership" | "run">
 
@@ -122,10 +123,10 @@ const activate = (parts: NodeParts, { handover, ownership }: ActiveGroup) =>
     )
     const sweep = Effect.suspend(() => Effect.forEach([...homesByTenant.values()], ({ coordinator }) => coordinator.sweep))
     const left = yield* Deferred.make<never, ConsumerRefused>()
-    yield* Effect.addFinalizer(() => Effect.zipRight(maintain, Deferred.fail(left, refused("elsewhere", "the group has moved"))))
+    yield* Effect.addFinalizer(() => Effect.andThen(maintain, Deferred.fail(left, refused("elsewhere", "the group has moved"))))
     yield* Effect.addFinalizer(() => leases.save(Array.from(homesByTenant.values(), ({ coordinator }) => coordinator)))
     yield* Effect.forkScoped(maintain.pipe(repeatEvery(1000)))
-    yield* Effect.forkScoped(Effect.zipRight(openStored, sweep.pipe(repeatEvery(10_000))))
+    yield* Effect.forkScoped(Effect.andThen(openStored, sweep.pipe(repeatEvery(10_000))))
     const open = (tenant: string) => {
       retirement.used(tenant)
       const home = homesByTenant.get(tenant)
@@ -153,7 +154,7 @@ const serve = (parts: NodeParts) =>
       use: (home: ConsumerHome) => Effect.Effect<A, ConsumerRefused>
     ) =>
       Effect.flatMap(slotHostOf(tenant, name), (host) =>
-        Effect.flatMap(Effect.zipRight(admitCall(host.ownership, tag), host.open(tenant)), use)
+        Effect.flatMap(Effect.andThen(admitCall(host.ownership, tag), host.open(tenant)), use)
       )
     const ofGroup =
       <Tag extends GroupCall>(tag: Tag) =>
@@ -233,7 +234,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
         const turns = sharedTurnsByShardGroup.get(shardGroupId) ?? inTurns(sharedReadsMax())
         sharedTurnsByShardGroup.set(shardGroupId, turns)
         // Reads from memory finish at once, so hundreds of them and their collections would otherwise share one turn of the event loop.
-        return turns(Effect.zipRight(nextTurnOf("rocketmq.shared-read"), pacedRead(Read(call))))
+        return turns(Effect.andThen(nextTurnOf("rocketmq.shared-read"), pacedRead(Read(call))))
       })
     const { calls, homes } = yield* serve({ rules, metadata, writers, Read: sharedRead })
     callsAt = yield* shardGroupCalls({
@@ -263,7 +264,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
         const asked = ids.map((shardGroupId) =>
           Timeouts.timeout(once("Unresolved", shardGroupId, { tenant, shardGroupId, producers }), 3000)
         )
-        return Effect.map(Effect.allSuccesses(asked, { concurrency: "unbounded" }), (found) => found.flat())
+        return Effect.map(Removed.allSuccesses(asked, { concurrency: "unbounded" }), (found) => found.flat())
       },
       epochOf: (place) => {
         const shardGroupId = byPartition(place)

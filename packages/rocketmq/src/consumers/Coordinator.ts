@@ -158,7 +158,7 @@ export class Coordinator implements Calls<GroupCall> {
   }
 
   /** Forgets the positions in deleted topics. */
-  readonly sweep: Effect.Effect<void> = Effect.gen(this, function* () {
+  readonly sweep: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     const { metadata } = this.ports
     const isGoneIn = (image: Image) => (cursor: Cursor) =>
       topicWithId(image, this.tenant, cursor.topic, cursor.topicId) === undefined

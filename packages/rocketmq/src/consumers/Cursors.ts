@@ -158,7 +158,7 @@ export class Cursors {
 
   /** Waits until these cursors are stored as they are now, or later. */
   save(cursors: Iterable<Cursor>): Effect.Effect<void, ConsumerRefused> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       let left = 0
       const done: Done = (error) => {
         if (error !== undefined) resume(Effect.fail(unavailable(error)))

@@ -73,7 +73,7 @@ export class SharedReader {
   ) {}
 
   receive(call: CallOf<"Receive">): Effect.Effect<ReadonlyArray<Delivery>, ConsumerRefused> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const untilMs = uptimeMs() + call.waitMs
       const matches = this.ports.rules.filterOf(call.filter)
       for (;;) {
@@ -84,14 +84,14 @@ export class SharedReader {
         if (deliveries.length > 0) return deliveries
         if (uptimeMs() >= untilMs) return failure === undefined ? deliveries : yield* Effect.fail(failure)
         if (hasMoved || wakeCount !== this.wakeCount)
-          yield* Effect.async<void>((resume) => systemTime.afterTick(() => resume(Effect.void)))
+          yield* Effect.callback<void>((resume) => systemTime.afterTick(() => resume(Effect.void)))
         else yield* this.sleep(wakeCount, failure === undefined ? untilMs : Math.min(untilMs, uptimeMs() + againMs))
       }
     })
   }
 
   settle({ leaseMs, outcome, receipts }: CallOf<"Settle">): Effect.Effect<ReadonlyArray<boolean>, ConsumerRefused> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       if (this.hasLeft) return yield* Effect.fail(moved)
       const changed = new Set<Cursor>()
       const results: Array<boolean> = []
@@ -165,7 +165,7 @@ export class SharedReader {
   }
 
   private sleep(wakeCount: number, untilMs: number): Effect.Effect<void> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       if (wakeCount !== this.wakeCount) return resume(Effect.void)
       const stop = () => {
         stopTimer()
@@ -184,7 +184,7 @@ export class SharedReader {
 
   /** A partition that cannot be read does not hold up the others. */
   private harvest(call: CallOf<"Receive">, matches: (record: LogRecord) => boolean): Effect.Effect<Harvest> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const mayFilterOn = filterTurn(call.filter)
       const harvest: Harvest = { deliveries: [], sizeBytes: 0, hasMoved: false, mayFilterOn, isOver: false, failure: undefined }
       if (this.hasLeft) return harvest
@@ -192,8 +192,8 @@ export class SharedReader {
       const { partitions } = this.topic
       const first = this.turn++
       for (let at = 0; at < partitions && !harvest.isOver; at++) {
-        const result = yield* Effect.either(this.take((first + at) % partitions, call, matches, harvest))
-        if (result._tag === "Left") harvest.failure = result.left
+        const result = yield* Effect.result(this.take((first + at) % partitions, call, matches, harvest))
+        if (result._tag === "Failure") harvest.failure = result.failure
         // A further read may have to wait, and leased records must not wait until their client has given up.
         if (harvest.deliveries.length > 0 && isIntakeLimited()) break
       }
@@ -204,7 +204,7 @@ export class SharedReader {
   }
 
   private open(partition: number): Effect.Effect<readonly [Cursor, Leases], ConsumerRefused> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const cursor = this.cursors.findOrAdd(this.placeOf(partition))
       if (cursor === undefined) return yield* noRoom.forOffset
       if (cursor.leases !== undefined) return [cursor, cursor.leases] as const
@@ -219,7 +219,7 @@ export class SharedReader {
   }
 
   private take(partition: number, call: CallOf<"Receive">, matches: (record: LogRecord) => boolean, harvest: Harvest) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const [cursor, leases] = yield* this.open(partition)
       const { deliveryCountMax, isOrdered } = this.ports.rules.policyOf(this.topic.tenant, this.group)
       if (leases.expire(uptimeMs())) this.cursors.saveLazily(cursor)
@@ -246,7 +246,8 @@ export class SharedReader {
         if (!matches(record)) leases.skip(offset, passed)
         else if (leases.acquire(offset, passed, 1, lease, runs) > 0) {
           const { deliveryCount } = runs[0] as DeliveredRun
-          if (deliveryCount > deliveryCountMax) this.ports.run(Effect.ignoreLogged(this.bury(cursor, leases, offset, record)))
+          if (deliveryCount > deliveryCountMax)
+            this.ports.run(Effect.ignore(this.bury(cursor, leases, offset, record), { log: "Debug" }))
           else {
             const packed = packRecord(record)
             harvest.deliveries.push({ receipt: { partition, offset, deliveryCount, life: this.life }, record: packed })
@@ -274,7 +275,7 @@ export class SharedReader {
     })
     this.ports.run(
       Effect.ensuring(
-        Effect.orElse(read, () => Effect.sleep(againMs)),
+        Effect.catch(read, () => Effect.sleep(againMs)),
         ended
       )
     )
@@ -287,7 +288,7 @@ export class SharedReader {
 
   /** If it fails, the record returns when this lease ends. `record` is undefined where retention has removed it. */
   private bury(cursor: Cursor, leases: Leases, offset: number, record: LogRecord | undefined) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       leases.replace(offset, { holder: "", dueMs: uptimeMs() + deadLetterMsMax })
       if (record !== undefined) {
         const sourceId = deadLetterIdOf(this.topic, { ...cursor, offset }, record)

@@ -202,7 +202,7 @@ export class ConnectionClients {
   logIn(key: string, signature: Signature | undefined, clientId: string): Effect.Effect<Client, Refusal> {
     const { connection } = this
     const { all, capacities, listenerTenant, login, members, metadata } = this.clients
-    const logIn = Effect.gen(this, function* () {
+    const logIn = Effect.gen({ self: this }, function* () {
       const known = this.find(key, signature)
       if (known?.clientId === clientId) return known
       const accessKey = signature && AccessKeys.find(metadata.image(), signature.keyId)

@@ -1,6 +1,7 @@
 /**
  * Reaches the clients and coordinators of all nodes, this one included.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { isAlive } from "@effectmq/metadata/core/Groups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
@@ -128,7 +129,7 @@ export const makeNodes = (ownId: number, clients: Clients, consumers: Consumers,
       ids,
       ask,
       askAll: (tag, call) =>
-        Effect.allSuccesses(
+        Removed.allSuccesses(
           ids().map((nodeId) => ask(nodeId, tag, call)),
           { concurrency: "unbounded" }
         )

@@ -129,7 +129,7 @@ export class Topics {
   }
 
   ensure(tenant: string, stored: string, partitions = 1): Effect.Effect<Topic, Refusal> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const known = topicOf(this.metadata.image(), tenant, stored)
       if (known !== undefined) return known
       const storage = yield* storageOfTopic(this.metadata.image(), this.engines, {

@@ -32,6 +32,6 @@ const askAll = ({ clients, consumers, topics }: Broker) =>
 /** Runs until it is interrupted. */
 export const checkBack = (broker: Broker) =>
   askAll(broker).pipe(
-    Effect.catchAllDefect((defect) => Effect.logError("producers cannot be asked about their transactions", defect)),
+    Effect.catchDefect((defect) => Effect.logError("producers cannot be asked about their transactions", defect)),
     repeatEvery(intervalMs)
   )

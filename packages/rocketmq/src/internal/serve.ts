@@ -31,8 +31,6 @@ import * as Cause from "effect/Cause"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as FiberId from "effect/FiberId"
-import * as Runtime from "effect/Runtime"
 import { rocketMqAdmin } from "./admin/rocketMqAdmin.js"
 import type { Broker } from "./Broker.js"
 import { checkBack } from "./checkBack.js"
@@ -86,7 +84,7 @@ const makeBroker = (settings: Live<Settings>) =>
     const metadata = yield* Metadata
     const meters = yield* Meters
     const messaging = yield* Messaging
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const received = meters.counter("effectmq_rocketmq_messages_in_total", "Messages that RocketMQ clients have sent")
     const delivered = meters.counter("effectmq_rocketmq_messages_out_total", "Messages delivered to RocketMQ clients")
     const deadLetters = meters.counter(
@@ -154,12 +152,12 @@ const makeBroker = (settings: Live<Settings>) =>
         const fiber = runFork(Effect.suspend(request))
         fiber.addObserver((exit) => {
           if (Exit.isSuccess(exit)) return done(exit.value)
-          if (Cause.isInterruptedOnly(exit.cause)) return
+          if (Cause.hasInterruptsOnly(exit.cause)) return
           const error = Cause.squash(exit.cause)
-          if (error instanceof Refusal || Cause.isFailure(exit.cause)) return done(refusalOf(error as Error))
+          if (error instanceof Refusal || Cause.hasFails(exit.cause)) return done(refusalOf(error as Error))
           done(failed(exit.cause))
         })
-        return () => fiber.unsafeInterruptAsFork(FiberId.none)
+        return () => fiber.interruptUnsafe()
       },
       attempt: (step) => {
         try {

@@ -135,7 +135,7 @@ export class BatchRoom {
 
   /** Reserves the memory for a read. It waits for that unless the reader has stayed. */
   enter(): Effect.Effect<void> {
-    return Effect.async<void>((resume) => {
+    return Effect.callback<void>((resume) => {
       const { usage } = this
       const admit = (pool: Pool) => {
         const nowMs = performance.now()

@@ -80,7 +80,7 @@ export class CopyTarget {
 
   /** The records before the position must have been stored. */
   save(source: number, remote: number, { last, next }: CopyPosition): Effect.Effect<void, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { history, shard } = this.localOf(remote)
       const end = shard.committedOffset()
       if (history !== undefined) yield* Effect.mapError(history.expose(end), outageOf)

@@ -6,6 +6,7 @@
  * - A refused record is settled only after its dead letter is stored, and no later request is sent before that.
  * - No request of the connector starts on this node before a pause that the target has asked for is over, unless the sink `pausesOnePartition`.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import * as Effect from "effect/Effect"
 import { BadRecordSearch } from "../core/BadRecordSearch.js"
 import {
@@ -58,7 +59,7 @@ export class Delivery<A> {
    * caller's backoff therefore grows only while there is no progress, which `working` reports.
    */
   run(working: () => void): Effect.Effect<void, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { inTurn = (effect) => effect } = this.options
       yield* this.settleRefused()
       while (this.leadingCount < this.records.length) {
@@ -98,7 +99,7 @@ export class Delivery<A> {
   private requestWhenDue(): Effect.Effect<Outage | undefined, Outage> {
     const { job } = this
     const { around = (request) => request, withRoom } = this.options
-    if (withRoom === undefined) return Effect.zipRight(job.awaitTarget(), around(this.request()))
+    if (withRoom === undefined) return Effect.andThen(job.awaitTarget(), around(this.request()))
     const unlessPaused = Effect.suspend(() => (job.isTargetPaused ? Effect.succeedNone : Effect.asSome(around(this.request()))))
     return job.awaitTarget().pipe(
       Effect.flatMap(() => withRoom(this.nextRecords(), unlessPaused)),
@@ -108,10 +109,10 @@ export class Delivery<A> {
 
   /** Sends the next records, and returns the outage that the target has reported, if any. */
   private request(): Effect.Effect<Outage | undefined, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const offered = this.nextRecords()
       if (offered.length === 0) return yield* Effect.as(this.settleRefused(), undefined)
-      const objection = yield* Effect.merge(this.job.watched(this.options.send(offered, this.outcomes)))
+      const objection = yield* Removed.merge(this.job.watched(this.options.send(offered, this.outcomes)))
       const open = offered.filter((record) => !this.classified.has(record))
       this.search.passed(offered.length - open.length, objection === undefined && this.refusals.size > 0)
       if (objection instanceof Outage && this.options.pausesOnePartition?.() !== true) this.job.pauseTarget(objection.pauseMs)

@@ -20,7 +20,7 @@ import {
 import { type Rule, rules } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { CompiledRule, messageOf } from "../core/CompiledRule.js"
 import { connectorProblem } from "../core/connectorProblem.js"
 import { RuleError } from "../core/Values.js"
@@ -153,8 +153,8 @@ const showingWait = (work: Work): Work => {
   return work
 }
 
-const compile = (...rule: ConstructorParameters<typeof CompiledRule>): Either.Either<CompiledRule, string> =>
-  Either.try({
+const compile = (...rule: ConstructorParameters<typeof CompiledRule>): Result.Result<CompiledRule, string> =>
+  Result.try({
     try: () => new CompiledRule(...rule),
     catch: (error) => (error instanceof RuleError ? error.message : "the rule is too complex")
   })
@@ -247,4 +247,4 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
     }
   })
 
-export type LoadedEngine = Effect.Effect.Success<ReturnType<typeof start>>
+export type LoadedEngine = Effect.Success<ReturnType<typeof start>>

@@ -177,7 +177,7 @@ export class Job {
   awaitTarget(): Effect.Effect<void> {
     return Effect.suspend(() => {
       const ms = this.targetPausedUntilMs - performance.now()
-      return ms > 0 ? Effect.zipRight(Effect.sleep(Math.ceil(ms)), this.awaitTarget()) : Effect.void
+      return ms > 0 ? Effect.andThen(Effect.sleep(Math.ceil(ms)), this.awaitTarget()) : Effect.void
     })
   }
 
@@ -261,7 +261,7 @@ export class Job {
         return Effect.sleep(Math.max(outage.pauseMs, pauseMs(failures++)))
       }
       return Effect.suspend(() => effect(working, advanced)).pipe(
-        Effect.catchAllDefect((defect) => Effect.fail(new Outage(String(defect)))),
+        Effect.catchDefect((defect) => Effect.fail(new Outage(String(defect)))),
         Effect.tapError(pause),
         Effect.eventually,
         Effect.ensuring(Effect.sync(working))

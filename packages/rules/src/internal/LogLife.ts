@@ -41,7 +41,7 @@ const anchorAt = (shard: Shard, offset: number): Effect.Effect<Anchor | undefine
           ({ batches: [batch] }) =>
             batch && { offset, checksum: new DataView(batch.buffer, batch.byteOffset).getUint32(batchLayout.crc) }
         ),
-        Effect.catchAll((error) => ("offset" in error ? Effect.succeed(undefined) : Effect.fail(outageOf(error))))
+        Effect.catch((error) => ("offset" in error ? Effect.succeed(undefined) : Effect.fail(outageOf(error))))
       )
 
 /** Of a log that was never in memory. Another installation gives the same topic ids, but not the same time. */

@@ -6,7 +6,7 @@ import type * as Effect from "effect/Effect"
 import type { LoadedEngine } from "./Engine.js"
 import type { Tallies } from "./Tallies.js"
 
-export class NodeRules extends Context.Tag("@effectmq/rules/NodeRules")<
+export class NodeRules extends Context.Service<
   NodeRules,
   { readonly load: Effect.Effect<LoadedEngine>; readonly tallies: Tallies }
->() {}
+>()("@effectmq/rules/NodeRules") {}

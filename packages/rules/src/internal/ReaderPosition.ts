@@ -167,7 +167,7 @@ export class ReaderPosition {
    * are valid once it has called `onReportable`.
    */
   resume(onReportable?: () => void): Effect.Effect<void, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { life, shard, topic } = this.log
       const { settings } = this.job
       const stored = this.get("")
@@ -200,12 +200,12 @@ export class ReaderPosition {
 
   /** Moves to where the sink needs the next records. `isAtBatch`: no claimed range spans the position. */
   askSink(isAtBatch: boolean): Effect.Effect<void, Outage> {
-    return Effect.zipRight(this.findLost(), this.enter(isAtBatch))
+    return Effect.andThen(this.findLost(), this.enter(isAtBatch))
   }
 
   /** Precedes each read. It follows new forks, and enters the next branch at the end of one. */
   follow(): Effect.Effect<void, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { life, shard } = this.log
       while (life.forks() !== this.followed || Math.max(this.offset, shard.startOffset()) >= this.until) {
         this.followForks(0)
@@ -220,7 +220,7 @@ export class ReaderPosition {
 
   /** Must succeed before the records up to `until` are sent. */
   expose(until: number): Effect.Effect<void, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { life, positions, shard, topic } = this.log
       if (this.target !== undefined) yield* life.recordOpenings()
       yield* life.expose(until)
@@ -237,7 +237,7 @@ export class ReaderPosition {
 
   /** Fixes the end of the batch from `from`, which is `until` unless an earlier attempt has claimed another. */
   claim(from: number, until: number): Effect.Effect<number, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { ranges } = this.sink
       // The claim can be stored although the call fails or is interrupted.
       if (this.target !== undefined) this.log.life.giveOut(this.job.settings.run, until)
@@ -362,7 +362,7 @@ export class ReaderPosition {
 
   /** Goes back to the first record that the sink has lost, and counts those that the log no longer has. */
   private findLost(): Effect.Effect<void, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { job, log, sink } = this
       if (sink.position === undefined) return
       // After a crash, the stored position can be older than the last trim.
@@ -395,7 +395,7 @@ export class ReaderPosition {
 
   /** Enters the branch of the position. */
   private enter(isAtBatch: boolean): Effect.Effect<void, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { ranges } = this.sink
       const branch = this.branchAt(this.offset)
       const divergence = this.target && (yield* this.target.compare(branch, this.offset))

@@ -204,7 +204,7 @@ export class RunningRule {
         queues.length === 0
           ? undefined
           : (working) =>
-              Effect.zipRight(
+              Effect.andThen(
                 Effect.sync(working),
                 queues.map(consume).reduce((all, one) => Effect.raceFirst(all, one))
               )

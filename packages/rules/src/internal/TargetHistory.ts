@@ -43,7 +43,7 @@ export class TargetHistory {
 
   /** Finds the private forks that apply to this target. */
   findForks(position: number): Effect.Effect<void, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       for (const { id } of this.log.life.forks().filter(isPrivate)) {
         if ((yield* this.storedPosition(this.placeOf({ forkId: id }), position)) !== undefined) this.forkIds.add(id)
       }
@@ -52,7 +52,7 @@ export class TargetHistory {
 
   /** Forks the branch if the target has other records in it than the log, and returns the offset of that fork. */
   compare(branch: Branch, position: number): Effect.Effect<number | undefined, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { life, shard } = this.log
       const stored = yield* this.storedPosition(this.placeOf(branch), position)
       const evidence = decodeEvidence(stored?.evidence ?? "") ?? noEvidence

@@ -135,6 +135,6 @@ export const guardChains = (metadata: MetadataService): Layer.Layer<never> => {
   }
   return Layer.merge(
     Interceptor.layerEffect(removeFromClients(metadata, tenants)),
-    Layer.unwrapEffect(Effect.map(Interceptor.all, (others) => (others.length === 0 ? Layer.empty : around(others))))
+    Layer.unwrap(Effect.map(Interceptor.all, (others) => (others.length === 0 ? Layer.empty : around(others))))
   )
 }

@@ -14,7 +14,7 @@ export const consumeQueue = (
   take: (delivery: QueueDelivery, hasReturned: () => boolean) => Promise<void>,
   isCongested: () => boolean = () => false
 ): Effect.Effect<never, Outage> =>
-  Effect.async<never, Outage>((resume) => {
+  Effect.callback<never, Outage>((resume) => {
     const { exchanges } = job.host.publisher
     let isOver = false
     const hasReturned = () => isOver

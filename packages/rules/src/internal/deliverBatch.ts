@@ -55,7 +55,7 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
       hasSent = true
       return sink.send({ ...batch, records: some }, outcomes)
     },
-    around: (request) => Effect.zipRight(reader.admitted, finishFirst(request, reader.isLost)),
+    around: (request) => Effect.andThen(reader.admitted, finishFirst(request, reader.isLost)),
     storeDeadLetter: (record, { reason, summary }) => {
       const { offset, timestampMs, value } = record
       const source = `${name}/${partition}/${offset}`

@@ -14,9 +14,9 @@ const finishMsMax = 2000
  * fiber passes every interruption to its children before its own finalizers run.
  */
 export const finishFirst = <A, E>(send: Effect.Effect<A, E>, isPointless: () => boolean): Effect.Effect<A, E> =>
-  Effect.acquireUseRelease(Effect.forkDaemon(Effect.interruptible(send)), Fiber.join, (sending) => {
-    if (sending.unsafePoll() !== null) return Effect.void
+  Effect.acquireUseRelease(Effect.forkDetach(Effect.interruptible(send)), Fiber.join, (sending) => {
+    if (sending.pollUnsafe() !== undefined) return Effect.void
     if (isPointless()) return Fiber.interrupt(sending)
     const wait = Effect.interruptible(Timeouts.timeoutOption(Fiber.await(sending), finishMsMax))
-    return Effect.zipRight(Effect.flatMap(Effect.forkDaemon(wait), Fiber.await), Fiber.interrupt(sending))
+    return Effect.andThen(Effect.flatMap(Effect.forkDetach(wait), Fiber.await), Fiber.interrupt(sending))
   })

@@ -219,8 +219,8 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
         const share = shareNow(work)
         const { awaited = [], handedOver = [], isHome, partitions } = share
         const fibers = [
-          ...(isHome || partitions.length + handedOver.length > 0 ? [yield* Effect.fork(run(work, share))] : []),
-          ...(awaited.length > 0 ? [yield* Effect.fork(showAwaitedLag(work.job, awaited, positions.open))] : [])
+          ...(isHome || partitions.length + handedOver.length > 0 ? [yield* Effect.forkChild(run(work, share))] : []),
+          ...(awaited.length > 0 ? [yield* Effect.forkChild(showAwaitedLag(work.job, awaited, positions.open))] : [])
         ]
         if (fibers.length > 0) running.set(key, { work, signature: signatureOf(share), fibers })
       }
@@ -238,16 +238,16 @@ const runShares = (group: ActiveGroup, works: WorkList) =>
       works.onChange((key, before) => {
         const ended = before?.job.settings.run
         if (ended !== undefined && ended !== works.byKey.get(key)?.job.settings.run) endedRuns.push(ended)
-        Queue.unsafeOffer(wakeups, undefined)
+        Queue.offerUnsafe(wakeups, undefined)
       }),
       metadata.onChange(({ after, before, topics }) => {
         isTopicDeleted ||= topics.removed.size > 0
         if (after.topicsByName !== before.topicsByName || haveGroupsChanged(before, after) || haveMirrorsChanged(before, after))
-          Queue.unsafeOffer(wakeups, undefined)
+          Queue.offerUnsafe(wakeups, undefined)
       })
     ]
     yield* Effect.addFinalizer(() => Effect.sync(() => stops.map((stop) => stop())))
-    yield* Effect.forkScoped(Effect.interruptible(Effect.forever(Effect.zipRight(reconcile, Queue.take(wakeups)))))
+    yield* Effect.forkScoped(Effect.interruptible(Effect.forever(Effect.andThen(reconcile, Queue.take(wakeups)))))
   })
 
-export const serveGroup = (group: ActiveGroup, works: WorkList) => Effect.zipRight(bindRules(works), runShares(group, works))
+export const serveGroup = (group: ActiveGroup, works: WorkList) => Effect.andThen(bindRules(works), runShares(group, works))

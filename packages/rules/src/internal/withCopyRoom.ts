@@ -3,6 +3,7 @@
  *
  * A connector keeps its batch between two attempts, but not the copies. So stalled connectors pass their turn on with each timeout.
  */
+import * as Latch from "effect/Latch"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import { copiesOfRecords } from "./BatchRoom.js"
@@ -35,12 +36,12 @@ export const withCopyRoom = <A, E, R>(
     ? request
     : Effect.suspend(() => {
         let heldBytes = 0
-        const turn = Effect.unsafeMakeLatch(false)
+        const turn = Latch.makeUnsafe(false)
         const admit = () => {
           heldBytes = copiesOfRecords * recordBytes
           copies.add(job, heldBytes)
           processMemory.backgroundBytes -= heldBytes
-          turn.unsafeOpen()
+          turn.openUnsafe()
         }
         const enter = Effect.suspend(() => {
           waiting.set(admit, job)

@@ -16,7 +16,7 @@ export const msUntilTick = (periodMs: number, nowMs = Date.now()): number => {
 }
 
 export const sleepUntilTick = (periodMs: number): Effect.Effect<void> =>
-  Effect.clockWith((clock) => Effect.sleep(msUntilTick(periodMs, clock.unsafeCurrentTimeMillis())))
+  Effect.clockWith((clock) => Effect.sleep(msUntilTick(periodMs, clock.currentTimeMillisUnsafe())))
 
 /** Takes the place of `setInterval`. */
 export class Ticker {
@@ -50,7 +50,7 @@ export class Ticker {
 
 /** Sleeps until `isDue` returns true at a tick. The fiber does not run for the ticks before that. If `isDue` throws, the fiber dies. */
 export const sleepUntilDue = (periodMs: number, isDue: () => boolean): Effect.Effect<void> =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     const end = (outcome: Effect.Effect<void>): void => {
       ticker.stop()
       resume(outcome)
@@ -81,4 +81,4 @@ export const repeatOnTicks = (periodMs: number, task: () => void): Effect.Effect
 export const repeatEvery =
   (pauseMs: number) =>
   <E, R>(task: Effect.Effect<unknown, E, R>): Effect.Effect<never, E, R> =>
-    Effect.forever(Effect.zipRight(task, Effect.sleep(pauseMs)))
+    Effect.forever(Effect.andThen(task, Effect.sleep(pauseMs)))

@@ -10,7 +10,7 @@
  */
 import { channel } from "node:diagnostics_channel"
 import { nextTick } from "node:process"
-import { globalValue } from "effect/GlobalValue"
+import { globalValue } from "../Removed.js"
 import { LinkedList } from "../collections/LinkedList.js"
 
 /** No further step begins once the long work of a turn has taken this long. */

@@ -74,7 +74,7 @@ export class SynchronousSteps extends Steps {
 }
 
 /** `steps.pause()` as an effect. */
-export const pauseOf = (steps: Steps): Effect.Effect<void> => Effect.async((resume) => steps.resume(() => resume(Effect.void)))
+export const pauseOf = (steps: Steps): Effect.Effect<void> => Effect.callback((resume) => steps.resume(() => resume(Effect.void)))
 
 /**
  * Makes the pause for one long job, which runs it between its items. The pause lets the event loop turn once the job has taken 10 ms since

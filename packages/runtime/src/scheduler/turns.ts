@@ -14,7 +14,7 @@ export const inTurnWithRoom = (name: string, step: () => void, time?: TurnSource
  * long work fills them. `Effect.yieldNow` lets only other fibers run.
  */
 export const nextTurnOf = (name: string): Effect.Effect<void> =>
-  Effect.async((resume) => inTurnWithRoom(name, () => resume(Effect.void)))
+  Effect.callback((resume) => inTurnWithRoom(name, () => resume(Effect.void)))
 
 /** The same as a promise. */
 export const untilNextTurnOf = (name: string): Promise<void> => new Promise((resolve) => inTurnWithRoom(name, resolve))
@@ -25,7 +25,7 @@ export const chargeTurn = (name: string, ms: number): void => processScheduler.c
 /** Makes a wait that lets one fiber pass in each turn of the event loop, for work that cannot be divided. A lone fiber does not wait. */
 export const makeOnePerTurn = (name: string): Effect.Effect<void> =>
   Effect.suspend(() =>
-    processScheduler.current().claimTurn() ? Effect.void : Effect.zipRight(nextTurnOf(name), makeOnePerTurn(name))
+    processScheduler.current().claimTurn() ? Effect.void : Effect.andThen(nextTurnOf(name), makeOnePerTurn(name))
   )
 
 const shortTurnTriesMax = 8

@@ -8,7 +8,6 @@ import { isUtf8 } from "node:buffer"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import { Audit } from "../Audit.js"
 import { AuthenticationFailed } from "../Authenticator.js"
 import { Authorizer, type Denial, type Permissions, type Subject } from "../Authorizer.js"
@@ -110,10 +109,10 @@ const nothing: Permissions = { publish: () => false, subscribe: () => false }
 
 /** Wraps the `Authorizer` beneath it, which must follow `Subject.defaultEffect` as `AclAuthorizer` does. */
 export const layerAuthorizer = (options: HttpProviderOptions): Layer.Layer<Authorizer, never, Authorizer | Audit> =>
-  Layer.scoped(
+  Layer.effect(
     Authorizer,
     Effect.gen(function* () {
-      const [inner, audit, run] = [yield* Authorizer, yield* Audit, Runtime.runFork(yield* Effect.runtime<never>())]
+      const [inner, audit, run] = [yield* Authorizer, yield* Audit, Effect.runForkWith(yield* Effect.context<never>())]
       const { cacheSeconds = 60, concurrencyMax = 16, name = "http", timeoutMs = timeoutMsDefault, waitingMax = 5000 } = options
       const format = formatOf(options, Date.now)
       const send = httpService(timeoutMs, Date.now)

@@ -3,11 +3,12 @@
  *
  * A check keeps its place in the queue for as long as any client waits for it, and is interrupted when the last one has gone.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 
 interface Check<A, E> {
-  readonly fiber: Fiber.RuntimeFiber<A, E>
+  readonly fiber: Fiber.Fiber<A, E>
   waiters: number
 }
 
@@ -22,7 +23,7 @@ export class SharedChecks<A, E> {
         running.waiters++
         return Effect.succeed(running)
       }
-      return Effect.map(Effect.forkDaemon(Effect.interruptible(effect)), (fiber) => {
+      return Effect.map(Effect.forkDetach(Effect.interruptible(effect)), (fiber) => {
         const check = { fiber, waiters: 1 }
         checksByKey.set(key, check)
         fiber.addObserver(() => this.forget(key, check))
@@ -33,7 +34,7 @@ export class SharedChecks<A, E> {
       Effect.suspend(() => {
         if (--check.waiters > 0) return Effect.void
         this.forget(key, check)
-        return Fiber.interruptFork(check.fiber)
+        return Removed.interruptFork(check.fiber)
       })
     return Effect.acquireUseRelease(join, ({ fiber }) => Effect.flatten(Fiber.await(fiber)), leave)
   }

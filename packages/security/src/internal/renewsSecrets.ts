@@ -50,7 +50,7 @@ export const renewsSecrets = (
         const guards = { replacing: passwordHash, preconditions: [sameUser(user.tenant, user.name, known)] }
         yield* submit({ _tag: "PutUser", ...(yield* stamp), ...user, ...secrets, ...guards, withCopies })
       }).pipe(
-        Effect.catchAll((error) => Effect.logDebug("a password was not rehashed", error)),
+        Effect.catch((error) => Effect.logDebug("a password was not rehashed", error)),
         Effect.forkIn(scope),
         Effect.asVoid
       )

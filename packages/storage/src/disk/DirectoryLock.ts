@@ -29,4 +29,4 @@ export const holdHere = (directory: string): Effect.Effect<void, StorageError, S
   Effect.provide(hold(directory), NodeDisk.layer)
 
 /** A directory of this machine, held while the layer lives. */
-export const layer = (directory: string): Layer.Layer<never, StorageError> => Layer.scopedDiscard(holdHere(directory))
+export const layer = (directory: string): Layer.Layer<never, StorageError> => Layer.effectDiscard(holdHere(directory))

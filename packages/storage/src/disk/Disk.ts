@@ -78,7 +78,7 @@ export interface DiskService {
   readonly oldestCall?: (directory: string) => DiskCall | undefined
 }
 
-export class Disk extends Context.Tag("@effectmq/storage/Disk")<Disk, DiskService>() {}
+export class Disk extends Context.Service<Disk, DiskService>()("@effectmq/storage/Disk") {}
 
 /** Writes all of `buffer`, going on after short writes. */
 export const writeFully = async (disk: DiskService, file: DiskFile, buffer: Uint8Array, position: number): Promise<void> => {

@@ -53,4 +53,4 @@ export interface KeyringService {
   files(): ReadonlyArray<BackupFile>
 }
 
-export class Keyring extends Context.Tag("@effectmq/storage/Keyring")<Keyring, KeyringService>() {}
+export class Keyring extends Context.Service<Keyring, KeyringService>()("@effectmq/storage/Keyring") {}

@@ -16,7 +16,7 @@ export interface MasterKeyService {
   recognizes(wrapped: string): boolean
 }
 
-export class MasterKey extends Context.Tag("@effectmq/storage/MasterKey")<MasterKey, MasterKeyService>() {}
+export class MasterKey extends Context.Service<MasterKey, MasterKeyService>()("@effectmq/storage/MasterKey") {}
 
 /** For a change of adapters: `next` wraps, and each unwraps what is in its form. */
 export const succeeding = (next: MasterKeyService, former: MasterKeyService): MasterKeyService => ({

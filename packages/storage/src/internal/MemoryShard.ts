@@ -87,7 +87,7 @@ export class MemoryShard extends BaseShard implements Shard {
       if (refusal !== undefined) return Effect.fail(refusal)
       const result = this.#tail.read(fromOffset, this.committed, options)
       if (result.batches.length > 0 || result.nextOffset >= this.committed) return Effect.succeed(result)
-      return Effect.zipRight(Effect.yieldNow(), this.read(Math.max(result.nextOffset, this.start), options))
+      return Effect.andThen(Effect.yieldNow, this.read(Math.max(result.nextOffset, this.start), options))
     })
     return attempt
   }

@@ -2,6 +2,7 @@
  * An engine that is opened with the first shard that is made in it, or at the start where it was used before: a node that never uses it
  * loads nothing for it.
  */
+import * as Latch from "effect/Latch"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Context from "effect/Context"
@@ -30,7 +31,7 @@ export const onDemand = ({
   missing,
   name
 }: OnDemandOptions): Layer.Layer<ShardEngine, StorageError> =>
-  Layer.scoped(
+  Layer.effect(
     ShardEngine,
     Effect.gen(function* () {
       const scope = yield* Effect.scope
@@ -56,7 +57,7 @@ export const onDemand = ({
         )
       }
       // An engine that was captured as empty must not hand out its first shard during the backup's pause.
-      const unpaused = yield* Effect.makeLatch(true)
+      const unpaused = yield* Latch.make(true)
       // The engine may be opened between the preparation and the capture.
       const prepareBackup = Effect.map(
         Effect.scope,
@@ -64,7 +65,7 @@ export const onDemand = ({
           capture: Effect.gen(function* () {
             yield* Effect.acquireRelease(unpaused.close, () => unpaused.open)
             if (opened?.prepareBackup === undefined) return { files: unavailable ?? Effect.succeed(Stream.empty) }
-            return yield* (yield* Scope.extend(opened.prepareBackup, backupScope)).capture
+            return yield* (yield* Scope.provide(opened.prepareBackup, backupScope)).capture
           })
         })
       )

@@ -8,7 +8,7 @@
  * Who a node is is said by a user name. Kerberos is not spoken.
  */
 import { nodeClock, postponedMs } from "@effectmq/runtime/clock/NodeClock"
-import * as HttpClient from "@effect/platform/HttpClient"
+import * as HttpClient from "effect/http/HttpClient"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { httpClient } from "./internal/hdfs/httpClient.js"
@@ -100,7 +100,7 @@ class HdfsFolder implements ObjectStoreService {
 
   /** Writes a file under a passing name, then makes it the newest. */
   put(key: string, bytes: Uint8Array, condition?: PutCondition): Effect.Effect<ObjectVersion, ObjectStoreError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const path = yield* this.named(key)
       const before = condition === undefined ? undefined : this.newest(yield* this.files(path))
       if (condition !== undefined) {
@@ -109,7 +109,7 @@ class HdfsFolder implements ObjectStoreService {
         if (!isMet) return yield* Effect.fail(conflict(key))
       }
       const passing = `${path}/${passingPrefix}${Math.floor(this.random() * 2 ** 48).toString(36)}`
-      return yield* Effect.gen(this, function* () {
+      return yield* Effect.gen({ self: this }, function* () {
         yield* this.hdfs.create(passing, bytes)
         const file = yield* this.hdfs.status(passing)
         if (file.sizeBytes !== bytes.length) return yield* notStored(key, `${file.sizeBytes} of ${bytes.length} bytes arrived`)
@@ -196,7 +196,7 @@ class HdfsFolder implements ObjectStoreService {
     { after = "", countMax = pageCountMax }: { readonly after?: string | undefined; readonly countMax?: number | undefined } = {}
   ) {
     const wanted = Math.min(countMax, pageCountMax)
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const keys: Array<string> = []
       yield* this.walk(prefix.slice(0, prefix.lastIndexOf("/") + 1), prefix, after, wanted + 1, keys)
       const page = keys.slice(0, wanted)
@@ -221,7 +221,7 @@ class HdfsFolder implements ObjectStoreService {
     countMax: number,
     keys: Array<string>
   ): Effect.Effect<void, ObjectStoreError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const files = yield* this.files(`${this.folder}/${folder}`.replace(/\/$/, ""))
       const names = files
         .filter(({ isFolder }) => isFolder)
@@ -267,4 +267,4 @@ export const make = (
   })
 
 export const layer = (options: HdfsObjectStoreOptions): Layer.Layer<ObjectStore, ObjectStoreError> =>
-  Layer.effect(ObjectStore, make(options)).pipe(Layer.provide(Layer.scoped(HttpClient.HttpClient, httpClient)))
+  Layer.effect(ObjectStore, make(options)).pipe(Layer.provide(Layer.effect(HttpClient.HttpClient, httpClient)))

@@ -66,7 +66,7 @@ export const credentialsOf = (settings: Settings, environment: Environment): S3C
 export const nodeCredentials = (settings: Settings): Effect.Effect<S3Credentials, string> =>
   Effect.gen(function* () {
     const environment: Record<string, string | undefined> = {}
-    for (const name of variables) environment[name] = yield* Effect.orElseSucceed(Config.string(name), () => undefined)
+    for (const name of variables) environment[name] = yield* Effect.orElseSucceed(Config.String(name), () => undefined)
     return (
       credentialsOf(settings, environment) ??
       (yield* Effect.fail(

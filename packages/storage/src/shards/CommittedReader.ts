@@ -107,7 +107,7 @@ export class CommittedReader {
   }
 
   private sift(result: ReadResult, fromOffset: number): Effect.Effect<ReadResult, StorageError | OffsetOutOfRange> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const batches: Array<Uint8Array> = []
       let ahead = this.lookahead
       for (const batch of result.batches) {

@@ -1,6 +1,7 @@
 /**
  * The shards of a topic: in its engine, and in those that it is being moved from.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { forEachInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
@@ -54,7 +55,7 @@ export const list = (engines: ShardEnginesService, topic: StoredTopic): Effect.E
 
 /** Whether `list` has this partition. It is much cheaper for a caller that asks about each of thousands of partitions. */
 export const has = (engines: ShardEnginesService, topic: StoredTopic, partition: number): Effect.Effect<boolean, StorageError> =>
-  Effect.exists(enginesOf(engines, topic), (engine) =>
+  Removed.exists(enginesOf(engines, topic), (engine) =>
     Effect.map(partitionsIn(engines, engine, topic), (partitions) => partitions.includes(partition))
   )
 

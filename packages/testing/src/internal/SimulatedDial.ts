@@ -131,7 +131,7 @@ export const dial = (
   channel: string,
   acceptor: NodeLinkAcceptor
 ): Effect.Effect<NodeLink, NodeUnreachable> =>
-  Effect.async<NodeLink, NodeUnreachable>((resume) => {
+  Effect.callback<NodeLink, NodeUnreachable>((resume) => {
     const to = parts.at(target.address)
     const answer = (message: string, delayMs: number, isRefused = false): Effect.Effect<void> => {
       const timer = setTimeout(() => resume(Effect.fail(new NodeUnreachable({ target, message, isRefused }))), delayMs)

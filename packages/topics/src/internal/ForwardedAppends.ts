@@ -33,7 +33,7 @@ const appendAll = (
   { batches, sourceIds }: Forwarded,
   stored: ReadonlyArray<number | undefined> = []
 ): Effect.Effect<ReadonlyArray<number>, StorageError> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const baseOffsets = batches.map((_, index) => stored[index] ?? -1)
     const indexes = [...batches.keys()].filter((index) => stored[index] === undefined)
     if (indexes.length > 0 && isAtReserve(shard)) return resume(Effect.fail(reserveReached))

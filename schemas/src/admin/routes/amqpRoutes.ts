@@ -1,6 +1,9 @@
 /**
  * The routes of AMQP's virtual hosts, users and shovels.
  */
+import * as Effect from "effect/Effect"
+import { BooleanText, NumberText } from "../../internal/fields.js"
+import * as Struct from "effect/Struct"
 import * as Schema from "effect/Schema"
 import { AmqpLabels } from "../../metadata/AmqpLabels.js"
 import * as Amqp from "../Amqp.js"
@@ -16,7 +19,7 @@ const query = Queries.TenantQuery
 
 const tag = "management"
 
-const condition = Schema.optional(Schema.BooleanFromString)
+const condition = Schema.optional(BooleanText)
 
 export const DeleteExchangeQuery = Schema.Struct({ ...Queries.TenantQuery.fields, ifUnused: condition })
 
@@ -30,33 +33,37 @@ export const ConnectionDetailsQuery = Schema.Struct({
 })
 
 const count = (fallback: number, max: number) =>
-  Schema.optionalWith(Schema.NumberFromString.pipe(Schema.int(), Schema.between(0, max)), { default: () => fallback })
+  NumberText.check(Schema.isInt(), Schema.isBetween({ minimum: 0, maximum: max })).pipe(
+    Schema.withDecodingDefaultType(Effect.succeed(fallback))
+  )
 
 export const QueueRangeQuery = Schema.Struct({
   ...Queries.TenantQuery.fields,
   /** A part of the name, or with `regex` a regular expression. Case is ignored. */
   name: Schema.optional(Schema.String),
-  regex: Schema.optional(Schema.BooleanFromString),
-  reverse: Schema.optional(Schema.BooleanFromString),
+  regex: Schema.optional(BooleanText),
+  reverse: Schema.optional(BooleanText),
   /** Adds the sums over all queues of the virtual host. */
-  sums: Schema.optional(Schema.BooleanFromString),
+  sums: Schema.optional(BooleanText),
   skip: count(0, Number.MAX_SAFE_INTEGER),
   limit: count(100, 1000)
 })
 
-export const PatchAmqpLabelsBody = Schema.partial(AmqpLabels)
+export const PatchAmqpLabelsBody = AmqpLabels.mapFields(Struct.map(Schema.optional))
 
-export const RoutingQuery = Schema.Struct({ ...Queries.TenantQuery.fields, trial: Schema.parseJson(AmqpTrial) })
+export const RoutingQuery = Schema.Struct({ ...Queries.TenantQuery.fields, trial: Schema.fromJsonString(AmqpTrial) })
 
 export const UsersQuery = Schema.Struct({ secrets: Schema.optional(Schema.Literal("true")) })
 
 /** With `keepPasswords`, the password is only for a new account in `default`. Existing accounts keep theirs. */
 export const PutUserQuery = Schema.Struct({ keepPasswords: Schema.optional(Schema.Literal("true")) })
 
-const names = Schema.optional(Schema.Union(Schema.String, Schema.Array(Schema.String).pipe(Schema.maxItems(1000))))
+const names = Schema.optional(Schema.Union([Schema.String, Schema.Array(Schema.String).check(Schema.isMaxLength(1000))]))
 
 const MetricsQuery = Schema.Struct({
-  form: Schema.optionalWith(Schema.Literal("aggregated", "per-object", "detailed"), { default: () => "aggregated" }),
+  form: Schema.Literals(["aggregated", "per-object", "detailed"]).pipe(
+    Schema.withDecodingDefaultType(Effect.succeed("aggregated"))
+  ),
   /** For `detailed`: RabbitMQ's groups of metrics, and the virtual hosts to report. */
   family: names,
   vhost: names

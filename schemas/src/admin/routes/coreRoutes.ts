@@ -1,6 +1,8 @@
 /**
  * The routes that every node has, whichever protocols it serves.
  */
+import * as Effect from "effect/Effect"
+import { NumberText } from "../../internal/fields.js"
 import * as Schema from "effect/Schema"
 import { AclRule } from "../../metadata/AclRule.js"
 import { Ban } from "../../metadata/Ban.js"
@@ -38,13 +40,15 @@ import * as Users from "../Users.js"
 
 const query = Queries.TenantQuery
 
-const whole = Schema.NumberFromString.pipe(Schema.int(), Schema.nonNegative())
+const whole = NumberText.check(Schema.isInt(), Schema.isGreaterThanOrEqualTo(0))
 
 const text = Schema.optional(Schema.String)
 
 export const AuditQuery = Schema.Struct({
-  offset: Schema.optionalWith(whole, { default: () => 0 }),
-  limit: Schema.optionalWith(whole.pipe(Schema.between(1, 10_000)), { default: () => 1000 }),
+  offset: whole.pipe(Schema.withDecodingDefaultType(Effect.succeed(0))),
+  limit: whole
+    .check(Schema.isBetween({ minimum: 1, maximum: 10_000 }))
+    .pipe(Schema.withDecodingDefaultType(Effect.succeed(1000))),
   sinceMs: Schema.optional(whole),
   untilMs: Schema.optional(whole),
   kind: text,

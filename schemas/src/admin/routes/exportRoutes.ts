@@ -1,12 +1,14 @@
 /**
  * The routes that export a topic as a file.
  */
+import * as Effect from "effect/Effect"
+import { NumberText } from "../../internal/fields.js"
 import * as Schema from "effect/Schema"
 import { ExportFormat, ExportPlan } from "../Export.js"
 import * as Queries from "../Queries.js"
 import { viewer } from "../Route.js"
 
-const whole = Schema.optional(Schema.NumberFromString.pipe(Schema.int(), Schema.nonNegative()))
+const whole = Schema.optional(NumberText.check(Schema.isInt(), Schema.isGreaterThanOrEqualTo(0)))
 
 export const PlanQuery = Schema.Struct({
   ...Queries.TenantQuery.fields,
@@ -16,7 +18,7 @@ export const PlanQuery = Schema.Struct({
   sinceMs: whole,
   untilMs: whole,
   range: Schema.optional(
-    Schema.String.pipe(Schema.pattern(/^\d+:\d+-\d+(,\d+:\d+-\d+)*$/, { message: () => "expected 0:0-100,1:0-80" }))
+    Schema.String.check(Schema.isPattern(/^\d+:\d+-\d+(,\d+:\d+-\d+)*$/, { message: "expected 0:0-100,1:0-80" }))
   ),
   subject: Schema.optional(Schema.String),
   version: whole
@@ -24,7 +26,7 @@ export const PlanQuery = Schema.Struct({
 
 const ExportQuery = Schema.Struct({
   ...PlanQuery.fields,
-  format: Schema.optionalWith(ExportFormat, { default: () => "parquet" as const })
+  format: ExportFormat.pipe(Schema.withDecodingDefaultType(Effect.succeed("parquet" as const)))
 })
 
 export const exportRoutes = {

@@ -9,7 +9,10 @@ import { operator, viewer } from "../Route.js"
 
 const query = Queries.TenantQuery
 
-const DeleteQuery = Schema.Struct({ ...Queries.TenantQuery.fields, permanent: Schema.optional(Schema.Literal("true", "false")) })
+const DeleteQuery = Schema.Struct({
+  ...Queries.TenantQuery.fields,
+  permanent: Schema.optional(Schema.Literals(["true", "false"]))
+})
 
 export const registryRoutes = {
   "GET /schemas": viewer("The subjects of the schema registry", { query: Queries.NamesQuery, answer: Registry.SubjectList }),

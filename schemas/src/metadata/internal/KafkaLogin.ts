@@ -4,7 +4,7 @@
 import * as Schema from "effect/Schema"
 import { isPrivateUrl } from "../../config/AuthContradictions.js"
 
-const text = (lengthMax: number) => Schema.String.pipe(Schema.minLength(1), Schema.maxLength(lengthMax))
+const text = (lengthMax: number) => Schema.String.check(Schema.isMinLength(1), Schema.isMaxLength(lengthMax))
 
 const secret = text(16_384)
 
@@ -14,7 +14,7 @@ export const oauthFields = {
   tokenUrl: Schema.optional(text(2048)),
   scope: Schema.optional(text(1024)),
   /** Sent with an OAUTHBEARER token [KIP-342], such as Confluent Cloud's `logicalCluster`. */
-  extensions: Schema.optional(Schema.Record({ key: Schema.String, value: text(1024) }))
+  extensions: Schema.optional(Schema.Record(Schema.String, text(1024)))
 }
 
 export const KafkaLogin = Schema.Struct({
@@ -25,14 +25,14 @@ export const KafkaLogin = Schema.Struct({
   /** With OAUTHBEARER, the password is a token. With `tokenUrl` too, the user name and the password are those of an OAuth client. */
   sasl: Schema.optional(
     Schema.Struct({
-      mechanism: Schema.Literal(...saslMechanisms),
+      mechanism: Schema.Literals([...saslMechanisms]),
       username: Schema.optional(text(1024)),
       password: secret,
       ...oauthFields
     })
   ),
   /** Logs in at Amazon MSK in this region with the node's own AWS credentials, instead of `sasl`. */
-  iamRegion: Schema.optional(text(64).pipe(Schema.pattern(/^[a-z\d-]+$/)))
+  iamRegion: Schema.optional(text(64).check(Schema.isPattern(/^[a-z\d-]+$/)))
 })
 export type KafkaLogin = typeof KafkaLogin.Type
 

@@ -1,8 +1,8 @@
 /**
  * The leader of a partition asks another node to finish forwarding the batches with acks=0 that it has for the partition.
  */
-import * as Rpc from "@effect/rpc/Rpc"
-import * as RpcGroup from "@effect/rpc/RpcGroup"
+import * as Rpc from "effect/rpc/Rpc"
+import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
 export const kafkaForwardChannel = "kafka-forwards/1"

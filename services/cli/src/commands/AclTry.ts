@@ -4,8 +4,8 @@
 import type { AclVerdict, ShutOutClient } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { AclAction } from "@effectmq/schemas/metadata/AclRule"
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
@@ -15,9 +15,9 @@ import { done, line, list } from "../Output.js"
 
 const words = ["publish", "subscribe", "configure", "allow", "deny"] as const
 
-const first = Args.choice(
-  words.map((word): [string, typeof word] => [word, word]),
-  { name: "publish|subscribe|configure|allow|deny" }
+const first = Args.ChoiceWithValue(
+  "publish|subscribe|configure|allow|deny",
+  words.map((word): [string, typeof word] => [word, word])
 ).pipe(Args.withDescription("the action to check; or allow or deny, to try a rule as in acl add"))
 
 const deeds = { publish: "publish to", subscribe: "subscribe to", configure: "create and delete" } as const

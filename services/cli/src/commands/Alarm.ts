@@ -1,7 +1,7 @@
 /**
  * `effectmq alarm`: what an operator has to know of.
  */
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { call, nodeOptions } from "../AdminClient.js"
 import * as Flags from "../internal/Flags.js"

@@ -3,8 +3,8 @@
  */
 import { type AuditChainName, type AuditRecord, auditChains, auditPageFields } from "@effectmq/schemas/admin/Audit"
 import { chainProblem } from "@effectmq/schemas/AuditChain"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -64,7 +64,7 @@ const search = Command.make(
 
 /** With all fields, also those of a later release: they are part of the hash. */
 const StoredPage = Schema.Struct({
-  records: Schema.Array(Schema.Record({ key: Schema.String, value: Schema.Unknown })),
+  records: Schema.Array(Schema.Record(Schema.String, Schema.Unknown)),
   ...auditPageFields
 })
 

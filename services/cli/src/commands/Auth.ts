@@ -1,8 +1,8 @@
 /**
  * `effectmq auth`: why a login is accepted or refused.
  */
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"

@@ -4,9 +4,9 @@
 import { join } from "node:path"
 import process from "node:process"
 import { backupNames } from "@effectmq/schemas/admin/Backup"
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { nodeOptions } from "../AdminClient.js"
@@ -20,7 +20,7 @@ import { backUpToS3, isS3Url, listBackups, restoreFromS3 } from "../S3Backup.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 import { megabytes, period, quantityOption } from "../UnitOptions.js"
 
-const directory = Args.text({ name: "directory" })
+const directory = Args.String("directory")
 
 const speed = quantityOption(
   "megabytes-per-second",

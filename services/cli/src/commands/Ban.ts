@@ -2,9 +2,9 @@
  * `effectmq ban`: who may not connect.
  */
 import { BanKind } from "@effectmq/schemas/metadata/Ban"
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -15,9 +15,9 @@ import { perform } from "../internal/perform.js"
 import { date, done, list } from "../Output.js"
 import { quantityOption, seconds as wholeSeconds } from "../UnitOptions.js"
 
-const kind = Args.choice(
-  BanKind.literals.map((each) => [each, each] as const) as unknown as [[BanKind, BanKind], ...Array<[BanKind, BanKind]>],
-  { name: "user|clientId|address|pattern" }
+const kind = Args.ChoiceWithValue(
+  "user|clientId|address|pattern",
+  BanKind.literals.map((each) => [each, each] as const) as unknown as [[BanKind, BanKind], ...Array<[BanKind, BanKind]>]
 ).pipe(Args.withDescription("what the ban applies to"))
 const value = Flags.argument("value", "a name, an address or block, or a pattern of client ids with * and ?")
 

@@ -11,9 +11,9 @@ import { recover } from "./Recover.js"
 import process from "node:process"
 import { isNodeAddress } from "@effectmq/schemas/config/ClusterNodes"
 import { NodeRole } from "@effectmq/schemas/metadata/Node"
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { type AdminTarget, call, download, nodeOptions } from "../AdminClient.js"
@@ -27,7 +27,7 @@ import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 /** Ports of more would meet those of others. */
 const localNodesMax = 9
 
-const nodeId = Args.integer({ name: "node" }).pipe(Args.withDescription("node id"))
+const nodeId = Args.Int("node").pipe(Args.withDescription("node id"))
 const address = Flags.argument("host:port", "address of the node's RPC listener")
 const file = Flags.text("file", "path of the metadata file")
 
@@ -85,7 +85,7 @@ const status = Command.make("status", nodeOptions, (options) =>
 const addMsMax = 90_000
 
 const addNode = (target: AdminTarget, node: { readonly nodeId: number; readonly address: string; readonly voter: boolean }) =>
-  Effect.zipRight(checkAddress(node.address), call(target, "POST /cluster/nodes", { body: node, answerMsMax: addMsMax }))
+  Effect.andThen(checkAddress(node.address), call(target, "POST /cluster/nodes", { body: node, answerMsMax: addMsMax }))
 
 const add = Command.make(
   "add",
@@ -96,7 +96,7 @@ const add = Command.make(
     ...nodeOptions
   },
   (options) =>
-    Effect.zipRight(
+    Effect.andThen(
       addNode(options, { nodeId: options.nodeId, address: options.address, voter: !options.learner }),
       done(
         options.json,
@@ -135,7 +135,7 @@ const untilRegistered = (target: AdminTarget, id: number) =>
 const replace = Command.make(
   "replace",
   {
-    dead: Args.integer({ name: "dead" }).pipe(Args.withDescription("id of the node to replace")),
+    dead: Args.Int("dead").pipe(Args.withDescription("id of the node to replace")),
     nodeId,
     address,
     yes,

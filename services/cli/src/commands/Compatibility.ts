@@ -1,7 +1,7 @@
 /**
  * `effectmq cluster compatibility`: shows and raises the compatibility level.
  */
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import type { PendingChange } from "@effectmq/schemas/admin/Compatibility"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

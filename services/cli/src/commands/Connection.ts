@@ -2,7 +2,7 @@
  * `effectmq connection`: the connected clients of Kafka, AMQP and RocketMQ.
  */
 import process from "node:process"
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"

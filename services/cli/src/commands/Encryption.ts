@@ -2,7 +2,7 @@
  * `effectmq encryption`: the progress of encryption at rest, and the rotation of keys.
  */
 import { hasReached, type NodeEncryption } from "@effectmq/schemas/admin/Encryption"
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
 import { failed } from "../CliFailure.js"
@@ -18,7 +18,7 @@ const look = (target: AdminTarget) =>
     return { nodes, silent: all.filter((id) => !nodes.some(({ nodeId }) => nodeId === id)) }
   })
 
-type Seen = Effect.Effect.Success<ReturnType<typeof look>>
+type Seen = Effect.Success<ReturnType<typeof look>>
 
 const rowsOf = ({ keys, nodeId }: NodeEncryption): ReadonlyArray<ReadonlyArray<Cell>> => {
   if (keys === undefined) return [[nodeId, undefined, undefined, undefined, "not encrypted"]]

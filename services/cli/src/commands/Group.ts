@@ -3,7 +3,7 @@
  */
 import { assignmentText } from "@effectmq/schemas/admin/groupPartitions"
 import type { GroupSummary, GroupView } from "@effectmq/schemas/admin/Groups"
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { adminOptions, call } from "../AdminClient.js"
 import { yes } from "../internal/confirmation.js"

@@ -2,9 +2,9 @@
  * What `effectmq rule` and `effectmq connector` have in common.
  */
 import process from "node:process"
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import type { JobStatus, StartAt } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -18,15 +18,15 @@ import { quantityOption, seconds, time } from "../UnitOptions.js"
 
 export const name = Flags.argument("name", "name of the rule or connector")
 
-const absent = <A>(option: Options.Options<A>, description: string) =>
+const absent = <A>(option: Options.Flag<A>, description: string) =>
   option.pipe(Options.withDescription(description), Options.optional, Options.map(Option.getOrUndefined))
 
-export const text = (flag: string, description: string) => absent(Options.text(flag), description)
-export const integer = (flag: string, description: string) => absent(Options.integer(flag), description)
+export const text = (flag: string, description: string) => absent(Options.String(flag), description)
+export const integer = (flag: string, description: string) => absent(Options.Int(flag), description)
 export const duration = (flag: string, description: string) =>
   quantityOption(flag, seconds, description).pipe(Options.optional, Options.map(Option.getOrUndefined))
 export const choice = <const A extends ReadonlyArray<string>>(flag: string, choices: A, description: string) =>
-  absent(Options.choice(flag, choices), description)
+  absent(Options.Literals(flag, choices), description)
 export const texts = (flag: string, description: string) => Flags.repeatedText(flag, description)
 
 export const jobOptions = {
@@ -82,7 +82,7 @@ export const statusFields = (status: JobStatus): ReadonlyArray<readonly [string,
   )
 ]
 
-const Definitions = Schema.Record({ key: Schema.String, value: Schema.Record({ key: Schema.String, value: Schema.Unknown }) })
+const Definitions = Schema.Record(Schema.String, Schema.Record(Schema.String, Schema.Unknown))
 
 const definitionsIn = (path: string) =>
   Effect.gen(function* () {

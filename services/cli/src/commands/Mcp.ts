@@ -1,7 +1,7 @@
 /**
  * `effectmq mcp`: a Model Context Protocol server for AI agents. The server and the SDK are loaded only when this command runs.
  */
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { adminOptions } from "../AdminClient.js"
 import * as Flags from "../internal/Flags.js"

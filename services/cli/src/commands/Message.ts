@@ -2,8 +2,8 @@
  * `effectmq retained` and `effectmq delayed`: messages that the broker keeps for later.
  */
 import type { RetainedSummary } from "@effectmq/schemas/admin/Messages"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"

@@ -2,9 +2,9 @@
  * `effectmq mirror`: copies topics from another Kafka-compatible cluster at equal offsets, and switches over to the copies.
  */
 import process from "node:process"
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -166,7 +166,7 @@ const status = Command.make("status", { name: Args.optional(name), ...adminOptio
 ).pipe(Command.withDescription("show the lag, the problems and the differences from the source of one mirror, or of all"))
 
 const reportEnd = (asJson: boolean, view: MirrorView) =>
-  Effect.zipRight(
+  Effect.andThen(
     done(asJson, textOf(view), view),
     view.state === "promoted"
       ? Effect.void

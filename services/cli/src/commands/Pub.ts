@@ -4,8 +4,8 @@
 import process from "node:process"
 import { createInterface } from "node:readline"
 import { buffer } from "node:stream/consumers"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -24,7 +24,7 @@ const propertyNames =
 const expirySecondsMax = 0xffffffff
 
 /** Properties from `name=value` texts; undefined for none. */
-export const propertiesOf = (given: ReadonlyArray<string>) =>
+export const propertiesOf = (given: ReadonlyArray<string>): Effect.Effect<Properties | undefined, CliFailure> =>
   Effect.gen(function* () {
     const properties: Properties = {}
     const userProperties: Record<string, Array<string>> = {}
@@ -66,7 +66,7 @@ const notAuthorized = 135
  * a disconnect it would keep the messages for a reconnection that never comes.
  */
 const refusal = (client: MqttClient) =>
-  Effect.async<never, CliFailure>((resume) => {
+  Effect.callback<never, CliFailure>((resume) => {
     const fail = (message: string) => resume(Effect.fail(failed(message)))
     const ended = (code: number, reasonString?: string) =>
       fail(`the connection ended before everything was published: ${mqttReason(code, reasonString).words}`)
@@ -85,7 +85,7 @@ const refusal = (client: MqttClient) =>
 
 /** QoS 0 has no acknowledgement. A DISCONNECT that the messages have caused arrives before the response to this ping. */
 const roundTrip = (client: MqttClient) =>
-  Effect.async<void>((resume) => {
+  Effect.callback<void>((resume) => {
     client.on("packetreceive", ({ cmd }) => {
       if (cmd === "pingresp") resume(Effect.void)
     })
@@ -160,6 +160,6 @@ export const pub = Command.make(
           ? Effect.fail(failed(`message too large: the broker's maximum packet size is ${bytesMax} bytes`))
           : publish(client, options.topic, message, how)
       const sendAll = options.lines ? Stream.runForEach(lines, send) : send(payload)
-      yield* Effect.raceFirst(refusal(client), qos === 0 ? Effect.zipRight(sendAll, roundTrip(client)) : sendAll)
+      yield* Effect.raceFirst(refusal(client), qos === 0 ? Effect.andThen(sendAll, roundTrip(client)) : sendAll)
     }).pipe(Effect.scoped)
 ).pipe(Command.withDescription("publish a message over MQTT"))

@@ -1,7 +1,7 @@
 /**
  * `effectmq queue show`: one AMQP queue with its settings, counts, bindings and consumers.
  */
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import type { AmqpConnectionSummary, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { formatSize } from "@effectmq/schemas/Units"

@@ -3,7 +3,7 @@
  */
 import process from "node:process"
 import type { RecoveryReport } from "@effectmq/server/RecoverCluster"
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { json as jsonOption } from "../AdminClient.js"

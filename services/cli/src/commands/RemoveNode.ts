@@ -2,8 +2,8 @@
  * `effectmq cluster remove`, and the same steps within `replace`. The broker moves the data of a running node first.
  */
 import { losesData, type RemovalLoss, repeatRemovalAdvice } from "@effectmq/schemas/admin/ShardGroups"
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
@@ -23,7 +23,7 @@ interface Removal {
 
 /** The broker answers after four minutes at the latest, even if data is still moving. */
 const removalMsMax = 290_000
-const whileElecting = Schedule.upTo(Schedule.spaced(250), 10_000)
+const whileElecting = Schedule.upTo(Schedule.spaced(250), { duration: 10_000 })
 const nothingLost = { lostGroups: [], partitions: [], virtualHosts: [], reducedGroups: [] }
 
 const sayLoss = (target: Target, nodeId: number) =>
@@ -65,11 +65,11 @@ export const carryOutRemoval = (target: Target, { loss, nodeId }: Removal) => {
   )
   if (isLossExpected || !losesData(loss)) return removed
   const progress = follow(target, ({ replicas }) => replicas.every((id) => id === nodeId))
-  return Effect.raceFirst(removed, Effect.zipRight(Effect.ignore(progress), Effect.never))
+  return Effect.raceFirst(removed, Effect.andThen(Effect.ignore(progress), Effect.never))
 }
 
 const options = {
-  nodeId: Args.integer({ name: "node" }).pipe(Args.withDescription("node id")),
+  nodeId: Args.Int("node").pipe(Args.withDescription("node id")),
   dryRun,
   force: Flags.flag("force", "do not move the data of a running node first, and accept its loss"),
   yes,

@@ -1,7 +1,7 @@
 /**
  * `effectmq rocketmq`: consumer groups and access keys of RocketMQ clients.
  */
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

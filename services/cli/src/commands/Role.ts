@@ -4,7 +4,7 @@
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { AdminRole } from "@effectmq/schemas/metadata/User"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"

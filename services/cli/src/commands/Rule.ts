@@ -1,7 +1,7 @@
 /**
  * `effectmq rule`: SQL over messages.
  */
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import { actionInWords } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
 import { adminOptions, call, unchecked } from "../AdminClient.js"

@@ -2,9 +2,9 @@
  * `effectmq schema`: the schema registry, and where its subjects are enforced.
  */
 import { extname } from "node:path"
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as FileSystem from "effect/FileSystem"
 import * as Registry from "@effectmq/schemas/admin/Registry"
 import {
   BindingTarget,

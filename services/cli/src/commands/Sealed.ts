@@ -2,8 +2,8 @@
  * `effectmq sealed`: which destinations take only payloads that are encrypted end to end.
  */
 import { sealedTargets } from "@effectmq/schemas/metadata/Sealing"
-import * as Args from "@effect/cli/Args"
-import * as Command from "@effect/cli/Command"
+import * as Args from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { adminOptions, call } from "../AdminClient.js"
 import * as Flags from "../internal/Flags.js"
@@ -11,9 +11,9 @@ import { perform } from "../internal/perform.js"
 import { done, list } from "../Output.js"
 
 const destination = {
-  target: Args.choice(
-    sealedTargets.map((target): [string, string] => [target, target]),
-    { name: "target" }
+  target: Args.ChoiceWithValue(
+    "target",
+    sealedTargets.map((target): [string, string] => [target, target])
   ).pipe(Args.withDescription("topic (stored), filter (of MQTT) or exchange")),
   name: Flags.argument("name", "its name, or the filter"),
   ...adminOptions

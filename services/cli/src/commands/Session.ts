@@ -2,8 +2,8 @@
  * `effectmq session`: MQTT sessions, connected or not.
  */
 import type { ClientError } from "@effectmq/schemas/admin/Sessions"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"

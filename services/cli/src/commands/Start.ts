@@ -1,9 +1,9 @@
 /**
  * `effectmq start`: runs a broker until it is told to stop, in this process or in several.
  */
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
+import * as FileSystem from "effect/FileSystem"
 import type { RunOptions } from "@effectmq/server/Main"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

@@ -1,7 +1,7 @@
 /**
  * `effectmq status`: what the node is and does.
  */
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { call, nodeOptions } from "../AdminClient.js"
 import { date, record } from "../Output.js"

@@ -1,7 +1,7 @@
 /**
  * `effectmq storage`: data that outlive the cluster which wrote them.
  */
-import * as Command from "@effect/cli/Command"
+import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { call, nodeOptions } from "../AdminClient.js"
 import { json, line, table } from "../Output.js"

@@ -2,8 +2,8 @@
  * `effectmq topic export`: a fixed range of a topic as a file.
  */
 import { extname } from "node:path"
-import * as Command from "@effect/cli/Command"
-import * as Options from "@effect/cli/Options"
+import * as Command from "effect/cli/Command"
+import * as Options from "effect/cli/Flag"
 import { ExportFormat } from "@effectmq/schemas/admin/Export"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"

@@ -3,7 +3,7 @@
  * which takes a while with a large heap. A script cannot wait for that if it has killed the broker's parent, which is gone at once.
  */
 import { join } from "node:path"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 
 const pauseMs = 20

@@ -11,7 +11,7 @@ export const yes = Flags.flag("yes", "do not ask for confirmation", "y")
 
 /** Reads one line. The question goes to standard error, so that `--json` stays readable. The end of the input is an empty answer. */
 export const answerTo = (question: string): Effect.Effect<string> =>
-  Effect.async<string>((resume) => {
+  Effect.callback<string>((resume) => {
     process.stderr.write(question)
     const input = createInterface({ input: process.stdin })
     let answer = ""

@@ -13,7 +13,7 @@ export const perform = <Name extends RouteName>(
   route: Name,
   input: CallInput<Name>,
   sentence: string
-) => Effect.zipRight(call(options, route, input), done(options.json, sentence))
+) => Effect.andThen(call(options, route, input), done(options.json, sentence))
 
 /** The same for a call that loses data, after the user has confirmed `loss`. */
 export const performConfirmed = <Name extends RouteName>(
@@ -21,4 +21,4 @@ export const performConfirmed = <Name extends RouteName>(
   route: Name,
   input: CallInput<Name>,
   { loss, sentence }: { readonly loss: string | Effect.Effect<string | undefined, CliFailure>; readonly sentence: string }
-) => Effect.zipRight(confirmLoss(options, loss), perform(options, route, input, sentence))
+) => Effect.andThen(confirmLoss(options, loss), perform(options, route, input, sentence))

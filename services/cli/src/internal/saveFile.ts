@@ -1,7 +1,7 @@
 /**
  * Writes a file that must survive a power loss, for a command.
  */
-import type * as FileSystem from "@effect/platform/FileSystem"
+import type * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
 import { CliFailure, failed } from "../CliFailure.js"

@@ -8,7 +8,7 @@ import { isWindows, stopMessage } from "./lifeline.js"
 
 /** Answers how the process ended, if that was not in order. A process that is still starting has no handler yet, and dies of the signal. */
 const stop = (child: ChildProcess, waitMsMax: number) =>
-  Effect.async<string | undefined>((resume) => {
+  Effect.callback<string | undefined>((resume) => {
     if (child.exitCode !== null || child.signalCode !== null) return resume(Effect.succeed(undefined))
     const timer = setTimeout(() => child.kill("SIGKILL"), waitMsMax)
     child.once("exit", (code, signal) => {

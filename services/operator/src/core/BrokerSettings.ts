@@ -4,7 +4,7 @@
 import { isSecurityKey } from "@effectmq/schemas/config/SecurityKeys"
 import { judge, valueOfText } from "@effectmq/schemas/config/Key"
 import { environmentNameOf, type KeyName, keyNamed } from "@effectmq/schemas/config/Settings"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { isRecord, mergeByKey, type Variable } from "./Objects.js"
 import { brokerContainerOf, type ClusterResource, type ClusterSpec } from "./Resources.js"
 
@@ -100,7 +100,7 @@ const derive = ({ context, metadata, spec }: ClusterResource): BrokerSettings =>
   const setting = (key: KeyName): unknown => {
     const [definition, text] = [keyNamed(key), flags[key] ?? variableOf(key)?.value]
     if (definition === undefined || text === undefined) return definition?.fallback
-    return Either.getOrElse(judge(definition, valueOfText(definition, text)), () => definition.fallback)
+    return Result.getOrElse(judge(definition, valueOfText(definition, text)), () => definition.fallback)
   }
   const setDefault = (key: string, value: string) => {
     if (flags[key] === undefined && variableOf(key) === undefined) flags[key] = value

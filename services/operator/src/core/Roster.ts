@@ -10,11 +10,11 @@ import { type ClusterSpec, hasVolume, type PoolName, poolNames, stores, votes } 
 
 const Member = Schema.Struct({
   id: Schema.Int,
-  pool: Schema.Literal(...poolNames),
+  pool: Schema.Literals([...poolNames]),
   zone: Schema.optional(Schema.String),
   /** One of the voters that created the cluster; later ones join it. */
   isFounder: Schema.Boolean,
-  phase: Schema.Literal("joining", "member", "draining", "removing"),
+  phase: Schema.Literals(["joining", "member", "draining", "removing"]),
   /** Set if the node begins with the data of a backup: the ids of all nodes that do. */
   restoredWith: Schema.optional(Schema.Array(Schema.Int))
 })
@@ -23,14 +23,14 @@ export type Member = typeof Member.Type
 const Roster = Schema.Struct({
   members: Schema.Array(Member),
   /** By pool: the newest size that was not refused. */
-  sizes: Schema.Record({ key: Schema.String, value: Schema.Int }),
+  sizes: Schema.Record(Schema.String, Schema.Int),
   /** The number of replicas that the cluster was last given. */
   copies: Schema.Int,
   needsBalance: Schema.Boolean
 })
 export type Roster = typeof Roster.Type
 
-export const decodeRoster = Schema.decodeUnknownOption(Schema.parseJson(Roster))
+export const decodeRoster = Schema.decodeUnknownOption(Schema.fromJsonString(Roster))
 
 export const labelNames = {
   cluster: `${apiGroup}/cluster`,

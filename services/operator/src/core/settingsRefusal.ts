@@ -4,7 +4,7 @@
 import { type ConfigProblem, problemToString } from "@effectmq/schemas/config/ConfigError"
 import { judge } from "@effectmq/schemas/config/Key"
 import { environmentNameOf, keyNamed, keyNames, resolve } from "@effectmq/schemas/config/Settings"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { brokerSettings, configEntries, podHostKeys } from "./BrokerSettings.js"
 import { adminPort, rpcPort } from "./Names.js"
 import type { Container, Variable } from "./Objects.js"
@@ -52,12 +52,12 @@ const problemsOf = ({ args = [], env = [], envFrom = [] }: Container, member: Me
   }
   const flags = args.filter((_, at) => args[at - 1] === "--set").map((flag) => flag.replaceAll("$$", "$"))
   const resolved = resolve({ environment, flags })
-  if (Either.isRight(resolved)) return []
+  if (Result.isSuccess(resolved)) return []
   const mayHideAnything = envFrom.length > 0 || env.some(({ name }) => name === "EFFECTMQ_CONFIG")
   const sectionOf = (key: string) => key.split(".").slice(0, 2).join(".")
-  return resolved.left.problems.filter(({ expected, key, value }) => {
+  return resolved.failure.problems.filter(({ expected, key, value }) => {
     const definition = keyNamed(key)
-    if (definition === undefined || Either.isLeft(judge(definition, value))) return true
+    if (definition === undefined || Result.isFailure(judge(definition, value))) return true
     const isRelated = (other: string) =>
       expected.includes(other) || sectionOf(other) === sectionOf(key) || (other.startsWith("auth.") && key.startsWith("auth."))
     return !mayHideAnything && !hiddenKeys.some(isRelated)

@@ -66,7 +66,7 @@ const readBootId = (disk: DiskService): Effect.Effect<string | undefined> =>
   }).pipe(Effect.orElseSucceed(() => undefined))
 
 export const layer = (live: Live<Settings>): Layer.Layer<never, never, Alarms> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const disk = yield* Disk
       const clock = yield* nodeClock
@@ -75,7 +75,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Alarms> =
       const bootId = isReal ? yield* readBootId(disk) : undefined
       const boot = () => (bootId === undefined ? undefined : { id: bootId, uptimeMs: machineUptimeMs() })
       const text = yield* Effect.promise(() => readWhole(disk, path).then(String, () => ""))
-      const stored = Schema.decodeUnknownOption(Schema.parseJson(StoredClock))(text)
+      const stored = Schema.decodeUnknownOption(Schema.fromJsonString(StoredClock))(text)
 
       const release = clock.use()
       const setGrace = (settings: Settings) => void (clock.graceMs = settings["node.clockGraceMinutes"] * 60_000)

@@ -12,7 +12,7 @@ const unreachable: Dial = () => {
   throw new Error("this machine reaches no other cluster")
 }
 
-const layerWith = (jobReports: Effect.Effect.Success<typeof Rules.jobReports>) =>
+const layerWith = (jobReports: Effect.Success<typeof Rules.jobReports>) =>
   Machine.adapter(({ dial = unreachable, load }) =>
     ClusterMirrors.layer({
       dial,
@@ -26,4 +26,4 @@ const layerWith = (jobReports: Effect.Effect.Success<typeof Rules.jobReports>) =
     })
   )
 
-export const layer = Layer.unwrapEffect(Effect.map(Rules.jobReports, layerWith))
+export const layer = Layer.unwrap(Effect.map(Rules.jobReports, layerWith))

@@ -38,11 +38,11 @@ export const checkedReplacements = <E, R, R2>(
   flappingDetector: Layer.Layer<FlappingDetector, never, R2>
 ): Layer.Layer<never, E, R | R2> =>
   Layer.flatMap(replaced, (given) =>
-    Layer.unwrapEffect(
+    Layer.unwrap(
       Effect.gen(function* () {
-        const own = (yield* Effect.context<never>()).unsafeMap
+        const own = (yield* Effect.context<never>()).mapUnsafe
         // A Layer may pass on the services that it was given.
-        const keys = [...given.unsafeMap].filter(([key, service]) => service !== own.get(key)).map(([key]) => key)
+        const keys = [...given.mapUnsafe].filter(([key, service]) => service !== own.get(key)).map(([key]) => key)
         for (const key of keys)
           if (key.startsWith("@effectmq/") && !replaceableKeys.includes(key) && !isAddition(key)) yield* warning(key)
         const parts = Layer.succeedContext<never>(given)

@@ -28,7 +28,7 @@ export const diskReserve = (live: Live<Settings>): Layer.Layer<never> =>
 
 const mebibytes = (bytes: number): string => `${Math.floor(bytes / 2 ** 20)} MiB`
 
-export const watchDiskReserve: Layer.Layer<never, never, Alarms | Metadata | Meters | ShardEngines> = Layer.scopedDiscard(
+export const watchDiskReserve: Layer.Layer<never, never, Alarms | Metadata | Meters | ShardEngines> = Layer.effectDiscard(
   Effect.gen(function* () {
     const reserve = yield* DiskReserve.DiskReserve
     if (reserve === undefined) return

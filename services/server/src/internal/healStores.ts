@@ -65,7 +65,7 @@ export const healStores = (settings: Settings) =>
           `its ${store === "rocksdb" ? "RocksDB database" : "Raft store"} is damaged, and is rebuilt from other nodes`
         )
       }).pipe(
-        Effect.catchAll(({ message }) => Effect.logWarning(`the damaged store is not rebuilt yet: ${message}`)),
+        Effect.catch(({ message }) => Effect.logWarning(`the damaged store is not rebuilt yet: ${message}`)),
         Effect.provide(context)
       )
 

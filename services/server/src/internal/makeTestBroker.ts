@@ -24,11 +24,9 @@ import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
-import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import * as Scope from "effect/Scope"
 import type { PublishedMessage, TestBrokerOptions, TestBrokerService } from "../TestBrokerService.js"
 import { TestTime } from "../TestTime.js"
@@ -167,7 +165,7 @@ export const makeTestBroker = (options: TestBrokerOptions, groups: GroupOptions 
     const scope = yield* Effect.scope
     const start = (settings: TestBrokerOptions) =>
       Effect.gen(function* () {
-        const own = yield* Scope.fork(scope, ExecutionStrategy.sequential)
+        const own = yield* Scope.fork(scope, "sequential")
         const context = yield* Layer.buildWithScope(parts(settings, given, time), own).pipe(
           Effect.provide(stored),
           Effect.onError((cause) => Scope.close(own, Exit.failCause(cause)))
@@ -182,7 +180,7 @@ export const makeTestBroker = (options: TestBrokerOptions, groups: GroupOptions 
     const amqpPort = portOf(Context.getOption(running.context, AmqpServer.AmqpServer))
     const samePorts = { ...options, port, ...(kafkaPort && { kafkaPort }), ...(amqpPort && { amqpPort }) }
 
-    const run = Runtime.runPromise(yield* Effect.runtime<never>())
+    const run = Effect.runPromiseWith(yield* Effect.context<never>())
     let isStopped = false
     yield* Effect.addFinalizer(() => Effect.sync(() => (isStopped = true)))
     const restart = async (whileStopped?: () => unknown) => {

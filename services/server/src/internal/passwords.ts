@@ -88,7 +88,7 @@ export function passwords<R>(
     const accepts = (user: string, password: string, credentials: Credentials) =>
       Effect.promise(async () => check(user, password, credentials)).pipe(
         Effect.flatMap((result) => (Effect.isEffect(result) ? Effect.provide(result, context) : Effect.succeed(result))),
-        Effect.catchAllCause(unavailable),
+        Effect.catchCause(unavailable),
         Effect.map((isRight) => isRight === true)
       )
     const ask = (user: string, password: string, credentials: Credentials) =>

@@ -2,6 +2,7 @@
  * Runs the scrub of the stores that have no background work of their own for it, namely the Raft store and RocksDB. They cannot repair
  * themselves while they are open, so `afterScrub` decides what follows from damage.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { Meters } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -40,14 +41,14 @@ export const scrubStores = (passesByStore: ReadonlyMap<string, Pass>, live: Live
               return Effect.logWarning(`a pass of the scrub ended early: ${message}`)
             const isKnown = damageByPass.get(pass) === message
             damageByPass.set(pass, message)
-            return Effect.zipRight(
+            return Effect.andThen(
               isKnown ? Effect.void : Effect.logError(`stored data is damaged: ${message}`),
               afterScrub(store, message)
             )
           }
         })
       )
-    const settingsChange = Effect.async<false>((resume) => {
+    const settingsChange = Effect.callback<false>((resume) => {
       const stop = live.onChange(() => {
         stop()
         resume(Effect.succeed(false))
@@ -60,8 +61,8 @@ export const scrubStores = (passesByStore: ReadonlyMap<string, Pass>, live: Live
     )
     for (const [store, pass] of passesByStore) {
       yield* run(store, pass, makeRatePause("server.scrub-stores")).pipe(
-        Effect.when(() => rate() > 0),
-        Effect.whenEffect(pause),
+        Removed.whenLazy(() => rate() > 0),
+        Effect.when(pause),
         Effect.forever,
         Effect.interruptible,
         Effect.forkScoped

@@ -43,7 +43,7 @@ const exchangeRegularly = (ownNodeId: number) =>
   })
 
 export const shareTicketSeed = (settings: Settings): Layer.Layer<never, never, Metadata | NodeTransport> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const seeds = yield* TicketSeeds
       yield* NodeRpcBrief.serve(TicketRpcs, ticketChannel, { ExchangeTicketSeed: (seed, _, answer) => answer(seeds.offer(seed)) })

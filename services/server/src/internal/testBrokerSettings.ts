@@ -6,14 +6,14 @@ import { amqpOptions } from "@effectmq/amqp/AmqpProtocol"
 import { kafkaOptions } from "@effectmq/kafka/KafkaProtocol"
 import { mqttOptions } from "@effectmq/mqtt/MqttProtocol"
 import { resolve, type Settings } from "@effectmq/schemas/config/Settings"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { messagingOptions } from "../MessagingSettings.js"
 import { isSingleTenantKey } from "./protocolKeys.js"
 
 export type PartOptions = Partial<ReturnType<typeof partOptionsOf>>
 
 const resolved = (content: object): Settings =>
-  Either.getOrThrowWith(resolve({ file: { path: "the settings of the test broker", content } }), (error) => error).settings
+  Result.getOrThrowWith(resolve({ file: { path: "the settings of the test broker", content } }), (error) => error).settings
 
 /** Returns only the options that the settings change, so that the others keep the test broker's defaults. Throws for a key without effect. */
 export const partOptionsOf = (given: object) => {

@@ -10,7 +10,7 @@ import * as Layer from "effect/Layer"
 const checkMs = 2000
 const checksPerLine = 30
 
-export const watchOpenFiles: Layer.Layer<never, never, Meters> = Layer.scopedDiscard(
+export const watchOpenFiles: Layer.Layer<never, never, Meters> = Layer.effectDiscard(
   Effect.gen(function* () {
     const help = "Checks, one every two seconds, at which the process had no file descriptor left"
     const exhausted = (yield* Meters).counter("effectmq_open_files_exhausted_total", help)

@@ -7,7 +7,7 @@
 import { positionFor } from "@effectmq/metadata/core/decideAccess"
 import type { MoveAclBody } from "@effectmq/schemas/admin/Acl"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import { type AdminError, badRequest, notFound } from "../../http/AdminRequest.js"
 
 /** Each is one change of the metadata. */
@@ -22,14 +22,14 @@ export const placeRule = (
   rules: ReadonlyArray<AclRule>,
   id: string | undefined,
   { after, before }: MoveAclBody
-): Either.Either<Placement, AdminError> => {
-  if ((before === undefined) === (after === undefined)) return Either.left(badRequest("expected either before or after"))
+): Result.Result<Placement, AdminError> => {
+  if ((before === undefined) === (after === undefined)) return Result.fail(badRequest("expected either before or after"))
   const others = rules.filter((rule) => rule.id !== id)
   const neighbour = others.findIndex((rule) => rule.id === (before ?? after))
-  if (neighbour < 0) return Either.left(notFound(`there is no other rule ${before ?? after}`))
+  if (neighbour < 0) return Result.fail(notFound(`there is no other rule ${before ?? after}`))
   const at = before === undefined ? neighbour + 1 : neighbour
   if (at === 0 || at === others.length)
-    return Either.right({ position: positionFor(others, undefined, at === 0 ? "first" : "last"), shifted: [] })
+    return Result.succeed({ position: positionFor(others, undefined, at === 0 ? "first" : "last"), shifted: [] })
   const [lower, upper] = [others[at - 1].position, others[at].position]
   const position = Math.max(lower + 1, Math.floor((lower + upper) / 2))
   const shifted: Array<AclRule> = []
@@ -37,7 +37,7 @@ export const placeRule = (
     const next = position + shifted.length + 1
     if (rule.position >= next) break
     if (shifted.push({ ...rule, position: next }) > shiftedMax)
-      return Either.left(badRequest(`more than ${shiftedMax} rules would have to make room: give them positions with gaps`))
+      return Result.fail(badRequest(`more than ${shiftedMax} rules would have to make room: give them positions with gaps`))
   }
-  return Either.right({ position, shifted: shifted.reverse() })
+  return Result.succeed({ position, shifted: shifted.reverse() })
 }

@@ -57,7 +57,7 @@ export class AuditPartition {
   private readonly inTurn = inTurns(1)
 
   append(shard: Shard, { entries, firstSequence, writer }: AuditAppend) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       if (this.head?.endOffset !== shard.endOffset()) this.head = yield* readHead(shard)
       const { head } = this
       if (head.endOffset !== shard.endOffset())
@@ -71,7 +71,7 @@ export class AuditPartition {
         hash = record.hash
       }
       if (endOffset === head.endOffset) return
-      yield* Effect.async<void, StorageError>((resume) => {
+      yield* Effect.callback<void, StorageError>((resume) => {
         shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
       })
       if (head.nextByWriter.size >= writersMax) head.nextByWriter.clear()

@@ -5,7 +5,7 @@
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { actingAs, actorOf } from "@effectmq/security/AuditActor"
 import { AuditTrail } from "@effectmq/security/AuditTrail"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Effect from "effect/Effect"
 import { AdminCaller } from "../../callers/AdminCaller.js"
 import type { Gate } from "../../callers/AdminGuard.js"

@@ -15,7 +15,6 @@ import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Schedule from "effect/Schedule"
@@ -33,7 +32,7 @@ interface Request {
   readonly otherProcessIds: ReadonlyArray<number>
   readonly scope: Scope.Scope
   readonly findings: Deferred.Deferred<BackupFindings>
-  attemptScope?: Scope.CloseableScope
+  attemptScope?: Scope.Closeable
   prepared?: PreparedEngines
   collect?: Effect.Effect<EngineFiles, StorageError>
 }
@@ -41,13 +40,13 @@ interface Request {
 export const unavailable = (message: string) => BackupRefused.make({ status: 503, message })
 const refused = ({ message, reason }: StorageError) => BackupRefused.make({ status: reason === "locked" ? 409 : 507, message })
 const notRequested = unavailable("it has no request for this backup")
-const childOf = (scope: Scope.Scope) => Scope.fork(scope, ExecutionStrategy.sequential)
+const childOf = (scope: Scope.Scope) => Scope.fork(scope, "sequential")
 
 const make = Effect.gen(function* () {
   const services = yield* Effect.context<ShardEngines>()
   const { groups, transport } = yield* ClusterContext
   const layerScope = yield* Effect.scope
-  const pausesById = new Map<string, Scope.CloseableScope>()
+  const pausesById = new Map<string, Scope.Closeable>()
   let current: Request | undefined
 
   const requestOf = (backupId: string) =>
@@ -65,29 +64,25 @@ const make = Effect.gen(function* () {
       const pause = pausesById.get(pauseId) ?? (yield* childOf(layerScope))
       pausesById.set(pauseId, pause)
       const warning = Effect.logWarning(`writes resume because a backup was not captured within ${pauseMsMax} ms`)
-      yield* Effect.whenEffect(warning, resume(pauseId)).pipe(
-        Effect.delay(pauseMsMax),
-        Effect.interruptible,
-        Effect.forkIn(layerScope)
-      )
+      yield* Effect.when(warning, resume(pauseId)).pipe(Effect.delay(pauseMsMax), Effect.interruptible, Effect.forkIn(layerScope))
       return pause
     }).pipe(Effect.uninterruptible)
 
   const calls = {
     PrepareBackup: ({ backupId }: { readonly backupId: string }) =>
       Effect.gen(function* () {
-        const request = yield* Effect.retry(requestOf(backupId), Schedule.upTo(Schedule.spaced(20), arrivalMsMax))
+        const request = yield* Effect.retry(requestOf(backupId), Schedule.upTo(Schedule.spaced(20), { duration: arrivalMsMax }))
         if (request.attemptScope !== undefined) yield* Scope.close(request.attemptScope, Exit.void)
         request.attemptScope = yield* childOf(request.scope)
         request.prepared = yield* prepareEngines.pipe(
-          Scope.extend(request.attemptScope),
+          Scope.provide(request.attemptScope),
           Effect.provide(services),
           Effect.mapError(refused)
         )
         return request.otherProcessIds
       }),
     PauseCommits: ({ nodeIds, pauseId }: { readonly pauseId: string; readonly nodeIds: ReadonlyArray<number> }) =>
-      Effect.flatMap(beginPause(pauseId), (pause) => Scope.extend(groups?.pauseCommits?.(nodeIds) ?? Effect.succeed([]), pause)),
+      Effect.flatMap(beginPause(pauseId), (pause) => Scope.provide(groups?.pauseCommits?.(nodeIds) ?? Effect.succeed([]), pause)),
     CaptureBackup: ({ backupId, pauseId }: { readonly backupId: string; readonly pauseId: string }) =>
       Effect.gen(function* () {
         const request = yield* requestOf(backupId)
@@ -95,7 +90,7 @@ const make = Effect.gen(function* () {
         const { capture } = request.prepared
         const pause = pausesById.get(pauseId)
         // The coordinator learns of an expired pause when it resumes, and may still use the capture of its last attempt.
-        const captured = pause === undefined ? Effect.scoped(capture) : Scope.extend(capture, pause)
+        const captured = pause === undefined ? Effect.scoped(capture) : Scope.provide(capture, pause)
         request.collect = (yield* Effect.mapError(captured, refused)).collect
       }).pipe(Effect.asVoid),
     ResumeWrites: ({ pauseId }: { readonly pauseId: string }) => resume(pauseId),
@@ -136,9 +131,8 @@ const make = Effect.gen(function* () {
   return { admit, calls }
 })
 
-export class BackupParticipant extends Context.Tag("@effectmq/admin/BackupParticipant")<
-  BackupParticipant,
-  Effect.Effect.Success<typeof make>
->() {}
+export class BackupParticipant extends Context.Service<BackupParticipant, Effect.Success<typeof make>>()(
+  "@effectmq/admin/BackupParticipant"
+) {}
 
-export const layer: Layer.Layer<BackupParticipant, never, ShardEngines> = Layer.scoped(BackupParticipant, make)
+export const layer: Layer.Layer<BackupParticipant, never, ShardEngines> = Layer.effect(BackupParticipant, make)

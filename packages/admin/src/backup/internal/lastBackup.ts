@@ -4,7 +4,7 @@
  */
 import { join } from "node:path"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
-import * as FileSystem from "@effect/platform/FileSystem"
+import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 
 const pathIn = (dataDir: string): string => join(dataDir, "last-backup")
@@ -13,7 +13,7 @@ export const recordBackup = (dataDir: string, madeAtMs: number): Effect.Effect<v
   Effect.flatMap(FileSystem.FileSystem, (files) =>
     files.writeFileString(pathIn(dataDir), `${new Date(madeAtMs).toISOString()}\n`, { mode: 0o600 })
   ).pipe(
-    Effect.catchAll(({ message }) =>
+    Effect.catch(({ message }) =>
       Effect.annotateLogs(Effect.logWarning("the time of the backup could not be recorded"), { problem: message })
     ),
     Effect.provide(NodeFileSystem.layer)

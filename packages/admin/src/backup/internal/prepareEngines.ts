@@ -34,7 +34,7 @@ export const prepareEngines: Effect.Effect<PreparedEngines, StorageError, Scope.
     // An engine that cannot pause is copied after the pause.
     const prepare =
       prepareBackup ??
-      (backup && Effect.succeed<PreparedBackup>({ capture: Effect.succeed({ files: Scope.extend(backup, scope) }) }))
+      (backup && Effect.succeed<PreparedBackup>({ capture: Effect.succeed({ files: Scope.provide(backup, scope) }) }))
     return prepare === undefined
       ? []
       : [{ prepare, list, canPause: prepareBackup !== undefined, folder: name === "file" ? backupNames.shards : `${name}/` }]

@@ -1,7 +1,7 @@
 /**
  * Whether the caller's role opens a route. Every route of the admin API passes here, and with them RabbitMQ's HTTP API and watched paths.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import { AdminCaller, mayAs } from "../AdminCaller.js"

@@ -1,7 +1,7 @@
 /**
  * `/cluster/compatibility`: shows the cluster's compatibility level with the changes that it holds back, and raises it.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "../../http/Router.js"
 import { levelOf, upgradeNeededFor } from "@effectmq/metadata/core/compatibility"
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"

@@ -3,7 +3,7 @@
  *
  * A node without protocols does not have their routes, so the two that take more than `bodyBytesMax` are named here.
  */
-import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import type { HttpServerRequest } from "effect/http/HttpServerRequest"
 import * as Effect from "effect/Effect"
 import { type AdminCallerService, mayAs } from "../../callers/AdminCaller.js"
 import { bodyBytesMax, limitedBody, publishBytesMax } from "../../http/AdminRequest.js"

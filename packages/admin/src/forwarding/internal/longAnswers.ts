@@ -62,7 +62,7 @@ interface Held {
 }
 
 const following = (next: Effect.Effect<Portion>, head: Pick<Answered, "stale" | "status">): Effect.Effect<Encoded | undefined> =>
-  Effect.catchAllDefect(
+  Effect.catchDefect(
     Effect.map(next, (portion) => encoded({ ...head, ...portion })),
     (defect) => Effect.as(Effect.logError("a long answer for another node failed after it had begun", defect), undefined)
   )
@@ -123,7 +123,7 @@ export class HeldAnswers {
   }
 
   part({ from, heldAs }: PartWanted): Effect.Effect<Part> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const held = from === releasePosition ? undefined : this.heldById.get(heldAs)
       held?.expiry.refresh()
       const ready = held && (yield* this.polled(held.answer))
@@ -139,7 +139,7 @@ export class HeldAnswers {
         if (next === undefined) this.drop(heldAs)
         else {
           held.from = end
-          held.answer = yield* Effect.forkDaemon(following(next, { stale, status }))
+          held.answer = yield* Effect.forkDetach(following(next, { stale, status }))
         }
       }
       return { status, stale, sizeBytes: next === undefined ? end : end + 1, bytes }
@@ -188,7 +188,7 @@ export const fetchedAnswer = <E>(
   if (heldAs === undefined) return Effect.succeed(first)
   let isHeld = true
   const drop = Effect.suspend(() => (isHeld ? Effect.ignore(fetchPart({ heldAs, from: releasePosition })) : Effect.void))
-  const release = Effect.asVoid(Effect.forkDaemon(Effect.interruptible(drop)))
+  const release = Effect.asVoid(Effect.forkDetach(Effect.interruptible(drop)))
   const fetchFrom = (from: number): Effect.Effect<Answered | undefined, E> =>
     Effect.flatMap(fetchPart({ heldAs, from }), (part) => {
       if (part === "pending") return fetchFrom(from)
@@ -200,7 +200,7 @@ export const fetchedAnswer = <E>(
     })
   const laterFrom = (from: number): Effect.Effect<Portion> =>
     Effect.flatMap(Effect.orDie(Effect.suspend(() => fetchFrom(from))), (portion) =>
-      portion === undefined ? Effect.dieMessage("the other node has dropped its answer") : Effect.succeed(portion)
+      portion === undefined ? Effect.die(new Error("the other node has dropped its answer")) : Effect.succeed(portion)
     )
   return Effect.onInterrupt(fetchFrom(0), () => release)
 }

@@ -9,7 +9,6 @@ import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import { type AdminRequest, AdminRpcs, adminChannel } from "@effectmq/schemas/rpc/AdminRpcs"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as Runtime from "effect/Runtime"
 import type { AdminCallerService } from "../../callers/AdminCaller.js"
 import { type Answered, asOneReply, fetchedAnswer, HeldAnswers } from "./longAnswers.js"
 import { GatheredBodies, gatheredBytesMax, sendInParts, wholeBodyBytesMax } from "./longBodies.js"
@@ -45,7 +44,7 @@ const mayHaveLongAnswer = (asked: Asked): boolean => asked.bodyPart !== undefine
  */
 export const nodeRequests = (nodes: BrokerNodes, importBytesMax: number, answer: (asked: Asked) => Effect.Effect<Answered>) =>
   Effect.gen(function* () {
-    const run = Runtime.runFork(yield* Effect.runtime<never>())
+    const run = Effect.runForkWith(yield* Effect.context<never>())
     const held = new HeldAnswers()
     yield* Effect.addFinalizer(() => Effect.sync(() => held.clear()))
     const bodies = new GatheredBodies(Math.max(gatheredBytesMax, 2 * importBytesMax))

@@ -3,6 +3,6 @@
  */
 import * as Context from "effect/Context"
 
-export class IsViewCall extends Context.Reference<IsViewCall>()("@effectmq/admin/IsViewCall", {
+export class IsViewCall extends Context.Reference("@effectmq/admin/IsViewCall", {
   defaultValue: (): boolean => false
 }) {}

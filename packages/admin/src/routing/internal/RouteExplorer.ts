@@ -33,7 +33,7 @@ import type { BanEntry } from "@effectmq/security/core/BanTable"
 import { compacts } from "@effectmq/storage/Shard"
 import { mayUseName } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { Arrival, ReaderTrial, StoredTopic } from "../../Protocol.js"
 import { TrialRights } from "../TrialRights.js"
 import { findingsOf, type TrialAddress, type TrialMessage } from "./TrialMessage.js"
@@ -46,9 +46,9 @@ export interface ExplorerParts {
   readonly publishRules: PublishRules
   readonly recordRules: PublishRules
   /** Left: why there is no answer. */
-  subscribers(topic: string): Effect.Effect<Either.Either<Subscribers, string>>
+  subscribers(topic: string): Effect.Effect<Result.Result<Subscribers, string>>
   /** undefined: AMQP does not run. */
-  amqp(trial: AmqpTrial): Effect.Effect<Either.Either<AmqpRouting, string> | undefined>
+  amqp(trial: AmqpTrial): Effect.Effect<Result.Result<AmqpRouting, string> | undefined>
   readers(arrival: Arrival): Effect.Effect<ReadonlyArray<ReaderTrial>>
   banOf(publisher: TrialPublisher): BanEntry | undefined
   /** undefined: RocketMQ does not run. */
@@ -56,9 +56,9 @@ export interface ExplorerParts {
 }
 
 interface RocketMqParts {
-  storedTopic(name: string): Either.Either<StoredTopic, string>
+  storedTopic(name: string): Result.Result<StoredTopic, string>
   /** Those with offsets in the topic. */
-  groups(topic: string, limit: number): Effect.Effect<Either.Either<ReadonlyArray<RocketMqGroupView>, string>>
+  groups(topic: string, limit: number): Effect.Effect<Result.Result<ReadonlyArray<RocketMqGroupView>, string>>
 }
 
 const stepsMax = 300
@@ -205,10 +205,10 @@ export class RouteExplorer {
     const { image, rocketMq, tenant } = this.parts
     const stored = rocketMq?.storedTopic(given)
     if (stored === undefined) this.stop(at, stops("RocketMQ", "this broker does not serve RocketMQ"))
-    else if (Either.isLeft(stored)) this.stop(at, stops("Topic name", stored.left))
-    else if (stored.right.isCreatedOnUse && topicOf(image, tenant, stored.right.name) === undefined) {
+    else if (Result.isFailure(stored)) this.stop(at, stops("Topic name", stored.failure))
+    else if (stored.success.isCreatedOnUse && topicOf(image, tenant, stored.success.name) === undefined) {
       this.add(at, note("New topic", `there is no topic ${given}; it is created if the client has the right to`, "unknown"))
-    } else return this.toTopic(at, stored.right.name, key, message, "rocketmq")
+    } else return this.toTopic(at, stored.success.name, key, message, "rocketmq")
     return Effect.void
   }
 
@@ -248,7 +248,7 @@ export class RouteExplorer {
 
   /** `isRelayed`: the record did not come by the topic's MQTT filter, so subscribers get it from here. */
   private inTopic(place: Place, topic: Topic, key: string | undefined, message: TrialMessage, isRelayed: boolean): Walk {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { mqttFilter, name } = topic
       yield* this.addGroups(place, name)
       yield* this.read(place, "topic", name, { topic: name, key, offset: 0 }, message, (rights) => mayReadTopic(rights, topic))
@@ -262,7 +262,7 @@ export class RouteExplorer {
 
   /** `topic`: the message comes from that MQTT topic, where it has been checked. */
   private toExchange(at: Place, exchange: string, routingKey: string, message: TrialMessage, topic?: string): Walk {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const headers = Object.fromEntries(message.headers.map(({ name, value }) => [name, headerText(value) ?? ""]))
       const trial = { exchange, routingKey, headers, payloadBytes: message.payload?.length ?? 0 }
       const answer = yield* this.parts.amqp(
@@ -270,8 +270,8 @@ export class RouteExplorer {
       )
       if (answer === undefined)
         return void (topic === undefined && this.stop(at, stops("AMQP", "this broker does not serve AMQP")))
-      if (Either.isLeft(answer)) return void this.add(at, note("AMQP", answer.left, "unknown"))
-      const { exchanges, isShared, refusal, steps, topics, unlisted } = answer.right
+      if (Result.isFailure(answer)) return void this.add(at, note("AMQP", answer.failure, "unknown"))
+      const { exchanges, isShared, refusal, steps, topics, unlisted } = answer.success
       if (topic !== undefined && steps.length === 0) return
       const key = `routing key ${routingKey === "" ? "empty" : routingKey}`
       this.add(at, { kind: "exchange", name: exchange, verdict: "passes", detail: key })
@@ -311,7 +311,7 @@ export class RouteExplorer {
 
   /** All who get what is published to an MQTT topic. It does not go back to where it came from. */
   private fanOut(place: Place, topic: string, from: MessageSource["protocol"], message: TrialMessage, retain = false): Walk {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const {
         clientId: clientid,
         user: username,
@@ -336,18 +336,18 @@ export class RouteExplorer {
     const { rocketMq } = this.parts
     if (rocketMq === undefined || this.steps.length >= stepsMax) return Effect.void
     return Effect.map(rocketMq.groups(topic, groupsListedMax + 1), (answer) => {
-      if (Either.isLeft(answer)) return void this.add(place, note("RocketMQ groups", answer.left, "unknown"))
-      this.more ||= answer.right.length > groupsListedMax
-      for (const { group: name, members } of answer.right.slice(0, groupsListedMax)) {
+      if (Result.isFailure(answer)) return void this.add(place, note("RocketMQ groups", answer.failure, "unknown"))
+      this.more ||= answer.success.length > groupsListedMax
+      for (const { group: name, members } of answer.success.slice(0, groupsListedMax)) {
         const detail = `one member gets it if its filter matches; ${members.length} connected`
         this.add(place, { kind: "rocketmq-group", name, verdict: "receives", detail })
       }
     })
   }
 
-  private addSubscribers(place: Place, answer: Either.Either<Subscribers, string>, publisher: string | undefined): void {
-    if (Either.isLeft(answer)) return void this.add(place, note("MQTT subscribers", answer.left, "unknown"))
-    const { clientCount, clients, groups } = answer.right
+  private addSubscribers(place: Place, answer: Result.Result<Subscribers, string>, publisher: string | undefined): void {
+    if (Result.isFailure(answer)) return void this.add(place, note("MQTT subscribers", answer.failure, "unknown"))
+    const { clientCount, clients, groups } = answer.success
     for (const { clientId: name, connected, noLocal, qos } of clients) {
       const step = (verdict: Step["verdict"], detail: string) => this.add(place, { kind: "client", name, verdict, detail })
       if (noLocal && name === publisher) step("skips", "its own message, and it subscribed with No Local")
@@ -371,7 +371,7 @@ export class RouteExplorer {
     { headers, payload }: TrialMessage,
     mayRead: (permissions: Permissions, filter: string | undefined) => boolean
   ): Walk {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       if (this.steps.length >= stepsMax) return
       for (const { filter, outputs, user, ...step } of yield* this.parts.readers({ at, name, payload, headers, fields })) {
         const publisher = { clientId: `$${step.kind}/${step.name}`, user, isRule: true }

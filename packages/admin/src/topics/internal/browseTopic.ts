@@ -127,7 +127,7 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
           })
         const read = (from: number) =>
           Effect.map(
-            Effect.zipRight(nextTurnOf("admin.browse-topic"), reader.read(from, { bytesMax: readBytesMax })),
+            Effect.andThen(nextTurnOf("admin.browse-topic"), reader.read(from, { bytesMax: readBytesMax })),
             (result) => {
               for (const record of result.records) left.bytes -= decodedSizeOf(record)
               return result
@@ -173,14 +173,14 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
         }
       }).pipe(
         Timeouts.timeoutFail({ duration: partitionMsMax, onTimeout: () => ({ message: "it did not answer in time" }) }),
-        Effect.catchAll(({ message }) =>
+        Effect.catch(({ message }) =>
           Effect.sync(() => void unavailable.push({ partition, reason: message || "its oldest records were just deleted" }))
         )
       )
 
     // An empty partition is scanned without any wait, so thousands of them would hold up the reads of the others.
     const pause = makePause("admin.browse-topic")
-    yield* Effect.forEach(partitions, (partition) => Effect.zipRight(pause, scan(partition)), { concurrency: 16, discard: true })
+    yield* Effect.forEach(partitions, (partition) => Effect.andThen(pause, scan(partition)), { concurrency: 16, discard: true })
     for (const [partition, offset] of firstEvicted) {
       const range = ranges.get(partition) as Range
       if (isBackwards) range.from = offset + 1

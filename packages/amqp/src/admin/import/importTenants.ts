@@ -8,7 +8,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
 import { QueueType, type TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Effect from "effect/Effect"
-import { isRecord } from "effect/Predicate"
+import { isObject as isRecord } from "effect/Predicate"
 import { changeLimits } from "../internal/HostsResource.js"
 import { nameIn, type Report, submit, type TenantOf } from "./Report.js"
 

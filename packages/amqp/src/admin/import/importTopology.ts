@@ -1,6 +1,7 @@
 /**
  * Policies, exchanges, queues and bindings, in the order in which they need each other.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { slicesOf, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { limits } from "@effectmq/metadata/core/limits"
@@ -104,7 +105,7 @@ const knownBinders = (known: Binding | undefined) => known?.binders
 
 export const importTopology = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
   Effect.gen(function* () {
-    const hostOfTenant = yield* Effect.cachedFunction((tenant: string) => Effect.flatMap(knownTenant(tenant), hostOf))
+    const hostOfTenant = yield* Removed.cachedFunction((tenant: string) => Effect.flatMap(knownTenant(tenant), hostOf))
     const make = <R>(
       kind: string,
       name: string,
@@ -131,14 +132,14 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
       given.exchanges.filter(({ name }) => name !== ""),
       ({ auto_delete: autoDelete, vhost, ...exchange }) =>
         make("exchanges", exchange.name, vhost, (host) =>
-          Effect.zipRight(checkExchangeName(host, tenantOf(vhost), exchange), declareExchange(host, { ...exchange, autoDelete }))
+          Effect.andThen(checkExchangeName(host, tenantOf(vhost), exchange), declareExchange(host, { ...exchange, autoDelete }))
         )
     )
     yield* forEachNamed(given.queues, ({ auto_delete: autoDelete, type: _, vhost, ...queue }) =>
       make("queues", queue.name, vhost, (host) =>
         queue.name === ""
           ? Effect.fail(badRequest("a queue needs a name"))
-          : Effect.zipRight(checkQueueName(host, tenantOf(vhost), queue), declareQueue(host, { ...queue, autoDelete }))
+          : Effect.andThen(checkQueueName(host, tenantOf(vhost), queue), declareQueue(host, { ...queue, autoDelete }))
       )
     )
     const bindSome = (some: RabbitDefinitions["bindings"]) =>
@@ -163,7 +164,7 @@ export const importTopology = (given: RabbitDefinitions, report: Report, tenantO
       bindings,
       ({ destination, vhost }) => JSON.stringify([vhost, destination]),
       (group) =>
-        Effect.forEach(slicesOf(group, bindingsPerChange), (some) => Effect.zipRight(pause, bindSome(some)), { discard: true }),
+        Effect.forEach(slicesOf(group, bindingsPerChange), (some) => Effect.andThen(pause, bindSome(some)), { discard: true }),
       bindingGroupsAtOnce
     )
   })

@@ -5,7 +5,7 @@ import { badRequest, decoded } from "@effectmq/admin/http/AdminRequest"
 import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
-import { isRecord } from "effect/Predicate"
+import { isObject as isRecord } from "effect/Predicate"
 import { unreadKeys } from "./unreadKeys.js"
 
 const sliceLength = 250

@@ -1,7 +1,7 @@
 /**
  * The keys of a definitions file that no step of the import reads: those of later releases, of other brokers, and misspelt ones.
  */
-import { isRecord } from "effect/Predicate"
+import { isObject as isRecord } from "effect/Predicate"
 
 /** They describe the file or a virtual host, and do nothing on RabbitMQ either. */
 const remarks =

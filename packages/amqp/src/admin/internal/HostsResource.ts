@@ -1,7 +1,7 @@
 /**
  * `/amqp-hosts`: the virtual hosts that the caller may see. `/amqp-limits`: the limits of a virtual host that its tenant's quota does not have.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, done, knownTenant, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { forbidden } from "@effectmq/admin/callers/CallerRights"
 import { handle } from "@effectmq/admin/http/handle"

@@ -2,8 +2,8 @@
  * `/amqp-overview`: the names of the cluster and of this node. `/amqp-nodes`: each broker's limits and churn. `/amqp-certificates`: when this
  * node's certificates expire. `/amqp-metrics`: this process's metrics under RabbitMQ's names.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpRouter from "@effectmq/admin/http/Router"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
 import { notFound, ok } from "@effectmq/admin/http/AdminRequest"
 import { handle } from "@effectmq/admin/http/handle"

@@ -1,7 +1,7 @@
 /**
  * `/amqp-parameters`: RabbitMQ's global parameters. The broker reads `cluster_name`, and stores the others for tools.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, badRequest, done, notFound, ofMetadata, ok } from "@effectmq/admin/http/AdminRequest"
 import { handle } from "@effectmq/admin/http/handle"
 import * as Definitions from "@effectmq/metadata/Definitions"

@@ -3,7 +3,7 @@
  *
  * The connector is the only record. One that was defined here or imported also holds RabbitMQ's definition, and others are translated.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { AdminCaller, mayAs } from "@effectmq/admin/callers/AdminCaller"
 import { audited, badRequest, done, notFound, ofMetadata, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"

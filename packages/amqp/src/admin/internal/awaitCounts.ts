@@ -13,7 +13,7 @@ export const awaitCounts = (queues: ReadonlyArray<HostedQueue>): Effect.Effect<v
   const unknown = queues.length > queuesMax ? [] : queues.filter(({ queue }) => !hasCounts(queue))
   if (unknown.length === 0) return Effect.void
   const ask = ({ queue }: HostedQueue) =>
-    Effect.async<void>((resume) =>
+    Effect.callback<void>((resume) =>
       queue.whenCurrent === undefined ? resume(Effect.void) : queue.whenCurrent(() => resume(Effect.void))
     )
   return Effect.asVoid(Timeouts.timeoutOption(Effect.forEach(unknown, ask, { concurrency: queuesAtOnce }), waitMsMax))

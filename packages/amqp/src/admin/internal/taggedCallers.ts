@@ -2,7 +2,7 @@
  * The rights of a caller who has the tag `management` or `policymaker` and no role. It sees the virtual hosts that it has permissions on, and
  * may change there what its AMQP client could. Callers with a role pass all these checks.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
 import { forbidden, principalIn } from "@effectmq/admin/callers/CallerRights"
 import { userOf } from "@effectmq/metadata/core/Image"

@@ -2,6 +2,7 @@
  * A detached virtual host knows only the durable queues and exchanges. An import through it asks the home for the others, so that it refuses
  * a durable object with one of their names, as the home would.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { ClusterLook, type Look } from "@effectmq/admin/watches/Watches"
 import type { AmqpExchangeSummary, AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
@@ -71,7 +72,7 @@ const makeCheck =
         const tenant = tenantOf(entry)
         if (entry.durable && namesByTenant.get(tenant)?.push(entry.name) === undefined) namesByTenant.set(tenant, [entry.name])
       })
-      const transientOf = yield* Effect.cachedFunction((tenant: string) =>
+      const transientOf = yield* Removed.cachedFunction((tenant: string) =>
         // While the virtual host has no home, this node would answer itself, and restore the virtual host for each page.
         look._tag === "Some" && server.home?.(tenant).is === "there"
           ? readTransient<A>(look.value, path, tenant, namesByTenant.get(tenant) ?? [])

@@ -1,6 +1,7 @@
 /**
  * What lets virtual hosts span shard groups, for one group: its queues, its links, and the homes that it has.
  */
+import * as Latch from "effect/Latch"
 import type { Queue } from "@effectmq/queues/Queue"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
@@ -53,7 +54,7 @@ const acknowledgedMsMax = 250
 export class GroupHosts extends VirtualHosts {
   /** The topics that the node's mirrors publish to. */
   private readonly topicsByTenant = new Map<string, TopicsWay>()
-  private readonly openingTopicsByTenant = new Map<string, Effect.Latch>()
+  private readonly openingTopicsByTenant = new Map<string, Latch.Latch>()
   isLeaving = false
 
   private constructor(
@@ -156,7 +157,7 @@ export class GroupHosts extends VirtualHosts {
     const { openingTopicsByTenant, topicsByTenant } = this
     const known = topicsByTenant.get(tenant)
     if (known !== undefined || openingTopicsByTenant.has(tenant)) return known
-    const latch = Effect.unsafeMakeLatch()
+    const latch = Latch.makeUnsafe()
     openingTopicsByTenant.set(tenant, latch)
     const opened = Effect.map(this.parts.topics(tenant, this), (topics) => void topicsByTenant.set(tenant, topics))
     const ended = Effect.map(latch.open, () => openingTopicsByTenant.delete(tenant))

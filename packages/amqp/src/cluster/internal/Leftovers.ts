@@ -27,7 +27,7 @@ export const recordLeftover = (controller: ControllerService, tenant: string, qu
   change(controller, tenant, Definitions.put(amqpLeftovers, id, { group, queue })).pipe(
     Effect.asVoid,
     Effect.catchTag("UnknownTenant", () => Effect.void),
-    Effect.catchAll(warnOf(tenant, queue))
+    Effect.catch(warnOf(tenant, queue))
   )
 
 /** A stream's data are its topic, which every group knows how to remove. A topic that was there before the stream stays. */
@@ -38,7 +38,7 @@ export const deleteStreamTopic = (metadata: MetadataService, controller: Control
     // A stream that was declared again meanwhile uses the topic.
     if (metadata.image().amqpByKey.has(nameKey(tenant, `queue/${queue}`))) return
     yield* deleteTopicOfStream(controller, topic)
-  }).pipe(Effect.catchAll(warnOf(tenant, queue)))
+  }).pipe(Effect.catch(warnOf(tenant, queue)))
 
 /** Also true of a queue that has no group at the moment: shards go by the name, and must not go in doubt. */
 const mayHaveQueue = (image: Image, group: number, tenant: string, queue: string): boolean => {
@@ -59,12 +59,12 @@ export const removeLeftovers = (group: number, metadata: MetadataService, contro
           tenant,
           queue
         })
-      }).pipe(Effect.catchAll(warnOf(tenant, queue)))
+      }).pipe(Effect.catch(warnOf(tenant, queue)))
     // The records of a retired group fall to the one in which its queues begin again.
     const stop = Definitions.follow(metadata, amqpLeftovers, (changes, image) => {
       for (const { after, name, tenant } of changes)
         if (after !== undefined && queueGroupOf(image, tenant, after.value) === group)
-          run(oneAtATime(Effect.zipRight(Effect.yieldNow(), remove(tenant, name, after.value.queue))))
+          run(oneAtATime(Effect.andThen(Effect.yieldNow, remove(tenant, name, after.value.queue))))
     })
     yield* Effect.addFinalizer(() => Effect.sync(stop))
   })

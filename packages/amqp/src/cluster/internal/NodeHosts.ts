@@ -89,11 +89,11 @@ const activate = (
         hosts.changed(tenant, changes, wasTenantDeleted)
         // An import on another node can give a virtual host its first queues.
         const isNew = hosts.get(tenant) === undefined && isOwn(tenant) && changes.some(({ change }) => change === "put")
-        if (isNew) run(Effect.zipRight(Effect.yieldNow(), hosts.open(tenant)))
+        if (isNew) run(Effect.andThen(Effect.yieldNow, hosts.open(tenant)))
       },
       (large) => {
         hosts.changedInSteps(large)
-        run(Effect.zipRight(Effect.yieldNow(), openOwn))
+        run(Effect.andThen(Effect.yieldNow, openOwn))
       }
     )
     const leaveWhere = (isLeaving: (tenant: string) => boolean) => {
@@ -128,7 +128,7 @@ const activate = (
         )
       )
     // The connections need the links to other groups to give their unacknowledged messages back, so they end first.
-    yield* Effect.addFinalizer(() => Effect.async<void>((resume) => spread.leave(new Set(), () => resume(Effect.void))))
+    yield* Effect.addFinalizer(() => Effect.callback<void>((resume) => spread.leave(new Set(), () => resume(Effect.void))))
     hosts.expiry.pause()
     yield* spanning?.openMirrored ?? Effect.void
     yield* openOwn
@@ -176,7 +176,7 @@ export class NodeHosts extends VirtualHosts {
   }
 
   private startMirrors(metadata: MetadataService, { dropped, leave, reply }: SpreadPorts) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { groups, transport } = yield* ClusterContext
       const endpoint = groups?.endpoint
       if (endpoint === undefined || transport === undefined) return undefined
@@ -270,12 +270,12 @@ export class NodeHosts extends VirtualHosts {
   }
 
   private openMirror(tenant: string): Effect.Effect<MirrorHost | undefined> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { metadata, nodeMirrors } = this
       if (nodeMirrors === undefined || metadata === undefined) return undefined
       const isMissing = () =>
         nodeMirrors.get(tenant) === undefined && this.home(tenant).is !== "lost" && canMirror(metadata.image())
-      const opened = Effect.gen(this, function* () {
+      const opened = Effect.gen({ self: this }, function* () {
         while (isMissing()) {
           yield* nodeMirrors.open(tenant)
           if (isMissing()) yield* Effect.sleep(mirrorRetryMs)

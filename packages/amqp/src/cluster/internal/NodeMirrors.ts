@@ -1,6 +1,7 @@
 /**
  * The mirrors of one node, and their links. They do not depend on the shard groups that the node owns. See docs/adr/0027.
  */
+import * as Latch from "effect/Latch"
 import { randomUUID } from "node:crypto"
 import { groupOf, isAlive } from "@effectmq/metadata/core/Groups"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
@@ -33,7 +34,7 @@ interface Entry {
   readonly topics: MirrorTopics
   readonly home: number
   /** Opens when the mirror is ready or has ended. */
-  readonly settled: Effect.Latch
+  readonly settled: Latch.Latch
   /** The attempts to connect since the mirror was last current. */
   attemptCount: number
   /** Defined while the home is online and takes no link. */
@@ -92,7 +93,7 @@ export class NodeMirrors {
   }
 
   /** To be run when the node has no clients left. Waits until their messages are stored. */
-  readonly stop: Effect.Effect<void> = Effect.gen(this, function* () {
+  readonly stop: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     const { links, pressure } = this.ports
     if (this.isStopped) return
     this.isStopped = true
@@ -131,14 +132,14 @@ export class NodeMirrors {
       isLimited: (user) => ports.isLimited(tenant, user),
       ready: () => {
         entry.attemptCount = 0
-        entry.settled.unsafeOpen()
+        entry.settled.openUnsafe()
       },
       disconnected: () => this.connectLater(entry),
       ended: () => {
         if (entriesByTenant.get(tenant) === entry) entriesByTenant.delete(tenant)
         entry.stopWatch?.()
         ports.leave(new Set([mirror]))
-        entry.settled.unsafeOpen()
+        entry.settled.openUnsafe()
       }
     }
     const mirror = ports.hostOf(tenant, topics, (name, hostPorts) => new MirrorHost(name, hostPorts, tenant, mirrorPorts))
@@ -146,7 +147,7 @@ export class NodeMirrors {
       mirror,
       topics,
       home,
-      settled: Effect.unsafeMakeLatch(),
+      settled: Latch.makeUnsafe(),
       attemptCount: 0
     }
     entriesByTenant.set(tenant, entry)

@@ -95,7 +95,9 @@ export class PlacingHost extends VirtualHost {
     const unanswered = (silent: number) =>
       new AmqpError("resourceError", `shard group ${silent}, which is to have queue '${name}', does not answer`)
     const ask = (asked: number, waitMs: number) =>
-      Effect.async<boolean>((resume) => placing.prepare(asked, tenant, name, waitMs, (isDone) => resume(Effect.succeed(isDone))))
+      Effect.callback<boolean>((resume) =>
+        placing.prepare(asked, tenant, name, waitMs, (isDone) => resume(Effect.succeed(isDone)))
+      )
     return Effect.gen(function* () {
       if (group !== undefined) {
         if (yield* ask(group, isRequired ? prepareMs.required : prepareMs.chosen)) return group

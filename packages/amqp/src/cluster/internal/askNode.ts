@@ -20,7 +20,7 @@ type Asker = Pick<QueueLinksParts, "metadata" | "run" | "time">
 export interface Question<Request, Answer> {
   readonly channel: string
   readonly request: Request
-  readonly schema: Schema.Schema<Answer>
+  readonly schema: Schema.Codec<Answer>
   /** Takes one message of the answer, and returns true for the last. */
   take(answer: Answer): boolean
 }
@@ -45,7 +45,7 @@ export const askNode = <Request, Answer>(
   { nodeId, rpcAddress: address = "" }: NodeState,
   { channel, request, schema, take }: Question<Request, Answer>
 ) =>
-  Effect.async<Outcome>((resume) => {
+  Effect.callback<Outcome>((resume) => {
     let wire: Wire<Request, Answer> | undefined
     let silenceMs = 0
     let isDone = false
@@ -85,5 +85,5 @@ export const askPatiently = <Request, Answer>(
   Effect.gen(function* () {
     const untilMs = performance.now() + patienceMs
     while ((yield* askNode(asker, ...rest)) === "unreachable" && isNeeded() && performance.now() < untilMs)
-      yield* Effect.async<void>((resume) => Effect.sync(asker.time.after(checkMs, () => resume(Effect.void))))
+      yield* Effect.callback<void>((resume) => Effect.sync(asker.time.after(checkMs, () => resume(Effect.void))))
   })

@@ -2,6 +2,8 @@
  * The committed changes that open virtual hosts have yet to apply. A host is behind from a large change until it has applied that change
  * and all later ones, in their order. A small change counts as large if the host has long work to do before it.
  */
+import * as Semaphore from "effect/Semaphore"
+import * as Latch from "effect/Latch"
 import { inSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
@@ -19,12 +21,12 @@ const isBoundTo = ({ destination, destinationKind, source }: Binding, object: De
       (source === object.exchange.name || (destinationKind === "exchange" && destination === object.exchange.name))
 
 /** Adds a latch to the set. The returned function opens and removes it. */
-const track = (latches: Set<Effect.Latch>): (() => void) => {
-  const latch = Effect.unsafeMakeLatch()
+const track = (latches: Set<Latch.Latch>): (() => void) => {
+  const latch = Latch.makeUnsafe()
   latches.add(latch)
   return () => {
     latches.delete(latch)
-    latch.unsafeOpen()
+    latch.openUnsafe()
   }
 }
 
@@ -35,7 +37,7 @@ interface ChangedHost {
 export class ChangeBacklog<Host extends ChangedHost> {
   private readonly jobsByHost = new Map<Host, Array<Effect.Effect<void>>>()
   /** Hosts apply their large changes one after the other, so that the length of a turn does not grow with their number. */
-  private readonly largeChanges = Effect.unsafeMakeSemaphore(1)
+  private readonly largeChanges = Semaphore.makeUnsafe(1)
   /** The queues and exchanges that writes named while their host was behind. All writes of one deletion name the same object. */
   private readonly namedWhileBehind = new WeakSet<Definition>()
   private isStopped = false
@@ -67,12 +69,12 @@ export class ChangeBacklog<Host extends ChangedHost> {
   }
 
   addLarge(host: Host, read: Effect.Effect<Changes | undefined>): void {
-    const job = Effect.gen(this, function* () {
+    const job = Effect.gen({ self: this }, function* () {
       const changes = yield* read
       if (changes === undefined) return
-      const openings = new Set<Effect.Latch>()
+      const openings = new Set<Latch.Latch>()
       yield* this.largeChanges.withPermits(1)(
-        Effect.zipRight(nextTurnOf("amqp.change-backlog"), this.applyInSteps(host, changes, openings))
+        Effect.andThen(nextTurnOf("amqp.change-backlog"), this.applyInSteps(host, changes, openings))
       )
       for (const opened of openings) yield* opened.await
     })
@@ -85,10 +87,10 @@ export class ChangeBacklog<Host extends ChangedHost> {
     this.jobsByHost.set(host, jobs)
     this.onBehindChange(host)
     this.run(
-      Effect.gen(this, function* () {
+      Effect.gen({ self: this }, function* () {
         const pause = makePause("amqp.change-backlog")
         for (let next = jobs.shift(); next !== undefined; next = jobs.shift()) {
-          yield* Effect.catchAllDefect(next, (defect) => Effect.logError("a virtual host cannot apply a change", defect))
+          yield* Effect.catchDefect(next, (defect) => Effect.logError("a virtual host cannot apply a change", defect))
           yield* pause
         }
         this.jobsByHost.delete(host)
@@ -105,7 +107,7 @@ export class ChangeBacklog<Host extends ChangedHost> {
   /** Waits until the host has applied the changes that were added so far. */
   whenApplied(host: Host): Effect.Effect<void> {
     return Effect.suspend(() =>
-      this.isBehind(host) ? Effect.async<void>((resume) => this.afterApplied(host, () => resume(Effect.void))) : Effect.void
+      this.isBehind(host) ? Effect.callback<void>((resume) => this.afterApplied(host, () => resume(Effect.void))) : Effect.void
     )
   }
 
@@ -148,11 +150,11 @@ export class ChangeBacklog<Host extends ChangedHost> {
   }
 
   /** `openings` has a latch for each new queue that is still opening. The bindings of such a queue take effect when it is open. */
-  private applyInSteps(host: Host, changes: Changes, openings?: Set<Effect.Latch>): Effect.Effect<void> {
+  private applyInSteps(host: Host, changes: Changes, openings?: Set<Latch.Latch>): Effect.Effect<void> {
     return inSteps("amqp.change-backlog", () => this.applyEach(host, changes, openings))
   }
 
-  private *applyEach(host: Host, changes: Changes, openings: Set<Effect.Latch> | undefined): Generator<void, void> {
+  private *applyEach(host: Host, changes: Changes, openings: Set<Latch.Latch> | undefined): Generator<void, void> {
     for (const change of changes) {
       for (let steps = host.stepsBefore(change); steps !== undefined && !this.isStopped; steps = host.stepsBefore(change)) {
         for (const _ of steps) {

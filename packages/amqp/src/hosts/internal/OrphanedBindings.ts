@@ -65,7 +65,7 @@ export class OrphanedBindings {
 
   /** Tries to remove all of them. The store ignores a whole write if one of its names has a successor, so some can remain. */
   readonly remove: Effect.Effect<void> = Effect.suspend(() => this.removeSome(this.foundByName.values())).pipe(
-    Effect.catchAll(({ message }) =>
+    Effect.catch(({ message }) =>
       Effect.annotateLogs(Effect.logWarning("bindings of deleted exchanges or queues remain stored"), {
         tenant: this.tenant,
         error: message
@@ -83,7 +83,7 @@ export class OrphanedBindings {
   removeBefore({ change, definition }: DefinitionChange): Effect.Effect<void, DefinitionsError> {
     if (this.foundByName.size + this.doubtedNames.size === 0 || change !== "put") return Effect.void
     const name = definitionKey(definition)
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       if (this.doubtedNames.has(name)) yield* this.search(name)
       const found = this.foundByName.get(name)
       if (found !== undefined) yield* this.removeSome([found])
@@ -98,7 +98,7 @@ export class OrphanedBindings {
       if (name === `exchange/${source}`) this.note(definition, this.missing("exchange", source))
       else if (name === `${destinationKind}/${destination}`) this.note(definition, this.missing(destinationKind, destination))
     }
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       if (this.definitions.read !== undefined)
         yield* visitInSteps("amqp.orphaned-bindings", yield* this.definitions.read(this.tenant), visit)
       this.doubtedNames.delete(name)

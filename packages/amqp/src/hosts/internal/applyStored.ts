@@ -33,7 +33,7 @@ export const applyStored = Effect.fnUntraced(function* (host: RestoredHost, defi
       wake?.()
     })
     if (isApplied) continue
-    yield* Effect.async<void>((resume) => {
+    yield* Effect.callback<void>((resume) => {
       wake = () => resume(Effect.void)
       if (isApplied) wake()
     })

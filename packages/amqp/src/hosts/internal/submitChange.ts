@@ -26,7 +26,7 @@ const withdraw = (controller: ControllerService, { atMs, commandId, tenant }: Co
       while: (error) => error._tag === "MetadataUnavailable" && error.reason !== "closed"
     }),
     // A node that stops or has lost the virtual host never learns the outcome. The only refusal is that the tenant has been deleted.
-    Effect.catchAll(({ _tag }) => (_tag === "MetadataUnavailable" ? Effect.never : Effect.void)),
+    Effect.catch(({ _tag }) => (_tag === "MetadataUnavailable" ? Effect.never : Effect.void)),
     Effect.asVoid
   )
 

@@ -28,7 +28,7 @@ export class DroppedMessages {
     else unlogged.count++
   }
 
-  readonly log: Effect.Effect<void> = Effect.gen(this, function* () {
+  readonly log: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     for (const [cause, fields] of this.unloggedByCause) {
       this.unloggedByCause.delete(cause)
       yield* Effect.annotateLogs(Effect.logWarning("AMQP messages without confirms were dropped"), { cause, ...fields })

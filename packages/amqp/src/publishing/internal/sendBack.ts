@@ -28,7 +28,7 @@ interface Letter {
 }
 
 const called = <A>(call: (callback: (value: A) => void) => void) =>
-  Effect.async<A>((resume) => call((value) => resume(Effect.succeed(value))))
+  Effect.callback<A>((resume) => call((value) => resume(Effect.succeed(value))))
 
 const current = (queue: Queue) => called<void>((done) => (queue.whenCurrent === undefined ? done() : queue.whenCurrent(done)))
 

@@ -181,7 +181,7 @@ export class StreamTopics {
     engine: Topic["engine"],
     ended: () => void
   ): Effect.Effect<OpenStream, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const topic = this.topicOf(tenant, queue) ?? (yield* this.create(tenant, queue, settings, engine))
       const elsewhere = this.groupElsewhere(tenant, queue)
       // A shard here would be a second partition 0, which only AMQP clients see.
@@ -252,7 +252,7 @@ export class StreamTopics {
     const change = Effect.flatMap(stamp, (stamped) =>
       this.controller.submit({ _tag: "ConfigureTopic", ...stamped, tenant, name, topicId, ...retention })
     )
-    return Effect.catchAll(Effect.asVoid(change), (error) =>
+    return Effect.catch(Effect.asVoid(change), (error) =>
       Effect.annotateLogs(Effect.logWarning("the retention of a stream does not follow its policy"), {
         name,
         error: error.message
@@ -261,7 +261,7 @@ export class StreamTopics {
   }
 
   private remove(handle: TopicHandle, queue: string): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const topic = handle.latest
       if (!isMadeFor(topic, queue)) return
       if (!handle.isClosed) yield* deleteTopicOfStream(this.controller, topic)
@@ -276,6 +276,6 @@ export class StreamTopics {
       const warning = Effect.logWarning("AMQP consumers of a stream read only the first partition of its topic")
       this.run(Effect.annotateLogs(warning, { tenant, name, partitions }))
     }
-    this.run(Effect.ignoreLogged(openPartition(this.engines, topic, 0)))
+    this.run(Effect.ignore(openPartition(this.engines, topic, 0), { log: "Debug" }))
   }
 }

@@ -4,15 +4,15 @@
 import { type OpenBeyondLoopback, protocolListeners, transportListeners } from "@effectmq/admin/protocols/ProtocolListeners"
 import type { ListenerLimits } from "@effectmq/network/ListenOptions"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { AmqpListener } from "../../AmqpServer.js"
 
 export const amqpListeners = (
   atStart: Resolved,
   open: boolean,
   limits: ListenerLimits
-): Either.Either<ReadonlyArray<AmqpListener>, OpenBeyondLoopback> =>
-  Either.gen(function* () {
+): Result.Result<ReadonlyArray<AmqpListener>, OpenBeyondLoopback> =>
+  Result.gen(function* () {
     const ws = { path: atStart.settings["amqp.ws.path"], protocols: ["amqp", "AMQPWSB10", "binary"] }
     const listeners: Array<AmqpListener> = [...(yield* protocolListeners("amqp", atStart, open, limits))]
     for (const name of ["amqp.ws", "amqp.wss"] as const) {

@@ -8,7 +8,6 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
-import * as Runtime from "effect/Runtime"
 import type { ClientError } from "../../ClientError.js"
 import type { HandlerOptions } from "../../WorkQueue.js"
 import { backoffMs, checkedCount, settledWithin, sleep, timerMsOf } from "../ClientRuntime.js"
@@ -34,10 +33,10 @@ export interface Consumer<E, R> extends HandlerOptions {
 const session = <E, R>(model: ChannelModel, consumer: Consumer<E, R>, onStarted: () => void): Effect.Effect<unknown, E, R> =>
   Effect.gen(function* () {
     const { concurrency = 1, declare, handle, queue, shutdownTimeout = "30 seconds" } = consumer
-    const fork = Runtime.runFork(yield* Effect.runtime<R>())
+    const fork = Effect.runForkWith(yield* Effect.context<R>())
     const ended = yield* Deferred.make<unknown, E>()
-    const running = new Set<Fiber.RuntimeFiber<unknown, unknown>>()
-    const end = (reason: unknown) => Deferred.unsafeDone(ended, Exit.succeed(reason))
+    const running = new Set<Fiber.Fiber<unknown, unknown>>()
+    const end = (reason: unknown) => Deferred.doneUnsafe(ended, Exit.succeed(reason))
     let isStopping = false
     let channel: Channel | undefined
 
@@ -60,7 +59,7 @@ const session = <E, R>(model: ChannelModel, consumer: Consumer<E, R>, onStarted:
         running.delete(fiber)
         if (Exit.isFailure(exit)) {
           isStopping = true
-          Deferred.unsafeDone(ended, exit)
+          Deferred.doneUnsafe(ended, exit)
         }
         settle(Exit.isSuccess(exit) ? exit.value : "requeue")
       })
@@ -88,12 +87,12 @@ const session = <E, R>(model: ChannelModel, consumer: Consumer<E, R>, onStarted:
     }
 
     const started = Effect.sync(() => void start().catch(end))
-    return yield* Effect.ensuring(Effect.zipRight(started, Deferred.await(ended)), Effect.promise(stop))
+    return yield* Effect.ensuring(Effect.andThen(started, Deferred.await(ended)), Effect.promise(stop))
   })
 
 /** If the fiber is interrupted while it connects, the connection is closed as soon as it is open. */
 const connect = (amqp: AmqpConnections) =>
-  Effect.async<ChannelModel, ClientError>((resume) => {
+  Effect.callback<ChannelModel, ClientError>((resume) => {
     const connecting = amqp.connect()
     connecting.then(
       (model) => resume(Effect.succeed(model)),

@@ -38,7 +38,7 @@ class Caller {
   }
 
   call(payload: Buffer, headers: Options.Publish["headers"], timeoutMs: number): Effect.Effect<Buffer, ClientError> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       const correlationId = String(++this.calls)
       const forget = () => {
         clearTimeout(timer)
@@ -76,13 +76,13 @@ export const openEndpoint = <Request, RequestJson, Success, SuccessJson, Failure
     const { runtime } = amqp
     const requests = JsonCodec.make(schemas.request)
     const replies = JsonCodec.make(
-      Schema.Union(
+      Schema.Union([
         Schema.TaggedStruct("Success", { value: schemas.success }),
         Schema.TaggedStruct("Failure", {
-          error: schemas.failure ?? (Schema.Never as unknown as Schema.Schema<Failure, FailureJson>)
+          error: schemas.failure ?? (Schema.Never as unknown as Schema.Codec<Failure, FailureJson>)
         }),
         Schema.TaggedStruct("Defect", { message: Schema.String })
-      )
+      ])
     )
     const declare = (channel: Channel) => channel.assertQueue(name, { arguments: { "x-queue-type": "classic" } })
 
@@ -127,8 +127,8 @@ export const openEndpoint = <Request, RequestJson, Success, SuccessJson, Failure
             })
         }).pipe(
           // The cause stays in the server's log: it may hold details that callers should not see.
-          Effect.catchAllCause((cause) =>
-            Effect.zipRight(Effect.logError(`the handler of ${name} has died`, cause), defect(`the handler of ${name} has died`))
+          Effect.catchCause((cause) =>
+            Effect.andThen(Effect.logError(`the handler of ${name} has died`, cause), defect(`the handler of ${name} has died`))
           )
         )
       const handle = (message: ConsumeMessage, channel: Channel) =>

@@ -4,7 +4,7 @@
 import * as JsonCodec from "@effectmq/schemas/record/JsonCodec"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type { Schema } from "effect/Schema"
+import type { Codec as Schema } from "effect/Schema"
 import type { Admin, Message } from "kafkajs"
 import type { ClientError } from "../../ClientError.js"
 import type { PublishOptions, SubscribeOptions, Topic, TopicOptions } from "../../Topic.js"

@@ -63,7 +63,7 @@ export interface AdministrationService {
   update(call: Call, decide: (image: Image) => Change | Outcome): Effect.Effect<Outcome>
 }
 
-export class Administration extends Context.Tag("@effectmq/kafka/Administration")<Administration, AdministrationService>() {}
+export class Administration extends Context.Service<Administration, AdministrationService>()("@effectmq/kafka/Administration") {}
 
 const codeOf = (error: MetadataError): number => {
   if (error._tag === "InvalidField") return ErrorCode.invalidRequest
@@ -90,7 +90,7 @@ export const layer = (
           // A change that is made is audited, also if its client leaves.
           Effect.uninterruptible
         )
-      const refusalAsOutcome = Effect.catchAll((error: MetadataError) => Effect.succeed(failed(codeOf(error), error.message)))
+      const refusalAsOutcome = Effect.catch((error: MetadataError) => Effect.succeed(failed(codeOf(error), error.message)))
       return {
         image: () => metadata.image(),
         freshImage: Effect.orElseSucceed(metadata.sync, () => metadata.image()),

@@ -39,7 +39,7 @@ export const router = handle(kafkaRoutes, "POST /partitions/:name/trim", functio
   const elsewhere = notFound(`partition ${index} of ${name} has no leader at the moment: try again`)
   if (!topics.leads(topic, index)) return yield* elsewhere
   const partition = yield* Effect.mapError(topics.open(topic, index), storageFailure)
-  yield* Effect.async<void, AdminError>((resume) =>
+  yield* Effect.callback<void, AdminError>((resume) =>
     partition.confirmLeader((error) => resume(error === undefined ? Effect.void : Effect.fail(elsewhere)))
   )
   const { producers, shard } = partition

@@ -133,7 +133,7 @@ export const makeConsumerTraces = Effect.gen(function* () {
   const peers = yield* NodeRpcBrief.serve(KafkaTraceRpcs, kafkaTraceChannel, {
     Committed: (commit) => traces.acknowledge(commit)
   }).pipe(
-    Effect.zipRight(NodeRpcBrief.peers(KafkaTraceRpcs, kafkaTraceChannel)),
+    Effect.andThen(NodeRpcBrief.peers(KafkaTraceRpcs, kafkaTraceChannel)),
     Effect.provideService(NodeTransport, nodes.transport)
   )
   traces.tellLeader = (commit) => {

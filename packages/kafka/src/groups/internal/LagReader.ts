@@ -75,7 +75,7 @@ export class LagReader {
     visit: (group: Group, lags: GroupLags) => void,
     names?: ReadonlySet<string>
   ): Effect.Effect<void> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       yield* this.look(groups, names)
       for (const group of groups) {
         const lagByTopic: Array<readonly [string, number]> = []
@@ -102,7 +102,7 @@ export class LagReader {
 
   /** In the order of topics and partitions. */
   progressOf(group: Group): Effect.Effect<GroupProgress> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       yield* this.look([group])
       const partitions: Array<PartitionProgress> = []
       const unavailable: Array<Unavailable> = []
@@ -146,7 +146,7 @@ export class LagReader {
 
   /** Finds the ends of all partitions in which the groups have offsets. */
   private look(groups: ReadonlyArray<Group>, names?: ReadonlySet<string>): Effect.Effect<void> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const wanted: Array<TopicPartition> = []
       const targets: Array<SeenTopic> = []
       const ask = Effect.suspend(() =>

@@ -109,7 +109,7 @@ const responseOf = (call: Call, { assigned, epoch, memberId }: HeartbeatResult, 
   const topics = topicPartitionsOf(call, assigned)
   if (assigned.length < largeEntriesMin) return Effect.succeed({ ...response, assignment: { topicPartitions: [...topics] } })
   return nextTurn(call).pipe(
-    Effect.zipRight(encodeInSteps(call, responseTable, ["assignment", "topicPartitions"], topics)),
+    Effect.andThen(encodeInSteps(call, responseTable, ["assignment", "topicPartitions"], topics)),
     Effect.map((topicPartitions) => ({ ...response, assignment: { topicPartitions } }))
   )
 }
@@ -120,14 +120,14 @@ export const answerHeartbeat = (
   given: Omit<HeartbeatRequest, "clientHost" | "clientId">,
   heartbeatIntervalMs: number
 ): Effect.Effect<Response> =>
-  Effect.async<HeartbeatResult | Refusal>((resume) => {
+  Effect.callback<HeartbeatResult | Refusal>((resume) => {
     const { client, clientId, session } = call
     const request = { ...given, clientId, clientHost: `/${session.connection.remoteAddress}` }
     client.groups.modernHeartbeat(groupId, request, (result) => resume(Effect.succeed(result)))
     // The connection pays for an assignment that its heartbeat has caused.
     session.budget.charge(0)
   }).pipe(
-    (ask) => Effect.zipRight(turnBefore(call, entriesOf(given)), ask),
+    (ask) => Effect.andThen(turnBefore(call, entriesOf(given)), ask),
     Effect.flatMap((result) =>
       "error" in result
         ? Effect.succeed(refuseHeartbeat(call, groupId, ErrorCode[result.error], result.message))

@@ -33,7 +33,7 @@ export const callTimeoutMs = 20_000
 
 /** Answers "unavailable" if `work` has not answered in time. `Timeouts.timeout` would fork two fibers, which costs more than the call. */
 const inTime = <A>(work: (answer: (result: A) => void) => void): Effect.Effect<A | "unavailable"> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     const stop = systemTime.after(callTimeoutMs, () => resume(Effect.succeed("unavailable")))
     work((result) => {
       stop()

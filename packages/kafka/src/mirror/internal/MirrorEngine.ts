@@ -159,4 +159,4 @@ export const start = (parts: Omit<MirrorHost, "limits" | "run" | "log">) =>
     }
   })
 
-export type MirrorEngine = Effect.Effect.Success<ReturnType<typeof start>>
+export type MirrorEngine = Effect.Success<ReturnType<typeof start>>

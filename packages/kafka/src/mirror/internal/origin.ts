@@ -16,14 +16,14 @@ export const originConfigName = "effectmq.mirror.origin"
 const Origin = Schema.Struct({
   clusterId: Schema.String,
   topicId: Schema.String,
-  endOffsets: Schema.Array(Schema.Int.pipe(Schema.nonNegative())),
+  endOffsets: Schema.Array(Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))),
   /** Both sides have received all their later records after this time. */
   completeAtMs: Schema.optional(Schema.Int)
 })
 export type Origin = typeof Origin.Type
 
 export const parseOrigin = (text: string | null | undefined): Origin | undefined =>
-  Option.getOrUndefined(Schema.decodeUnknownOption(Schema.parseJson(Origin))(text))
+  Option.getOrUndefined(Schema.decodeUnknownOption(Schema.fromJsonString(Origin))(text))
 
 /** A topic that was stopped or never checked has none, because its records may not be the source's. */
 export const originOf = (image: Image, topic: Topic): Origin | undefined => {

@@ -89,7 +89,7 @@ export class BatchForwarder {
   private finishLane(place: Place): Effect.Effect<void> {
     const lane = this.lanesByKey.get(keyOf(place, place.index))
     if (lane === undefined) return Effect.void
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       // While the lane is congested, its producers' connections are not read, so more batches can wait in their sockets.
       for (let mayHaveUnread = true; mayHaveUnread;) {
         mayHaveUnread = this.isCongested(place, place.index)

@@ -34,7 +34,6 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import * as Schedule from "effect/Schedule"
 import type { Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
@@ -154,7 +153,7 @@ export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
     }
     const writers = yield* makePartitionWriters
     const groups = yield* register(({ ownership }) => activate(engineName, { metadata, ownership, rules, writers }), nodeId)
-    const runPromise = Runtime.runPromise(yield* Effect.runtime<never>())
+    const runPromise = Effect.runPromiseWith(yield* Effect.context<never>())
 
     /** The append of a batch can fail after its delayed records were stored, and those can fall due before the producer retries. */
     const heldBatches = new Set<string>()
@@ -196,7 +195,7 @@ export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
           heldBatches.delete(heldBatches.keys().next().value as string)
         return undefined
       }).pipe(
-        Effect.catchAll((error): Effect.Effect<BatchProblem> => {
+        Effect.catch((error): Effect.Effect<BatchProblem> => {
           if ("isOutcomeUnknown" in error && error.isOutcomeUnknown === true) return Effect.succeed(perhapsStored)
           if (error._tag !== "ConsumerRefused" || error.reason !== "full") return Effect.succeed(notStored)
           const full = { errorCode: ErrorCode.policyViolation, message: error.message }

@@ -14,7 +14,6 @@ import { timeoutOption } from "@effectmq/runtime/clock/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { KafkaForwardRpcs, kafkaForwardChannel } from "@effectmq/schemas/rpc/internal/KafkaForwardRpcs"
 import * as Effect from "effect/Effect"
-import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import type { Session } from "../../Session.js"
@@ -40,7 +39,7 @@ export const makeForwardBarrier = Effect.fnUntraced(function* (forwarder: BatchF
     })
   )
   const peers = yield* Effect.provide(NodeRpc.serve(KafkaForwardRpcs, kafkaForwardChannel), handlers).pipe(
-    Effect.zipRight(NodeRpcPeers.peers(KafkaForwardRpcs, kafkaForwardChannel, { callTimeoutMs: waitMsMax })),
+    Effect.andThen(NodeRpcPeers.peers(KafkaForwardRpcs, kafkaForwardChannel, { callTimeoutMs: waitMsMax })),
     Effect.provideService(NodeTransport, transport)
   )
   const otherBrokers = () => {
@@ -88,7 +87,7 @@ export const makeForwardBarrier = Effect.fnUntraced(function* (forwarder: BatchF
 
 /** The barrier closes after the forwarder, because the new leader must be able to ask a stopping node until that has forwarded everything. */
 export const makeForwarding = Effect.gen(function* () {
-  const barrierScope = yield* Scope.fork(yield* Effect.scope, ExecutionStrategy.sequential)
+  const barrierScope = yield* Scope.fork(yield* Effect.scope, "sequential")
   const forwarder = yield* makeBatchForwarder
-  return { barrier: yield* Scope.extend(makeForwardBarrier(forwarder), barrierScope), forwarder }
+  return { barrier: yield* Scope.provide(makeForwardBarrier(forwarder), barrierScope), forwarder }
 })

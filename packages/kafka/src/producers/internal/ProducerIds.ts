@@ -32,7 +32,7 @@ export class ProducerIds {
   }
 
   readonly give: Effect.Effect<number, StorageError> = this.inTurn(
-    Effect.gen(this, function* () {
+    Effect.gen({ self: this }, function* () {
       if (!this.hasMark) this.nextId = this.usedEnd = Math.max(this.usedEnd, yield* this.inheritedEnd)
       if (this.nextId === this.usedEnd) yield* this.markUsed(this.usedEnd + idsPerRange)
       return this.nextId++
@@ -62,7 +62,7 @@ export class ProducerIds {
   }
 
   private markUsed(end: number): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const newEnd = Math.max(end, yield* this.end)
       yield* this.storeMark(encodeNextProducerId(newEnd))
       this.hasMark = true

@@ -8,7 +8,7 @@ import type { Partition } from "../../topics/Partition.js"
 
 /** Returns `errorCode` once this node is confirmed as the leader, and otherwise the code on which a consumer looks for the leader again. */
 export const codeIfLeading = (partition: Partition, errorCode: number, call: Call): Effect.Effect<number> =>
-  Effect.async((resume) =>
+  Effect.callback((resume) =>
     partition.confirmLeader((error) => {
       if (error !== undefined)
         call.log("info", "a consumer is ahead of a partition whose leader cannot be confirmed", {

@@ -30,7 +30,7 @@ const asEffect = <A>(answer: Answer<A>): Effect.Effect<A | undefined> =>
   answer instanceof PendingAnswer ? answer.effect : Effect.isEffect(answer) ? answer : Effect.succeed(answer)
 
 const isProven = (call: Call, prove: (done: Confirmed) => void): Effect.Effect<boolean> =>
-  Effect.async((resume) =>
+  Effect.callback((resume) =>
     prove((error) => {
       if (error !== undefined)
         call.log("info", "refused a Kafka request, because another node may have taken over", { error: error.message })

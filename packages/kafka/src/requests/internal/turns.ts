@@ -8,7 +8,7 @@ import type { Call } from "../../Api.js"
 export const stepUnits = 64
 
 export const nextTurn = ({ session }: Call): Effect.Effect<void> =>
-  Effect.async((resume) => session.budget.yield(() => resume(Effect.void)))
+  Effect.callback((resume) => session.budget.yield(() => resume(Effect.void)))
 
 /** Counts work, and waits for the next turn where this one is over. */
 export const charge = (call: Call, units = stepUnits): Effect.Effect<void> =>
@@ -28,7 +28,7 @@ export const runInTurns = <A>(call: Call, job: Iterator<number | undefined, A>, 
     for (;;) {
       const result = job.next()
       if (result.done === true) return Effect.succeed(result.value)
-      if (call.session.budget.charge(result.value ?? units)) return Effect.zipRight(nextTurn(call), runInTurns(call, job, units))
+      if (call.session.budget.charge(result.value ?? units)) return Effect.andThen(nextTurn(call), runInTurns(call, job, units))
     }
   })
 

@@ -5,7 +5,7 @@
 import { randomBytes } from "node:crypto"
 import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
 import * as Effect from "effect/Effect"
-import type { RuntimeFiber } from "effect/Fiber"
+import type { Fiber as RuntimeFiber } from "effect/Fiber"
 import type { Partition } from "../../topics/Partition.js"
 import type { ShareSettings } from "../../groups/internal/groupConfigs.js"
 import type { ShareCallQueue } from "./ShareCallQueue.js"

@@ -17,7 +17,6 @@ import type { ReadResult } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as FiberId from "effect/FiberId"
 import type { Partition, PartitionWatcher } from "../../topics/Partition.js"
 import { TimestampSearch } from "../../topics/timestamps.js"
 import type { ShareSettings } from "../../groups/internal/groupConfigs.js"
@@ -124,7 +123,7 @@ export class SharePartition {
   /** Asks for a load now, unless one still waits or has begun since the last consumer came. The Effect waits for it. */
   beginLoad(settings: ShareSettings): Effect.Effect<ShareRefusal | undefined> {
     if (this.loading !== undefined && (this.isLoadWaiting || !this.isDoubtful)) return Deferred.await(this.loading)
-    const loading = Deferred.unsafeMake<ShareRefusal | undefined>(FiberId.none)
+    const loading = Deferred.makeUnsafe<ShareRefusal | undefined>()
     const ended = Effect.sync(() => {
       if (this.loading === loading) this.loading = undefined
       this.follow()
@@ -147,7 +146,7 @@ export class SharePartition {
   acquire(wish: Wish, settings: ShareSettings, pause: Effect.Effect<void>): Effect.Effect<Acquired | ShareRefusal, StorageError> {
     const { shard } = this.partition
     const source = settings.isCommittedOnly ? this.committed : shard
-    const acquire = Effect.gen(this, function* () {
+    const acquire = Effect.gen({ self: this }, function* () {
       const refusal = this.needsLoad ? yield* this.beginLoad(settings) : undefined
       if (refusal !== undefined) return refusal
       const acquired = new Acquired()
@@ -161,15 +160,15 @@ export class SharePartition {
         const bytesMax = Math.max(1, Math.min(wantedBytes, wish.bytesMax - acquired.sizeBytes, wish.freeBytes()))
         // Only the consumer whose turn it is reserves memory. Those that wait would otherwise fill the budget.
         if (!wish.reserve(acquired.sizeBytes + bytesMax)) break
-        const result = yield* Effect.either(source.read(offset, { bytesMax }))
-        if (result._tag === "Left") {
+        const result = yield* Effect.result(source.read(offset, { bytesMax }))
+        if (result._tag === "Failure") {
           // What is leased already must reach its holder.
-          if (result.left._tag === "StorageError" && acquired.count === 0) return yield* Effect.fail(result.left)
+          if (result.failure._tag === "StorageError" && acquired.count === 0) return yield* Effect.fail(result.failure)
           break
         }
         const lease = { holder: wish.holder, dueMs: uptimeMs() + settings.lockMs }
-        if (this.leases !== leases || !this.take(leases, offset, result.right, wish, lease, acquired)) break
-        passedOffset = Math.max(result.right.nextOffset, offset + 1)
+        if (this.leases !== leases || !this.take(leases, offset, result.success, wish, lease, acquired)) break
+        passedOffset = Math.max(result.success.nextOffset, offset + 1)
         yield* pause
       }
       return acquired
@@ -254,7 +253,7 @@ export class SharePartition {
   }
 
   private load(settings: ShareSettings): Effect.Effect<ShareRefusal | undefined> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       this.isLoadWaiting = false
       this.isDoubtful = false
       const loaded = yield* Effect.matchEffect(this.firstOffset(settings), {
@@ -284,8 +283,8 @@ export class SharePartition {
     this.tell()
     const { leases, nextStore } = this
     if (nextStore !== undefined && nextStore.leases === leases) return nextStore.stored
-    const stored = Deferred.unsafeMake<StoredShare>(FiberId.none)
-    const store = Effect.gen(this, function* () {
+    const stored = Deferred.makeUnsafe<StoredShare>()
+    const store = Effect.gen({ self: this }, function* () {
       if (this.nextStore?.stored === stored) this.nextStore = undefined
       const outcome =
         leases === undefined || leases !== this.leases ? "fenced" : yield* this.host.store({ state: leases.state() })
@@ -308,7 +307,7 @@ export class SharePartition {
       if (--this.calls === 0) this.calling = undefined
       this.endIfUnused()
     })
-    this.host.run(Effect.intoDeferred(Effect.ensuring(this.calling(effect), ended), result))
+    this.host.run(Deferred.into(Effect.ensuring(this.calling(effect), ended), result))
     return result
   }
 

@@ -137,7 +137,7 @@ export class ShareSession {
 
   /** Closes it, and waits until other members can acquire its records. */
   closeAndWait(): Effect.Effect<void> {
-    return Effect.async((resume) => this.close(() => resume(Effect.void)))
+    return Effect.callback((resume) => this.close(() => resume(Effect.void)))
   }
 
   private *leaveAll(entered: ReadonlyArray<SharePartition>, done: (() => void) | undefined): Generator<void> {

@@ -141,7 +141,7 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
       return isDue
     })
 
-    const wait = Effect.async<void>((resume) => {
+    const wait = Effect.callback<void>((resume) => {
       const stop = systemTime.after(deadlineMs - performance.now(), () => wake())
       wake = () => {
         wake = () => {}
@@ -155,7 +155,7 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
       while (!(yield* pass) && performance.now() < deadlineMs) {
         if (!hasChanged) yield* wait
         // Whoever has woken it finishes first.
-        yield* Effect.yieldNow()
+        yield* Effect.yieldNow
       }
       return polled
     }).pipe(Effect.ensuring(visitInSteps("kafka.poll-shares", watched, (share) => share.unwatch(watcher))))

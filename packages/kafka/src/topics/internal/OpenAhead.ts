@@ -41,12 +41,12 @@ export class OpenAhead {
       }
       const count = Math.min(waitingByKey.size, openingsAtOnce - this.workerCount)
       this.workerCount += count
-      return Effect.replicateEffect(Effect.forkDaemon(Effect.interruptible(this.work)), count, { discard: true })
+      return Effect.replicateEffect(Effect.forkDetach(Effect.interruptible(this.work)), count, { discard: true })
     }).pipe(Effect.uninterruptible)
   }
 
   /** An outage, a deletion or the end of the node makes an opening fail. The others are then left to requests, which report their errors. */
-  private readonly work = Effect.gen(this, function* () {
+  private readonly work = Effect.gen({ self: this }, function* () {
     const pause = makePause("kafka.open-ahead")
     for (const [key, [topic, index]] of this.waitingByKey) {
       this.waitingByKey.delete(key)

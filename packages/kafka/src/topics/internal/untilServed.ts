@@ -11,7 +11,7 @@ import * as Effect from "effect/Effect"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { TenantTopics } from "../TenantTopics.js"
 
-const pause = Effect.async<void>((resume) => Effect.sync(systemTime.after(20, () => resume(Effect.void))))
+const pause = Effect.callback<void>((resume) => Effect.sync(systemTime.after(20, () => resume(Effect.void))))
 
 const isOpening = (image: Image, tenant: string, name: string): boolean => {
   const topic = sharesPartitions(image) ? topicOf(image, tenant, name) : undefined

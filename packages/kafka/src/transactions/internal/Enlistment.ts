@@ -97,7 +97,7 @@ export class Enlistment {
       then()
     })
     transactions.run(
-      Effect.catchAllDefect(proceeding, (error) =>
+      Effect.catchDefect(proceeding, (error) =>
         Effect.sync(() => {
           call.log("warn", "a request of a Kafka client failed", { error: String(error) })
           call.session.connection.close("handler-fault")

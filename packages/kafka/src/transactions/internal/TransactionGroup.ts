@@ -2,6 +2,7 @@
  * Kafka's controller for transactions: the coordinators and the pending offsets of one shard group. A tenant's log is created by its first
  * transactional request, and opened with the group from then on, since its transactions must end whether or not a client comes.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -134,9 +135,9 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
     /** With old metadata, the log could be that of a later tenant of the same name, whose transactions would then never end. */
     const removeIfDeleted = (tenant: string) =>
       synced.pipe(
-        Effect.zipRight(remove(tenant)),
-        Effect.catchAll((error) => Effect.logError("the transactions of a deleted tenant cannot be removed", error)),
-        Effect.when(() => openByTenant.has(tenant) && isDeleted(tenant))
+        Effect.andThen(remove(tenant)),
+        Effect.catch((error) => Effect.logError("the transactions of a deleted tenant cannot be removed", error)),
+        Removed.whenLazy(() => openByTenant.has(tenant) && isDeleted(tenant))
       )
     const stopFollowing = host.metadata.onChange(({ tenants }) => {
       for (const tenant of tenants.removed.keys()) {

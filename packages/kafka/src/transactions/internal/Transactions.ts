@@ -53,7 +53,7 @@ export interface TransactionsService {
   run(effect: Effect.Effect<void>): void
 }
 
-export class Transactions extends Context.Tag("@effectmq/kafka/Transactions")<Transactions, TransactionsService>() {}
+export class Transactions extends Context.Service<Transactions, TransactionsService>()("@effectmq/kafka/Transactions") {}
 
 /** A node of an earlier release would store no marker, and give its readers aborted records. */
 export const hasTransactions = (image: Image): boolean => clusterHas(image, "transactions")
@@ -93,7 +93,7 @@ const make = (live: Live<KafkaOptions>) =>
         if (command.kind !== "end" && !hasTransactions(metadata.image())) return Effect.succeed("coordinatorNotAvailable")
         return Effect.matchEffect(host.open(tenant), {
           onSuccess: ({ coordinator }) =>
-            Effect.async<Reply>((resume) =>
+            Effect.callback<Reply>((resume) =>
               coordinator.submit(id, command, connectionId, (reply) => resume(Effect.succeed(reply)))
             ),
           onFailure: (error) =>
@@ -174,4 +174,4 @@ const make = (live: Live<KafkaOptions>) =>
 export const layer = (
   options: Live<KafkaOptions>
 ): Layer.Layer<Transactions, never, Metadata | ShardEngines | Topics | Groups | Meters> =>
-  Layer.scoped(Transactions, make(options))
+  Layer.effect(Transactions, make(options))

@@ -61,8 +61,8 @@ const send = (
     const { tenant } = outcome
     // A partition counts as deleted only by metadata that are newer than the transaction.
     if (participants.some((one) => locate(metadata.image(), tenant, one) === undefined)) {
-      const synced = yield* Effect.either(metadata.sync)
-      if (synced._tag === "Left") return failAll(synced.left.message)
+      const synced = yield* Effect.result(metadata.sync)
+      if (synced._tag === "Failure") return failAll(synced.failure.message)
     }
     const image = metadata.image()
     // Leaders trust a call that names their epoch, so no former coordinator may make one.

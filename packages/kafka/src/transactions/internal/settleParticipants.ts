@@ -32,7 +32,7 @@ const elsewhere = "it has another leader"
 const answerMsMax = 20_000
 
 const written = (write: (done: Written) => void): Settling =>
-  Effect.async((resume) => write((error) => resume(Effect.succeed(error?.message ?? null))))
+  Effect.callback((resume) => write((error) => resume(Effect.succeed(error?.message ?? null))))
 
 const settlePartition = (
   here: Participants,
@@ -46,7 +46,7 @@ const settlePartition = (
   if (topic === undefined || !topics.leads(topic, index)) return Effect.succeed(elsewhere)
   const opened = topics.opened(name, index)
   return Effect.flatMap(opened === undefined ? topics.open(topic, index) : Effect.succeed(opened), (partition) =>
-    Effect.async((resume) => {
+    Effect.callback((resume) => {
       if (partition.isClosed || !isLeader()) resume(Effect.succeed(elsewhere))
       else if (!fence.admitsMarker(call.producerId, call.serial)) resume(Effect.succeed(null))
       // The transactions of a mirrored topic are ended by the source's markers, or by its promotion.
@@ -86,7 +86,7 @@ export const settleParticipants = (here: Participants, call: SettleCall): Effect
         "groupId" in participant
           ? settleGroup(here, call, participant.groupId, isLeader)
           : settlePartition(here, call, participant.topic, participant.partition, isLeader)
-      return Effect.catchAll(settling, ({ message }) => Effect.succeed(message))
+      return Effect.catch(settling, ({ message }) => Effect.succeed(message))
     },
     { concurrency: "unbounded" }
   )

@@ -109,12 +109,12 @@ export class TopicReplay {
 
   /** Runs until it is stopped. A partition that cannot be read is tried again from the same position. */
   get run(): Effect.Effect<void, never, ShardEngines> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       let idleRounds = 0
       for (let topic = this.check(); topic !== undefined; topic = this.check()) {
         let hasRead = false
         for (let partition = 0; partition < topic.partitions && !this.isStopped; partition++) {
-          const read = Effect.catchAll(this.readPartition(topic, partition), (error) =>
+          const read = Effect.catch(this.readPartition(topic, partition), (error) =>
             Effect.as(Effect.logDebug("a replay waits for its partition", error), false)
           )
           hasRead = (yield* read) || hasRead
@@ -127,7 +127,7 @@ export class TopicReplay {
 
   /** Returns whether there was anything to read. */
   private readPartition(topic: Topic, partition: number) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { positions, request, source } = this
       const shard = source.localShard(partition) ?? (yield* source.remoteShard(topic, partition))
       if (shard === undefined) return false
@@ -187,13 +187,13 @@ export class TopicReplay {
 
   /** `listen` returns how to stop its listeners. `pump` and `stop` end the wait too. */
   private until(listen: (wake: () => void) => ReadonlyArray<() => void>): Effect.Effect<void> {
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       if (this.isStopped) return resume(Effect.void)
       const wake = () => {
         this.wake = undefined
         for (const stop of stops) stop()
         // Not within the call of a shard or of the subscriber.
-        resume(Effect.yieldNow())
+        resume(Effect.yieldNow)
       }
       const stops = listen(wake)
       this.wake = wake

@@ -13,7 +13,6 @@ import type { NodeLink, NodeLinkHandler, NodeTransportService } from "@effectmq/
 import { brokerChannel, brokerStreamChannel } from "@effectmq/schemas/rpc/PeerMessages"
 import { retainedChannel } from "@effectmq/schemas/rpc/RetainedMessages"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { groupIdOf, groupPeersOf, type Peer } from "../../BrokerNodes.js"
 import { keepLinks, type WantedLink } from "../keepLinks.js"
@@ -98,7 +97,7 @@ export const make = (
   Effect.gen(function* () {
     const { transport, metadata, meters, router, time, random } = parts
     const groupId = groupIdOf(transport)
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const warn: PeerGroupsParts["warn"] = (message, fields) =>
       void runFork(Effect.annotateLogs(Effect.logWarning(message), fields))
     const peers = new PeerGroups({

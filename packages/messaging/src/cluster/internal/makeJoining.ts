@@ -44,6 +44,6 @@ export const makeJoining = (
       holds.add(release)
       return release
     },
-    join: Effect.async<void>((resume) => whenReleased(() => peers.restored(() => resume(Effect.void))))
+    join: Effect.callback<void>((resume) => whenReleased(() => peers.restored(() => resume(Effect.void))))
   })
 }

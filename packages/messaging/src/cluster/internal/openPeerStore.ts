@@ -6,7 +6,6 @@ import { groupOf } from "@effectmq/metadata/core/Groups"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { PeerStore } from "./PeerStore.js"
 
@@ -22,9 +21,10 @@ const newName = (): string => Math.floor(Math.random() * 2 ** 52).toString(36)
 const tooManyWills = "further wills get no record, and can arrive twice after a restart: see cluster.willRecordsBytesMax"
 
 export const openPeerStore = (shard: Shard, { groupId, metadata, tenant, time }: Owner, willBytesMax: () => number | undefined) =>
-  Effect.flatMap(Effect.runtime<never>(), (runtime) => {
+  Effect.flatMap(Effect.context<never>(), (runtime) => {
     const history = groupOf(metadata.image(), groupId)?.history
     const recordsWills = () => clusterHas(metadata.image(), "will-records")
-    const onFull = () => void Runtime.runFork(runtime)(Effect.annotateLogs(Effect.logWarning(tooManyWills), { tenant, groupId }))
+    const onFull = () =>
+      void Effect.runForkWith(runtime)(Effect.annotateLogs(Effect.logWarning(tooManyWills), { tenant, groupId }))
     return PeerStore.open(shard, time, newName, history, recordsWills, { bytesMax: willBytesMax, onFull })
   })

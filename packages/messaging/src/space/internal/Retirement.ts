@@ -5,6 +5,7 @@
  * - Only an empty space without unfinished work is closed. A successor therefore loses nothing, even if this node has not heard of it yet.
  * - The last check and the detachment of all holders are one synchronous step. That step and the removal of shards hold the lock that opens spaces.
  */
+import * as Latch from "effect/Latch"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { isDeletedTenant } from "@effectmq/metadata/TenantRetirement"
 import { clusterHas } from "@effectmq/schemas/Features"
@@ -51,7 +52,7 @@ const isEmpty = (space: TenantSpace): boolean => {
 export class Retirement {
   private readonly usageBySpace = new Map<TenantSpace, Usage>()
   private readonly due = new Set<TenantSpace>()
-  private readonly wakeup = Effect.unsafeMakeLatch()
+  private readonly wakeup = Latch.makeUnsafe()
 
   constructor(private readonly parts: RetirementParts) {}
 
@@ -70,19 +71,19 @@ export class Retirement {
   review(space: TenantSpace): void {
     if (!this.isDue(space)) return
     this.due.add(space)
-    this.wakeup.unsafeOpen()
+    this.wakeup.openUnsafe()
   }
 
   /** Retires the spaces that `review` has found. It runs apart from the upkeep, because it may wait for a leader or a disk. */
-  readonly run: Effect.Effect<never> = Effect.gen(this, function* () {
+  readonly run: Effect.Effect<never> = Effect.gen({ self: this }, function* () {
     yield* this.wakeup.await
-    this.wakeup.unsafeClose()
+    this.wakeup.closeUnsafe()
     const spaces = [...this.due]
     this.due.clear()
     // The tenant may have been created again through another node.
     if (yield* Effect.isSuccess(this.parts.metadata.sync)) for (const space of spaces) yield* this.retire(space)
   }).pipe(Effect.forever, (loop) =>
-    Effect.zipRight(
+    Effect.andThen(
       Effect.suspend(() => this.removeLeftovers()),
       loop
     )
@@ -93,7 +94,7 @@ export class Retirement {
     const { metadata, opening } = this.parts
     return this.removeLoneLogs((tenant) => isDeletedTenant(metadata.image(), tenant)).pipe(
       opening,
-      Effect.ignoreLogged,
+      Effect.ignore({ log: "Debug" }),
       Effect.delay(quietMs / 2)
     )
   }
@@ -101,7 +102,7 @@ export class Retirement {
   private retire(space: TenantSpace): Effect.Effect<void> {
     const { parts } = this
     const { tenant } = space
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       if (!this.usageBySpace.has(space)) return
       // Closing saves this too, and must find nothing left to write.
       space.peers?.save()
@@ -114,7 +115,7 @@ export class Retirement {
       yield* this.removeShards(tenant, holders)
     }).pipe(
       parts.opening,
-      Effect.catchAll(({ message, reason }) =>
+      Effect.catch(({ message, reason }) =>
         Effect.annotateLogs(Effect.logWarning("empty shards of a deleted tenant remain"), { tenant, reason, error: message })
       )
     )
@@ -122,7 +123,7 @@ export class Retirement {
 
   /** A crash can end this at any step. The log goes last, because the other shards refer to its offsets. */
   private removeShards(tenant: string, holders: Iterable<SpaceHolder>): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { engineName, engines } = this.parts
       const engine = yield* engines.engine(engineName)
       if (engine.isShared === true) return
@@ -134,7 +135,7 @@ export class Retirement {
 
   /** Removes the logs to which no other shard refers. An open space has other shards, and a node without MQTT leaves the sessions in place. */
   private removeLoneLogs(isChosen: (tenant: string) => boolean): Effect.Effect<void, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { engineName, engines } = this.parts
       const engine = yield* engines.engine(engineName)
       if (engine.isShared === true) return

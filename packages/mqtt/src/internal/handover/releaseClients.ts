@@ -51,7 +51,7 @@ export const lookUntil = (context: Pick<ConnectionContext, "after">, msMax: numb
   Effect.gen(function* () {
     if (yield* look) return
     const untilMs = performance.now() + msMax
-    do yield* Effect.async<void>((resume) => Effect.sync(context.after(lookMs, () => resume(Effect.void))))
+    do yield* Effect.callback<void>((resume) => Effect.sync(context.after(lookMs, () => resume(Effect.void))))
     while (!(yield* look) && performance.now() < untilMs)
   })
 

@@ -8,7 +8,6 @@
  * - Questions to one node arrive in their order.
  */
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import type { Scope } from "effect/Scope"
 import { DialedLink, type RunFork } from "../../internal/DialedLink.js"
 import type { NodeLink, NodeLinkHandler, NodeTarget, NodeTransportService } from "../../NodeTransport.js"
@@ -96,7 +95,7 @@ export const make = (
   handler: QuestionHandler
 ): Effect.Effect<NodeQuestions, never, Scope> =>
   Effect.gen(function* () {
-    const run = Runtime.runFork(yield* Effect.runtime<never>())
+    const run = Effect.runForkWith(yield* Effect.context<never>())
     const askedByNode = new Map<number, Asked>()
     yield* transport.accept(channel, (link) => answering(link, handler))
     yield* Effect.addFinalizer(() =>

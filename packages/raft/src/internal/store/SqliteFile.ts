@@ -8,9 +8,9 @@
  *
  * There is no trigger and no constraint that does work: what the tables are made of is compared at open.
  */
-import type { SqlClient } from "@effect/sql/SqlClient"
-import type { Connection } from "@effect/sql/SqlConnection"
-import type { SqlError } from "@effect/sql/SqlError"
+import type { SqlClient } from "effect/sql/SqlClient"
+import type { Connection } from "effect/sql/SqlConnection"
+import type { SqlError } from "effect/sql/SqlError"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { type Refusal, refuse } from "./StoreFailure.js"

@@ -2,7 +2,7 @@
  * Reads all of a Raft store and believes none of it: every row has its checksum, follows the one before, and all the newest row
  * names is there.
  */
-import type { SqlError } from "@effect/sql/SqlError"
+import type { SqlError } from "effect/sql/SqlError"
 import type { Entry } from "@effectmq/schemas/raft/Entry"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"

@@ -7,7 +7,7 @@
  * - The witness is durable before the first write is answered.
  */
 import { dirname } from "node:path"
-import type { SqlClient } from "@effect/sql/SqlClient"
+import type { SqlClient } from "effect/sql/SqlClient"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { Disk, DiskError, type DiskService, readWhole, writevFully } from "@effectmq/storage/disk/Disk"
 import * as Effect from "effect/Effect"

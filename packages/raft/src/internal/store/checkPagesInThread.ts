@@ -26,7 +26,7 @@ const scriptUrl = (): URL =>
  * It cannot be interrupted, because the thread holds the file's lock until it has ended.
  */
 export const checkPagesInThread = (request: PageCheckRequest): Effect.Effect<boolean, RaftStoreError> =>
-  Effect.async<boolean, RaftStoreError>((resume) => {
+  Effect.callback<boolean, RaftStoreError>((resume) => {
     let outcome: Effect.Effect<boolean, RaftStoreError> = Effect.succeed(false)
     new Worker(scriptUrl(), { execArgv: [], workerData: request })
       .on("message", (result: PageCheckResult) => {
@@ -37,7 +37,7 @@ export const checkPagesInThread = (request: PageCheckRequest): Effect.Effect<boo
       })
       .on("exit", () => resume(outcome))
   }).pipe(
-    Effect.catchAllDefect((cause) =>
+    Effect.catchDefect((cause) =>
       Effect.as(Effect.logWarning(`${request.filename} cannot be checked in a thread: ${cause}`), false)
     ),
     Effect.uninterruptible

@@ -1,6 +1,7 @@
 /**
  * Verifies the rows of an open Raft store in small steps, so that damage is found while the node still has its metadata in memory.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -48,8 +49,8 @@ export const scrubStore = ({
     })
   const run = <A>(step: Parameters<typeof guarded<A, never>>[2]) => exclusively(guarded("checking", filename, step))
   // SQLite would answer from its own cache of pages.
-  return Stream.execute(run(database.rows("PRAGMA shrink_memory"))).pipe(
-    Stream.concat(Stream.unfoldEffect(0, (slot) => run(writesFrom(slot)))),
-    Stream.concat(Stream.unfoldEffect(0, (chunk) => run(chunkAt(chunk))))
+  return Stream.fromEffectDrain(run(database.rows("PRAGMA shrink_memory"))).pipe(
+    Stream.concat(Removed.unfoldEffect(0, (slot) => run(writesFrom(slot)))),
+    Stream.concat(Removed.unfoldEffect(0, (chunk) => run(chunkAt(chunk))))
   )
 }

@@ -7,7 +7,7 @@
  * | a user of the tenant, by Basic or a provider's token | the same by its admin role; else by the rules for `$schemas/<subject>` |
  */
 import { createHmac, randomBytes } from "node:crypto"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { type AdminCallerService, mayAs } from "@effectmq/admin/callers/AdminCaller"
 import {
   addressOf,

@@ -1,8 +1,8 @@
 /**
  * Confluent's Schema Registry API as an HTTP app. `/tenants/NAME` before a path chooses the tenant.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
 import { addressOf, type Gate, hasLeft } from "@effectmq/admin/callers/AdminGuard"
 import { AdminError, bodyBytesMax, bodyLimits, knownTenant, ofMetadata } from "@effectmq/admin/http/AdminRequest"
@@ -76,7 +76,7 @@ const refused = (error: RegistryError | AdminError) => {
     ...(status === 401 && { "www-authenticate": 'Basic realm="EffectMQ"' }),
     ...(status === 413 && { connection: "close" })
   }
-  return HttpServerResponse.unsafeJson({ error_code: code, message: error.message }, { status, headers, contentType })
+  return HttpServerResponse.jsonUnsafe({ error_code: code, message: error.message }, { status, headers, contentType })
 }
 
 const internal = new AdminError({ status: 500, error: "Internal", message: "The request failed: see the log of the broker." })
@@ -107,7 +107,7 @@ export const makeRestApp = (gate: Gate, cacheSeconds: number) =>
       yield* knownTenant(tenant)
       const rest = new RestRequest(tenant, caller, parts, query, yield* bodyOf(request), () => metadata.image())
       const requester = { ...requesterOf(tenant, addressOf(request)), hasLeft: () => hasLeft(request) }
-      const fair = Effect.locally(found.route(rest), currentRequester, requester)
+      const fair = Effect.provideService(found.route(rest), currentRequester, requester)
       // A change that has begun is audited even if its caller has gone.
       const route = request.method === "GET" ? fair : Effect.uninterruptible(fair)
       const actor = actorOf("schema registry", caller.admin.user, addressOf(request))
@@ -120,7 +120,7 @@ export const makeRestApp = (gate: Gate, cacheSeconds: number) =>
       )
       return value instanceof PlainText
         ? HttpServerResponse.text(value.text, { contentType })
-        : HttpServerResponse.unsafeJson(value, { contentType })
+        : HttpServerResponse.jsonUnsafe(value, { contentType })
     })
 
     return answer.pipe(
@@ -133,9 +133,9 @@ export const makeRestApp = (gate: Gate, cacheSeconds: number) =>
           return count === 0 ? Effect.void : Effect.annotateLogs(line, { address, status, reason: message, count })
         })
       ),
-      Effect.catchAllDefect((defect) =>
-        Effect.zipRight(Effect.logError("a request to the schema registry failed", defect), internal)
+      Effect.catchDefect((defect) =>
+        Effect.andThen(Effect.logError("a request to the schema registry failed", defect), internal)
       ),
-      Effect.catchAll((error) => Effect.succeed(refused(error)))
+      Effect.catch((error) => Effect.succeed(refused(error)))
     )
   })

@@ -1,6 +1,7 @@
 /**
  * What an operator sees of consumer groups, and does with them. Any node can answer for any group.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { namesOf, type PageWanted } from "@effectmq/admin/http/NamePages"
 import { endsOnly, placeOf } from "../../consumers/ConsumerPorts.js"
 import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
@@ -43,7 +44,7 @@ export const localViews = (broker: Broker): Effect.Effect<ReadonlyArray<RocketMq
   Effect.suspend(() => {
     const homes = broker.consumers.homes()
     const views = homes.flatMap((home) => Array.from(home.coordinator.groups(), (group) => viewOf(broker, home.tenant, group)))
-    return Effect.allSuccesses(views, { concurrency })
+    return Removed.allSuccesses(views, { concurrency })
   })
 
 /** A page of the same, by name. `topic`: only groups with offsets in that stored topic. Lag is read for the page alone. */
@@ -55,7 +56,7 @@ export const localPage = (broker: Broker, tenant: string, wanted: PageWanted & {
       [...coordinator.groups()].filter((group) => topic === undefined || coordinator.hasPositionIn(group, topic))
     )
     const page = (yield* namesOf(matching, (group) => group, wanted)).toSorted()
-    return yield* Effect.allSuccesses(
+    return yield* Removed.allSuccesses(
       page.map((group) => viewOf(broker, tenant, group)),
       { concurrency }
     )

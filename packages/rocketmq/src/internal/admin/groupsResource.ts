@@ -1,7 +1,7 @@
 /**
  * `/rocketmq-groups`.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import {
   AdminError,
   audited,

@@ -1,7 +1,7 @@
 /**
  * `/access-keys`. A secret is shown once, when its key is created.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, created, done, notFound, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { handle } from "@effectmq/admin/http/handle"
 import { userOf } from "@effectmq/metadata/core/Image"

@@ -2,14 +2,14 @@
  * RocketMQ's part in the admin API, and its gauges.
  */
 import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
 import { Meters } from "@effectmq/metrics/Meters"
 import type * as RocketMq from "@effectmq/schemas/admin/RocketMq"
 import { rocketMqRoutes } from "@effectmq/schemas/admin/routes/rocketMqRoutes"
 import * as Effect from "effect/Effect"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { Broker } from "../Broker.js"
 import { storedName } from "../core/names.js"
 import { localViews } from "./Groups.js"
@@ -60,7 +60,7 @@ export const rocketMqAdmin = (broker: Broker) =>
           for (const { labels, value } of lags) if (labels.tenant === tenant) add("rocketmq-group", labels.group, value)
         }),
       storedTopic: (name) =>
-        Either.try({
+        Result.try({
           try: () => ({ name: storedName(name), isCreatedOnUse: broker.settings.current["rocketmq.autoCreateTopics"] }),
           catch: (error) => (error as Error).message
         }),

@@ -51,8 +51,8 @@ const checkDate = (text = "", nowMs: number): void => {
 const turnOf = (budget: ConnectionBudget, requestBytes: number): Effect.Effect<void> =>
   Effect.suspend(() =>
     budget.charge(0)
-      ? Effect.zipRight(
-          Effect.async<void>((resume) => budget.yield(() => resume(Effect.void))),
+      ? Effect.andThen(
+          Effect.callback<void>((resume) => budget.yield(() => resume(Effect.void))),
           turnOf(budget, requestBytes)
         )
       : Effect.sync(() => void budget.charge(fiberUnits + workUnitsOf(requestBytes)))
@@ -106,7 +106,7 @@ export class MessagingService implements GrpcService {
         begun++
         const giveMemory = Effect.sync(() => memory.give(bytes.length))
         const request = () =>
-          Effect.flatMap(Effect.zipLeft(this.clientOf(call, openedMs), turnOf(budget, bytes.length)), ([client, key]) =>
+          Effect.flatMap(Effect.tap(this.clientOf(call, openedMs), turnOf(budget, bytes.length)), ([client, key]) =>
             method(codec.decode(bytes), { broker, client, call, send, logOut: () => this.clients.logOut(key) })
           )
         cancel = broker.run(() => Effect.ensuring(Effect.suspend(request), giveMemory), done)

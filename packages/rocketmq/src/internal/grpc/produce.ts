@@ -25,7 +25,7 @@ export const SendMessage: Method = ({ messages: given = [] }, { broker, client }
     messageGroup === undefined ? turn++ % topic.partitions : keyPartition(Buffer.from(messageGroup), topic.partitions)
   const producer = () => client.produces("topic", topic.name)
   const unpackedBytes = messages.reduce((sum, { body }, at) => (body === given[at]?.body ? sum : sum + body.length), 0)
-  const sending = Effect.async<Sent, Refusal>((resume) =>
+  const sending = Effect.callback<Sent, Refusal>((resume) =>
     broker.sender.send({ client, topic, partition, messages, unpackedBytes, producer }, (sent) =>
       resume(sent instanceof Refusal ? Effect.fail(sent) : Effect.succeed(sent))
     )

@@ -1,8 +1,9 @@
 /**
  * The JSON bodies of requests.
  */
+import { NumberText, nullAsDefault } from "@effectmq/schemas/internal/fields"
 import { exceededJsonLimit } from "@effectmq/schemas/limits/JsonLimits"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { Capacities } from "../Capacities.js"
 import { refuse } from "../core/Refusal.js"
@@ -11,13 +12,12 @@ import { refuse } from "../core/Refusal.js"
 const usual = { subscriptions: 10_000, bytesMax: 4 * 1024 * 1024, valuesMax: 120_000 }
 const depthMax = 16
 
-const orElse = <A, I>(schema: Schema.Schema<A, I>, fallback: NoInfer<A>) =>
-  Schema.optionalWith(schema, { nullable: true, default: () => fallback })
+const orElse = <A, I>(schema: Schema.Codec<A, I>, fallback: NoInfer<A>) => nullAsDefault(schema, fallback)
 
-const list = <A, I>(item: Schema.Schema<A, I>) => orElse(Schema.Array(item), [])
+const list = <A, I>(item: Schema.Codec<A, I>) => orElse(Schema.Array(item), [])
 
-const reader = <A, I>(name: string, schema: Schema.Schema<A, I>) => {
-  const decode = Schema.decodeUnknownEither(Schema.parseJson(schema))
+const reader = <A, I>(name: string, schema: Schema.Codec<A, I>) => {
+  const decode = Schema.decodeUnknownResult(Schema.fromJsonString(schema))
   /** With `capacities`, the limits grow with the number of subscriptions that a client may have. */
   return (body: Buffer, capacities?: Capacities): A => {
     const scale = Math.max(1, (capacities?.max("rocketmq.client.subscriptionsMax") ?? 0) / usual.subscriptions)
@@ -27,7 +27,7 @@ const reader = <A, I>(name: string, schema: Schema.Schema<A, I>) => {
     const text = body.toString()
     const exceeded = exceededJsonLimit(text, { valuesMax, depthMax })
     if (exceeded !== undefined) refuse("invalid", `the body of ${name} ${exceeded}${advice}`)
-    return Either.getOrElse(decode(text), () => refuse("invalid", `the body of ${name} is malformed`))
+    return Result.getOrElse(decode(text), () => refuse("invalid", `the body of ${name} is malformed`))
   }
 }
 
@@ -36,7 +36,7 @@ const Subscription = Schema.Struct({
   subString: orElse(Schema.String, "*"),
   expressionType: orElse(Schema.String, "TAG"),
   /** The C++ client sends it as text. */
-  subVersion: orElse(Schema.Union(Schema.Number, Schema.NumberFromString), 0)
+  subVersion: orElse(Schema.Union([Schema.Number, NumberText]), 0)
 })
 
 const readAnyHeartbeat = reader(
@@ -82,7 +82,7 @@ export const readLocks = reader(
   "a lock",
   Schema.Struct({
     consumerGroup: Schema.String,
-    clientId: Schema.String.pipe(Schema.maxLength(1024)),
+    clientId: Schema.String.check(Schema.isMaxLength(1024)),
     mqSet: list(Schema.Struct({ topic: Schema.String, brokerName: Schema.String, queueId: Schema.Int }))
   })
 )

@@ -237,7 +237,7 @@ export const commitOffset: Handler = (request) => {
  * Java clients of release 4 take any error in answer to an offset query for "no offset", and start at the end of the queue. After a timeout they
  * ask again. So the broker keeps trying for longer than the 5 s for which they wait.
  */
-const beyondClientTimeout = Schedule.intersect(Schedule.spaced(500), Schedule.recurUpTo(30_000))
+const beyondClientTimeout = Schedule.max([Schedule.spaced(500), Schedule.during(30_000)])
 
 export const groupOffset: Handler = (request) =>
   Effect.gen(function* () {

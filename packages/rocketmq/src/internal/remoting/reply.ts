@@ -29,7 +29,7 @@ const locate = ({ nodes }: Broker, { client, session }: Request, requester: stri
         topic === null ? Effect.fail(notWaiting()) : Effect.succeed({ nodeId, topic })
       )
     const found = yield* findAt(nodeIdsByRequester.get(requester) ?? nodes.ownId).pipe(
-      Effect.orElse(() => Effect.raceAll(nodes.ids().map(findAt))),
+      Effect.catch(() => Effect.raceAll(nodes.ids().map(findAt))),
       Effect.mapError(notWaiting)
     )
     if (nodeIdsByRequester.size >= requestersMax) nodeIdsByRequester.clear()

@@ -1,6 +1,7 @@
 /**
  * The parts of an Iceberg table's metadata that the connector reads, named as in the table specification.
  */
+import { nullAsDefault } from "@effectmq/schemas/internal/fields"
 import * as Schema from "effect/Schema"
 import { fail } from "../Values.js"
 
@@ -20,22 +21,22 @@ export interface Field {
   readonly type: FieldType
 }
 
-const FieldType: Schema.Schema<FieldType> = Schema.suspend(() =>
-  Schema.Union(
+const FieldType: Schema.Codec<FieldType> = Schema.suspend(() =>
+  Schema.Union([
     Schema.String,
     Schema.Struct({ type: Schema.Literal("struct"), fields: Schema.Array(Field) }),
     Schema.Struct({ type: Schema.Literal("list"), "element-id": Int, element: FieldType, "element-required": Schema.Boolean }),
     Schema.Struct({ type: Schema.Literal("map") })
-  )
+  ])
 )
 
-const Field: Schema.Schema<Field> = Schema.Struct({ id: Int, name: Schema.String, required: Schema.Boolean, type: FieldType })
+const Field: Schema.Codec<Field> = Schema.Struct({ id: Int, name: Schema.String, required: Schema.Boolean, type: FieldType })
 
 /** A number if that is exact, and otherwise a bigint. So equal ids are identical. */
-const SnapshotId = Schema.Union(Int, Schema.BigIntFromSelf)
+const SnapshotId = Schema.Union([Int, Schema.BigInt])
 export type SnapshotId = typeof SnapshotId.Type
 
-const Texts = Schema.Record({ key: Schema.String, value: Schema.String })
+const Texts = Schema.Record(Schema.String, Schema.String)
 
 const Snapshot = Schema.Struct({
   "snapshot-id": SnapshotId,
@@ -52,7 +53,7 @@ const PartitionSpec = Schema.Struct({
 })
 export type PartitionSpec = typeof PartitionSpec.Type
 
-const Limit = optional(Schema.NullOr(Schema.Union(Int, Schema.BigIntFromSelf)))
+const Limit = optional(Schema.NullOr(Schema.Union([Int, Schema.BigInt])))
 
 /** A branch or a tag. */
 const Ref = Schema.Struct({
@@ -71,12 +72,9 @@ export const Table = Schema.Struct({
   schemas: Schema.Array(Schema.Struct({ "schema-id": Int, fields: Schema.Array(Field) })),
   "default-spec-id": Int,
   "partition-specs": Schema.Array(PartitionSpec),
-  properties: Schema.optionalWith(Texts, { default: () => ({}), nullable: true }),
-  snapshots: Schema.optionalWith(Schema.Array(Snapshot), { default: () => [], nullable: true }),
-  refs: Schema.optionalWith(Schema.Record({ key: Schema.String, value: Ref }), {
-    default: () => ({}),
-    nullable: true
-  })
+  properties: nullAsDefault(Texts, {}),
+  snapshots: nullAsDefault(Schema.Array(Snapshot), []),
+  refs: nullAsDefault(Schema.Record(Schema.String, Ref), {})
 })
 export type Table = typeof Table.Type
 

@@ -1,7 +1,8 @@
 /**
  * `/connectors`. A connector that names no topic gets `connector.<name>`, which is deleted with it.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import { issuesOf } from "@effectmq/schemas/internal/issuesOf"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerMay } from "@effectmq/admin/callers/CallerRights"
 import { handle } from "@effectmq/admin/http/handle"
@@ -30,7 +31,6 @@ import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
 import { unmarkedCopyStateOf } from "@effectmq/security/core/connectorTopics"
 import * as Effect from "effect/Effect"
-import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import { connectorInWords } from "../../core/connectorInWords.js"
 import { copyMarksOf } from "../../core/copyMarks.js"
@@ -71,8 +71,8 @@ const refuseIfTaken = (tenantId: string, name: string) =>
 
 /** Schema's own messages repeat the values, which may be secrets. */
 const decodeBody = (given: unknown) =>
-  Effect.mapError(Schema.decodeUnknown(PutAnyConnectorBody, { onExcessProperty: "error" })(given), (error) => {
-    const paths = new Set(ParseResult.ArrayFormatter.formatErrorSync(error).map(({ path }) => path.join(".") || "the body"))
+  Effect.mapError(Schema.decodeUnknownEffect(PutAnyConnectorBody, { onExcessProperty: "error" })(given), (error) => {
+    const paths = new Set(issuesOf(error).map(({ path }) => path.join(".") || "the body"))
     return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
   })
 

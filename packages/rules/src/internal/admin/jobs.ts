@@ -2,7 +2,7 @@
  * What the resources of rules and of connectors do alike.
  */
 import { AdminError, badRequest, notFound, ofMetadata, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { DefinitionKind } from "@effectmq/schemas/metadata/Definition"
@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 
 export const found = <A>(kind: DefinitionKind<A>, tenantId: string, name: string) =>
   Effect.flatMap(Metadata, (metadata) =>
-    Effect.mapError(Effect.fromNullable(Definitions.get(metadata.image(), kind, tenantId, name)), () =>
+    Effect.mapError(Effect.fromNullishOr(Definitions.get(metadata.image(), kind, tenantId, name)), () =>
       notFound(`there is no ${kind.kind} ${name} in tenant ${tenantId}`)
     )
   )

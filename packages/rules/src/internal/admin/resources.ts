@@ -1,7 +1,7 @@
 /**
  * Rules and connectors in the admin API. Only administrators say where messages go.
  */
-import * as HttpRouter from "@effect/platform/HttpRouter"
+import * as HttpRouter from "@effectmq/admin/http/Router"
 import { summedWithHistories } from "@effectmq/admin/monitoring/LagHistories"
 import type { Resources } from "@effectmq/admin/Protocol"
 import type * as Rules from "@effectmq/schemas/admin/Rules"
@@ -32,9 +32,9 @@ const sum = (answers: ReadonlyArray<unknown>, isPartial?: boolean) => {
 export const resourcesOf = (context: Context.Context<NodeRules | ShardEngines | Authenticator>): Resources => ({
   routes: ruleRoutes,
   router: HttpRouter.use(HttpRouter.concat(RulesResource.router, ConnectorsResource.router), (handler) =>
-    Effect.mapInputContext(
+    Effect.updateContext(
       handler,
-      (request: Context.Context<Exclude<Effect.Effect.Context<typeof handler>, NodeRules | ShardEngines | Authenticator>>) =>
+      (request: Context.Context<Exclude<Effect.Services<typeof handler>, NodeRules | ShardEngines | Authenticator>>) =>
         Context.merge(context, request)
     )
   ),

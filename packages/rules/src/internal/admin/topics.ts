@@ -63,9 +63,9 @@ const changeTopic = (tenant: string, name: string, changeOf: (topic: Topic) => T
         ...change,
         expected: expectationOf(topic)
       } as const
-      const outcome = yield* Effect.either((yield* Controller).submit(command))
-      if (outcome._tag === "Right") return
-      if (!isConflict(outcome.left) || attempt === attemptsMax) return yield* Effect.fail(ofMetadata(outcome.left))
+      const outcome = yield* Effect.result((yield* Controller).submit(command))
+      if (outcome._tag === "Success") return
+      if (!isConflict(outcome.failure) || attempt === attemptsMax) return yield* Effect.fail(ofMetadata(outcome.failure))
       yield* Effect.mapError(catchUp(yield* Metadata), ofMetadata)
     }
   })
@@ -77,7 +77,7 @@ export const createOwnTopic = (tenant: string, name: string, connector: string, 
     isConnectors(topic) && topic.mqttFilter === mqttFilter
       ? undefined
       : { mqttFilter: mqttFilter ?? null, settings: [...settingsWithout(topic, connectorSetting), mark] }
-  return Effect.zipRight(createTopic(tenant, name, { mqttFilter, settings: [mark] }), changeTopic(tenant, name, claim))
+  return Effect.andThen(createTopic(tenant, name, { mqttFilter, settings: [mark] }), changeTopic(tenant, name, claim))
 }
 
 /** Gives a copied topic the partitions and the cleanup policy of its source. Returns the reason if its engine cannot have that policy. */

@@ -46,7 +46,7 @@ const open = (layer: Layer.Layer<ObjectStore, ObjectStoreError>) =>
     return { store, upload }
   })
 
-export type Bucket = Effect.Effect.Success<ReturnType<typeof open>>
+export type Bucket = Effect.Success<ReturnType<typeof open>>
 
 export const openBucket = (options: S3ObjectStoreOptions) =>
   Effect.flatMap(

@@ -1,4 +1,5 @@
 /** Writes a topic to a PostgreSQL table, each record exactly once. */
+import * as Latch from "effect/Latch"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import * as Effect from "effect/Effect"
@@ -26,12 +27,12 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
   Effect.gen(function* () {
     const positions = new PostgresPositions(job)
     const write = postgresRows(job, options, positions)
-    let ended = Effect.unsafeMakeLatch(true)
+    let ended = Latch.makeUnsafe(true)
     const link = yield* Link.make<Connection>((broken) => {
       const dialing = dialPostgres(options.url, job.name, broken)
-      const isEnded = (ended = Effect.unsafeMakeLatch(false))
+      const isEnded = (ended = Latch.makeUnsafe(false))
       const close = () => {
-        isEnded.unsafeOpen()
+        isEnded.openUnsafe()
         dialing.close()
       }
       return { ready: dialing.ready.then((client) => prepare(job, client, options)), close }

@@ -3,6 +3,7 @@
  *
  * Invariant: a message is acknowledged at its source only when the destination has confirmed it, or its dead letter is stored.
  */
+import * as Latch from "effect/Latch"
 import type { AmqpProperties, PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { PrefetchRoom } from "@effectmq/runtime/memory/PrefetchRoom"
 import type { OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
@@ -145,19 +146,19 @@ const moveQueue = (job: Job, from: ShovelEnd, intake: RemoteIntake, send: Send, 
   Effect.gen(function* () {
     // The prefetch limits this queue.
     const arrived = yield* Queue.unbounded<Taken>()
-    const take = (parcel: Parcel) => new Promise<void>((settled) => Queue.unsafeOffer(arrived, { parcel, settled }))
+    const take = (parcel: Parcel) => new Promise<void>((settled) => Queue.offerUnsafe(arrived, { parcel, settled }))
     const progress: Progress = { isIdle: true, working }
     // A source that has messages works only once one of them is delivered.
     const workingIfIdle = Effect.delay(
       Effect.sync(() => progress.isIdle && working()),
       1000
     )
-    const connected = yield* Effect.makeLatch(from.url === undefined)
+    const connected = yield* Latch.make(from.url === undefined)
     yield* Effect.forkScoped(connected.whenOpen(workingIfIdle))
     const consume =
       from.url === undefined
         ? consumeQueue(job, from.queue as string, intake.wishedPrefetch, take)
-        : fromRemote(job, from, from.url, intake, take, () => connected.unsafeOpen())
+        : fromRemote(job, from, from.url, intake, take, () => connected.openUnsafe())
     return yield* Effect.raceFirst(consume, deliverTaken(job, from, send, arrived, progress))
   }).pipe(Effect.scoped)
 
@@ -180,7 +181,7 @@ export const shovel = (job: Job, options: OptionsOf<"shovel">) =>
       feed:
         from &&
         ((working) =>
-          Effect.zipRight(
+          Effect.andThen(
             Effect.all([declareLocal(job, from), declareLocal(job, to)]),
             moveQueue(job, from, intake, send, working)
           ))

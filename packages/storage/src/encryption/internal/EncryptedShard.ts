@@ -54,7 +54,7 @@ export class EncryptedShard extends ForwardingShard {
 
   /** The engine finds the batch. */
   override offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const found = yield* this.shard.offsetForTimestamp(timestampMs)
       if (found >= this.committedOffset()) return found
       const read = yield* this.shard.read(found, { bytesMax: 1 })
@@ -95,7 +95,7 @@ export class EncryptedShard extends ForwardingShard {
         const plain = this.recent?.plainOf(this.cipher, batch) ?? this.cipher.decryptNow(batch, mayOverwrite)
         if (plain === undefined) {
           return Effect.tryPromise({ try: () => this.cipher.decrypt(batch), catch: (error) => error }).pipe(
-            Effect.catchAll(asFailure),
+            Effect.catch(asFailure),
             Effect.flatMap((fetched) => this.decryptRest(result, [...batches, fetched]))
           )
         }

@@ -64,7 +64,7 @@ export class KeySearch {
 
   /** Like the engines, it goes on until it has found something or nothing is left. */
   read(fromOffset: number, bytesMax: number, filter: KeyFilter): Read {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { stored } = this
       const isReadable =
         Number.isInteger(fromOffset) && fromOffset >= stored.startOffset() && fromOffset < stored.committedOffset()
@@ -95,7 +95,7 @@ export class KeySearch {
   }
 
   private readIndexed({ details, to }: IndexedRange, offset: number, bytesMax: number, filter: KeyFilter): Read {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const matching = yield* Effect.promise(() => matchingBatches(details, offset, bytesMax, filter))
       if (matching.length === 0) return { batches: [], nextOffset: to }
       const [first] = matching
@@ -113,7 +113,7 @@ export class KeySearch {
   }
 
   private scan(offset: number, bytesMax: number, filter: KeyFilter): Read {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const limit = this.ranges[this.indexOf(offset)]?.from ?? Number.POSITIVE_INFINITY
       const read = yield* this.stored.read(offset, { bytesMax: rangeBytes })
       const { batches, nextOffset } = yield* this.decrypt({

@@ -242,7 +242,7 @@ export class FileShard extends BaseShard implements Shard {
   }
 
   trim(offset: number, options?: TrimOptions): Effect.Effect<void, StorageError> {
-    return Effect.async<void, StorageError>((resume) => {
+    return Effect.callback<void, StorageError>((resume) => {
       const error = this.host.refusal()
       if (error !== undefined && error.reason !== "full") return resume(Effect.fail(error))
       const done: AppendCallback = (failure) =>

@@ -31,7 +31,7 @@ export const prepareFileBackup = (log: FileLog, reports: ScrubReports): Effect.E
       Effect.sync(() => log.wal.pause()),
       (resume) => Effect.sync(resume)
     )
-    const paused = Effect.zipRight(
+    const paused = Effect.andThen(
       pause,
       Effect.promise(() => log.wal.writeEnded())
     )

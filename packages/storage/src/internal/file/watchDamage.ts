@@ -7,7 +7,6 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { makeRatePause } from "@effectmq/runtime/scheduler/makeRatePause"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
 import { takeDiscardRequest } from "../../recovery/DamagedFiles.js"
 import type { ShardEngineService } from "../../ShardEngine.js"
 import type { FileLog } from "./FileLog.js"
@@ -37,7 +36,7 @@ const auditLater = ({ audit }: FileLog) =>
     const finish = Effect.tryPromise({ try: () => audit.finish(), catch: (cause) => toStorageError("checking segments", cause) })
     for (let delayMs = auditDelayMs; audit.isPending; delayMs = auditRetryMs) {
       yield* Effect.sleep(delayMs)
-      yield* Effect.catchAll(finish, ({ message }) => Effect.logWarning(`the check of segment files ended early: ${message}`))
+      yield* Effect.catch(finish, ({ message }) => Effect.logWarning(`the check of segment files ended early: ${message}`))
     }
   })
 
@@ -50,7 +49,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
     const repaired = counter("effectmq_storage_damage_repaired_total", "Damaged files that were replaced with a sound copy")
     meters?.gauge("effectmq_storage_damaged_segments", "Segments that are damaged now", () => log.tables.damaged.size)
 
-    const runFork = Runtime.runFork(yield* Effect.runtime<never>())
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
     const reports: ScrubReports = {
       damaged: (message) => {
         found.value++
@@ -80,7 +79,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
         if (rate() > 0) yield* pauseAfter(Math.max(step.value, stepBytesMinOf(log)), rate())
       }
     })
-    const optionsChange = Effect.async<false>((resume) => {
+    const optionsChange = Effect.callback<false>((resume) => {
       const stop = options.onChange(() => {
         stop()
         resume(Effect.succeed(false))
@@ -91,8 +90,8 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
     const pause = Effect.suspend(() =>
       Effect.race(Effect.as(Effect.sleep(options.current.scrubIntervalMs ?? 60_000), true), optionsChange)
     )
-    yield* Effect.whenEffect(pass, pause).pipe(
-      Effect.catchAll(({ message }) => Effect.logWarning(`a pass of the scrub ended early: ${message}`)),
+    yield* Effect.when(pass, pause).pipe(
+      Effect.catch(({ message }) => Effect.logWarning(`a pass of the scrub ended early: ${message}`)),
       Effect.forever,
       Effect.interruptible,
       Effect.forkScoped

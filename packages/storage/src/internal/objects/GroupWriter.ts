@@ -305,7 +305,7 @@ export class GroupWriter {
   }
 
   /** Resolves once nothing waits and nothing is on its way. */
-  readonly idle: Effect.Effect<void> = Effect.async<void>((resume) => {
+  readonly idle: Effect.Effect<void> = Effect.callback<void>((resume) => {
     this.whenIdle.push(() => resume(Effect.void))
     this.dueCount = this.pending.length
     this.flush()

@@ -488,7 +488,7 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
       await this.checkpoint().catch(() => {})
       await putSeal(this.calls, writer.log, writer.committedEnd, writer.log)
     })
-    await Effect.runPromise(Timeouts.timeoutOption(end, timeoutMs).pipe(Effect.catchAllCause(() => Effect.void)))
+    await Effect.runPromise(Timeouts.timeoutOption(end, timeoutMs).pipe(Effect.catchCause(() => Effect.void)))
     this.calls.stop()
     for (const { done } of this.renewals.take()) guard(() => done(closedError(), -1))
     // An object whose put was not answered may be in the store, where the next owner finds it.

@@ -8,7 +8,6 @@ import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import * as FiberId from "effect/FiberId"
 import type { Scope } from "effect/Scope"
 import { ObjectStoreError, type ObjectStoreService } from "../../ObjectStore.js"
 
@@ -50,7 +49,7 @@ export class StoreAvailability {
   /** Waits until `waitMs` after the probe's start. The probe goes on after that, so that a slow store is found too. */
   check(waitMs = answerMsMax): Effect.Effect<void, ObjectStoreError> {
     const late = () => (this.fault ??= new ObjectStoreError({ reason: "unreachable", message: `no answer within ${waitMs} ms` }))
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const nowMs = yield* Clock.currentTimeMillis
       const { outcome, startedAtMs } = yield* Effect.uninterruptible(Effect.suspend(() => this.runningProbe(nowMs)))
       const duration = Math.min(waitMs, startedAtMs + waitMs - nowMs)
@@ -60,7 +59,7 @@ export class StoreAvailability {
 
   private runningProbe(startedAtMs: number): Effect.Effect<Probe> {
     if (this.probe !== undefined) return Effect.succeed(this.probe)
-    const probe: Probe = { startedAtMs, outcome: Deferred.unsafeMake(FiberId.none) }
+    const probe: Probe = { startedAtMs, outcome: Deferred.makeUnsafe() }
     this.probe = probe
     const read = Effect.catchIf(
       this.inner.get("check/probe", { start: 0, end: 1 }),
@@ -71,7 +70,7 @@ export class StoreAvailability {
       this.fault = fault
       this.probe = undefined
       if (fault === undefined) this.firstCheck = undefined
-      Deferred.unsafeDone(probe.outcome, fault === undefined ? Effect.void : Effect.fail(fault))
+      Deferred.doneUnsafe(probe.outcome, fault === undefined ? Effect.void : Effect.fail(fault))
     }
     return Effect.match(this.firstCheck ?? read, { onFailure: settle, onSuccess: () => settle(undefined) }).pipe(
       Effect.interruptible,
@@ -87,6 +86,6 @@ export class StoreAvailability {
         if (isOutage(error)) this.fault = error
       })
     )
-    return Effect.suspend(() => (this.fault === undefined ? watched : Effect.zipRight(this.check(graceMs), watched)))
+    return Effect.suspend(() => (this.fault === undefined ? watched : Effect.andThen(this.check(graceMs), watched)))
   }
 }

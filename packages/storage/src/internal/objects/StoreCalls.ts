@@ -1,13 +1,12 @@
 /**
  * Calls of the object store as promises, for code that is no effects. All of them end when the engine does.
  */
+import type * as Context from "effect/Context"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type * as Fiber from "effect/Fiber"
-import * as FiberId from "effect/FiberId"
 import * as Option from "effect/Option"
-import * as Runtime from "effect/Runtime"
 import { ObjectStoreError, type ObjectStoreErrorReason, type ObjectStoreService } from "../../ObjectStore.js"
 import { OffsetOutOfRange, StorageError } from "../../StorageError.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
@@ -15,21 +14,21 @@ import { definiteError } from "../../shards/WriteOutcome.js"
 export const closedError = () => definiteError({ reason: "closed", message: "the storage engine was closed" })
 
 const errorOf = (cause: Cause.Cause<unknown>): unknown => {
-  const failure = Cause.failureOption(cause)
+  const failure = Cause.findErrorOption(cause)
   if (Option.isSome(failure)) return failure.value
-  return Cause.isInterruptedOnly(cause) ? closedError() : Cause.squash(cause)
+  return Cause.hasInterruptsOnly(cause) ? closedError() : Cause.squash(cause)
 }
 
 export class StoreCalls {
-  private readonly fibers = new Set<Fiber.RuntimeFiber<unknown, unknown>>()
-  private readonly fork: <A, E>(effect: Effect.Effect<A, E>) => Fiber.RuntimeFiber<A, E>
+  private readonly fibers = new Set<Fiber.Fiber<unknown, unknown>>()
+  private readonly fork: <A, E>(effect: Effect.Effect<A, E>) => Fiber.Fiber<A, E>
   isStopped = false
 
   constructor(
     readonly store: ObjectStoreService,
-    runtime: Runtime.Runtime<never>
+    runtime: Context.Context<never>
   ) {
-    this.fork = Runtime.runFork(runtime)
+    this.fork = Effect.runForkWith(runtime)
   }
 
   /** Rejects with the error of the effect itself. */
@@ -58,7 +57,7 @@ export class StoreCalls {
   /** Whatever still runs rejects with `closed`. */
   stop(): void {
     this.isStopped = true
-    for (const fiber of this.fibers) fiber.unsafeInterruptAsFork(FiberId.none)
+    for (const fiber of this.fibers) fiber.interruptUnsafe()
   }
 }
 

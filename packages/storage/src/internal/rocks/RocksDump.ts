@@ -2,6 +2,7 @@
  * A backup of the database: all keys and values of one moment, as files `dump/NUMBER` in the format of `RocksWrites`.
  * The package cannot make RocksDB's own checkpoints, but an iterator sees the database as it was when the iterator was made.
  */
+import * as Removed from "@effectmq/runtime/Removed"
 import { existsSync } from "node:fs"
 import { readdir, readFile, rm } from "node:fs/promises"
 import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
@@ -9,7 +10,7 @@ import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
-import * as Stream from "effect/Stream"
+import type * as Stream from "effect/Stream"
 import { type BackupFile, fileOfBytes, type PreparedBackup } from "../../recovery/EngineBackup.js"
 import * as NodeDisk from "../../NodeDisk.js"
 import type { StorageError } from "../../StorageError.js"
@@ -45,7 +46,7 @@ export const dump = (database: Rocks): Effect.Effect<Stream.Stream<BackupFile, S
     Effect.promise(() => iterator.close())
   ).pipe(
     Effect.map((iterator) =>
-      Stream.unfoldEffect(1, (number) =>
+      Removed.unfoldEffect(1, (number) =>
         Effect.tryPromise({ try: () => nextFile(iterator, number), catch: unreadable }).pipe(
           Effect.map(Option.map((file) => [file, number + 1] as const))
         )
@@ -61,7 +62,7 @@ export const prepareDump = (log: RocksLog): Effect.Effect<PreparedBackup, never,
         ({ resume }) => Effect.sync(resume)
       )
       yield* Effect.promise(() => idle)
-      return { files: Effect.succeed(yield* Scope.extend(dump(log.database), backupScope)) }
+      return { files: Effect.succeed(yield* Scope.provide(dump(log.database), backupScope)) }
     })
   }))
 

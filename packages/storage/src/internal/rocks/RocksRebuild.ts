@@ -43,7 +43,7 @@ const writeDump = async (options: RocksDatabaseOptions, to: string): Promise<voi
     await rm(to, { recursive: true, force: true })
     await mkdir(to)
     let count = 0
-    await Stream.unwrapScoped(dump(database)).pipe(
+    await Stream.unwrap(dump(database)).pipe(
       Stream.mapEffect((file) => file.read(0, file.sizeBytes)),
       Stream.runForEach((bytes) => Effect.promise(() => writeSynced(join(to, String(++count)), bytes))),
       Effect.runPromise

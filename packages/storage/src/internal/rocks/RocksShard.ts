@@ -134,7 +134,7 @@ export class RocksShard extends BaseShard implements Shard {
   }
 
   trim(offset: number): Effect.Effect<void, StorageError> {
-    return Effect.async<void, StorageError>((resume) => {
+    return Effect.callback<void, StorageError>((resume) => {
       this.moveStart(offset, (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
     })
   }

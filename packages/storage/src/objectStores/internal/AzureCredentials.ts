@@ -51,10 +51,10 @@ export const ownAzureCredentials = ({
 
 /** The webhook of Azure's workload identity sets all four variables. */
 const workloadIdentity = Config.all({
-  authorityUrl: Config.nonEmptyString("AZURE_AUTHORITY_HOST"),
-  tenantId: Config.nonEmptyString("AZURE_TENANT_ID"),
-  clientId: Config.nonEmptyString("AZURE_CLIENT_ID"),
-  tokenPath: Config.nonEmptyString("AZURE_FEDERATED_TOKEN_FILE")
+  authorityUrl: Config.NonEmptyString("AZURE_AUTHORITY_HOST"),
+  tenantId: Config.NonEmptyString("AZURE_TENANT_ID"),
+  clientId: Config.NonEmptyString("AZURE_CLIENT_ID"),
+  tokenPath: Config.NonEmptyString("AZURE_FEDERATED_TOKEN_FILE")
 })
 
 /** A key or a SAS token in the settings, or else a workload identity from the `ConfigProvider`. Fails with an explanation. */

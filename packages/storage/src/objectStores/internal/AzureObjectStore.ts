@@ -6,11 +6,11 @@
  * - A large object appears when its list of blocks is committed. Azure removes uncommitted blocks after a week.
  * - Azure continues a listing from its own markers, and not from a key. Without a known marker, the earlier keys are read and skipped.
  */
+import * as Clock from "effect/Clock"
 import { randomUUID } from "node:crypto"
 import { LeastRecent } from "@effectmq/runtime/caches/LeastRecent"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import { Disk } from "../../disk/Disk.js"
 import * as NodeDisk from "../../NodeDisk.js"
 import {
@@ -79,11 +79,11 @@ class AzureContainer implements ObjectStoreService {
     const conditions = condition === "absent" ? { "if-none-match": "*" } : condition && { "if-match": condition.version }
     const headers = { "x-ms-blob-type": "BlockBlob", ...conditions }
     const put = Effect.map(this.send(key, { method: "PUT", body, headers }), versionOf)
-    return condition === undefined ? put : Effect.catchAll(put, afterConditionalPut(this, key, body))
+    return condition === undefined ? put : Effect.catch(put, afterConditionalPut(this, key, body))
   }
 
   putLarge<E>(key: string, source: ObjectSource<E>): Effect.Effect<ObjectVersion, ObjectStoreError | E> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { sizeBytes } = source
       if (sizeBytes <= blockBytesMin) return yield* this.put(key, yield* source.read(0, sizeBytes))
       const blockBytes = Math.max(blockBytesMin, Math.ceil(sizeBytes / blocksMax))
@@ -124,7 +124,7 @@ class AzureContainer implements ObjectStoreService {
   }
 
   list(prefix: string, { after, countMax = pageCountMax }: ListOptions = {}): Effect.Effect<ObjectPage, ObjectStoreError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const count = Math.min(countMax, pageCountMax)
       // A marker may name the next key that there was at its time, so it serves only the listing that it came from, once.
       let marker = after === undefined ? "" : this.takeMarker(`${prefix} ${after}`)
@@ -189,9 +189,9 @@ const make = (options: AzureObjectStoreOptions) =>
     const parts = options.prefix?.split("/").filter(Boolean) ?? []
     const problem = azureProblem(endpoint, credentials) ?? keyProblem([container, ...parts].join("/"))
     if (problem !== undefined) return yield* refused(problem)
-    const [disk, clock, run] = [yield* Disk, yield* Effect.clock, Runtime.runFork(yield* Effect.runtime<never>())]
+    const [disk, clock, run] = [yield* Disk, yield* Clock.Clock, Effect.runForkWith(yield* Effect.context<never>())]
     const agent = yield* makeAgent(timeoutMs, connectionsMax, options.certificateAuthorityPath)
-    const now = () => clock.unsafeCurrentTimeMillis()
+    const now = () => clock.currentTimeMillisUnsafe()
     const onFailure = (error: unknown) =>
       run(Effect.logWarning(`the Azure token cannot be renewed, so the present one stays in use: ${String(error)}`))
     const login =
@@ -206,4 +206,4 @@ const make = (options: AzureObjectStoreOptions) =>
   })
 
 export const layer = (options: AzureObjectStoreOptions): Layer.Layer<ObjectStore, ObjectStoreError> =>
-  Layer.scoped(ObjectStore, make(options)).pipe(Layer.provide(NodeDisk.layer))
+  Layer.effect(ObjectStore, make(options)).pipe(Layer.provide(NodeDisk.layer))

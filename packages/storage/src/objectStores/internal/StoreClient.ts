@@ -198,7 +198,7 @@ export abstract class StoreClient<Options extends RetryOptions> {
     next: (attempts: number) => Effect.Effect<A, StoreFailure>
   ): Effect.Effect<A, StoreFailure> {
     if (attempts >= this.options.attemptsMax) return Effect.fail(error)
-    return Effect.zipRight(
+    return Effect.andThen(
       Effect.sleep(this.pauseMs(attempts, answer)),
       Effect.suspend(() => next(attempts + 1))
     )

@@ -52,7 +52,7 @@ export class TierJournal {
   /** Resolves once the changes are durable, all of them at once. */
   write(changes: ReadonlyArray<Change>): Effect.Effect<void, StorageError> {
     if (changes.length === 0) return Effect.void
-    return Effect.async((resume) => {
+    return Effect.callback((resume) => {
       const batch = new RecordBatchBuilder({ sizeBytes: 512 })
       for (const { key, value } of changes) batch.append(this.now(), key, value)
       this.shard.append(batch.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))

@@ -200,12 +200,12 @@ export class TieredShard implements Shard {
       const gone = this.runs.filter(({ endOffset }) => endOffset <= to)
       this.runs = this.runs.slice(gone.length)
       this.trimmedTo = this.runs.length === 0 ? 0 : to
-      return Effect.zipRight(this.local.trim(to), this.host.trimmed(this, gone))
+      return Effect.andThen(this.local.trim(to), this.host.trimmed(this, gone))
     })
   }
 
   offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const limit = this.local.startOffset()
       if (this.startOffset() < limit) {
         const found = yield* Effect.tryPromise({

@@ -12,7 +12,7 @@ import { definiteError } from "../../shards/WriteOutcome.js"
 const readBytesMax = 8 * 1024 * 1024
 /** Appends all, in order; stops at the first that is refused. */
 const appendAll = (shard: Shard, batches: ReadonlyArray<Buffer>): Effect.Effect<void, StorageError> =>
-  Effect.async((resume) => {
+  Effect.callback((resume) => {
     let waiting = 1
     let failure: StorageError | undefined
     const done: AppendCallback = (error) => {

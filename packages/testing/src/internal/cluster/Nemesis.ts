@@ -185,7 +185,7 @@ export class Nemesis {
         return void reassignFor(run, reassignMs)
       case "balance": {
         const back = Effect.forEach(this.drained.splice(0), (nodeId) => Effect.ignore(GroupControl.drain(nodeId, false)))
-        return void command(run, Effect.zipRight(back, GroupControl.balance(false)))
+        return void command(run, Effect.andThen(back, GroupControl.balance(false)))
       }
     }
   }

@@ -72,9 +72,7 @@ export class SimulatedBucket {
   objects(prefix: string): ReadonlyMap<string, Buffer> {
     const found = new Map<string, Buffer>()
     for (let after: string | undefined = ""; after !== undefined;) {
-      const page: Effect.Effect.Success<ReturnType<ObjectStoreService["list"]>> = Effect.runSync(
-        this.store.list(prefix, { after })
-      )
+      const page: Effect.Success<ReturnType<ObjectStoreService["list"]>> = Effect.runSync(this.store.list(prefix, { after }))
       for (const { key } of page.objects) found.set(key, Effect.runSync(this.store.get(key)).bytes)
       after = page.next
     }
@@ -86,7 +84,7 @@ export class SimulatedBucket {
     const { incarnation } = process
     const isRunning = () => process.alive && process.incarnation === incarnation
     const send = <A>(call: Effect.Effect<A, ObjectStoreError>, merge?: Pick<MergeRequest, "bytes">) =>
-      Effect.async<A, ObjectStoreError>((resume) => {
+      Effect.callback<A, ObjectStoreError>((resume) => {
         if (!isRunning()) return
         const delays = merge === undefined ? [] : [...this.mergeListeners].map((listener) => listener({ nodeId, ...merge }) ?? 0)
         this.deliver(nodeId, call, Math.max(0, ...delays), (result, afterMs) => {

@@ -113,7 +113,7 @@ export const lifecycleCases = (startEngine: () => Promise<Restartable>): void =>
     expect(batchBytesMax, "batchBytesMax must be the limit that append enforces").toBeLessThan(5000)
     await append(await engine.open("a"), record("v"))
     if (backup !== undefined) {
-      const files = Stream.runForEach(Stream.unwrapScoped(backup), ({ path, read, sizeBytes }) =>
+      const files = Stream.runForEach(Stream.unwrap(backup), ({ path, read, sizeBytes }) =>
         Effect.map(read(0, sizeBytes), ({ length }) => expect(length, path).toBe(sizeBytes))
       )
       await run(files)

@@ -3,6 +3,7 @@
  *
  * Invariant: a server that was given a user or a token never gets the rights that a broker grants to anonymous programs on its machine.
  */
+import * as Semaphore from "effect/Semaphore"
 import process from "node:process"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -50,7 +51,7 @@ const byPassword = (target: AdminTarget, body: { readonly user: string; readonly
     yield* Effect.addFinalizer(() =>
       current === undefined ? Effect.void : Effect.ignore(call(current, "DELETE /sign-in", { answerMsMax: signOutMsMax }))
     )
-    const lock = yield* Effect.makeSemaphore(1)
+    const lock = yield* Semaphore.make(1)
     return lock.withPermits(1)(
       Effect.suspend(() => (current === undefined ? signIn : Effect.catchIf(checked(current), isRefusal, () => signIn)))
     )

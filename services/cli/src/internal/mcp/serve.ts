@@ -1,6 +1,7 @@
 /**
  * Serves the tools over the Model Context Protocol until standard input ends. Standard output carries only the protocol's messages.
  */
+import * as Semaphore from "effect/Semaphore"
 import process from "node:process"
 import { PassThrough } from "node:stream"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
@@ -42,7 +43,7 @@ export const serve = ({ allowPublish, ...options }: ServeOptions): Effect.Effect
     yield* setEnding(endings.watching)
     const login = yield* makeLogin(options)
     const tools = allowPublish ? [...readingTools, publishTool] : readingTools
-    const calls = yield* Effect.makeSemaphore(concurrentCallsMax)
+    const calls = yield* Semaphore.make(concurrentCallsMax)
 
     const callTool = (name: string, given: unknown, signal: AbortSignal): Promise<CallToolResult> => {
       const tool = tools.find(({ listing }) => listing.name === name)
@@ -60,8 +61,8 @@ export const serve = ({ allowPublish, ...options }: ServeOptions): Effect.Effect
           })
         ),
         Effect.map((value) => resultOf(value, false)),
-        Effect.catchAllDefect((defect) => failed(`internal error: ${String(defect)}`)),
-        Effect.catchAll(({ message }) => {
+        Effect.catchDefect((defect) => failed(`internal error: ${String(defect)}`)),
+        Effect.catch(({ message }) => {
           log(`${name}: ${message}`)
           return Effect.succeed(resultOf({ error: message }, true))
         })
@@ -79,7 +80,7 @@ export const serve = ({ allowPublish, ...options }: ServeOptions): Effect.Effect
       return server
     }
 
-    yield* Effect.async<void, CliFailure>((resume) => {
+    yield* Effect.callback<void, CliFailure>((resume) => {
       // At the end of its input, the transport would abort the running calls. So it reads a stream that never ends.
       const transport = new StdioServerTransport(process.stdin.pipe(new PassThrough(), { end: false }))
       serveStdio(makeServer, { transport, onerror: ({ message }) => log(`protocol error: ${message}`) })

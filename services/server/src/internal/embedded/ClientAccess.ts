@@ -72,7 +72,7 @@ export class ClientAccess {
       // `Login` logs a rejection, and refuses the client as "unavailable".
       authenticate: (credentials) =>
         started.pipe(
-          Effect.zipRight(Effect.promise(() => this.logIn(credentials))),
+          Effect.andThen(Effect.promise(() => this.logIn(credentials))),
           Effect.flatMap((principal) => (principal === undefined ? Effect.fail(badCredentials()) : Effect.succeed(principal)))
         ),
       exchange: noExchange,

@@ -5,7 +5,7 @@ import type { Inlet } from "@effectmq/network/internal/Inlet"
 import type { AnyFurtherListenOptions } from "@effectmq/network/ListenWhereFree"
 import type { TlsOptions } from "@effectmq/network/TlsOptions"
 import * as Mqtt from "@effectmq/mqtt/MqttProtocol"
-import * as Either from "effect/Either"
+import * as Result from "effect/Result"
 import type { BrokerOptions, BrokerProtocol, BrokerTls, ListenerName } from "../../BrokerTypes.js"
 import type { ProtocolSettings } from "../protocolPresets.js"
 
@@ -80,8 +80,8 @@ export const protocolsOf = async (options: BrokerOptions, inlet: Inlet) => {
   const mqtt: typeof Mqtt.registration = {
     ...Mqtt.registration,
     listeners: (atStart, open) => {
-      const ports = asked.includes("mqtt") ? Mqtt.registration.listeners(atStart, open) : Either.right<Listeners>([])
-      return Either.map(ports, (all) => [...all.map(adapted), { kind: "tcp", host: "", port: 0, inlet }] as const)
+      const ports = asked.includes("mqtt") ? Mqtt.registration.listeners(atStart, open) : Result.succeed<Listeners>([])
+      return Result.map(ports, (all) => [...all.map(adapted), { kind: "tcp", host: "", port: 0, inlet }] as const)
     }
   }
   const others = [
@@ -89,7 +89,7 @@ export const protocolsOf = async (options: BrokerOptions, inlet: Inlet) => {
     ...(asked.includes("amqp") ? [(await import("@effectmq/amqp/AmqpProtocol")).registration] : [])
   ].map((one): typeof one => ({
     ...one,
-    listeners: (atStart, open) => Either.map(one.listeners(atStart, open), (all) => all.map(adapted))
+    listeners: (atStart, open) => Result.map(one.listeners(atStart, open), (all) => all.map(adapted))
   }))
   return [mqtt, ...others] as const
 }

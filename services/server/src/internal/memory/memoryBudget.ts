@@ -9,7 +9,6 @@ import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/
 import { findSocketCounter } from "@effectmq/storage/disk/internal/ResidentMemory"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Runtime from "effect/Runtime"
 import { OtherProcesses } from "../../OtherProcesses.js"
 import { failoverGauge } from "../MemoryMeters.js"
 import { koffiPackage } from "./cLibrary.js"
@@ -67,11 +66,11 @@ const namedClientsMax = 10
 const inMebibytes = (bytes: number): number => Math.round((10 * bytes) / mebibyte) / 10
 
 export const layer = (live: Live<Settings>): Layer.Layer<never, never, Meters> =>
-  Layer.scopedDiscard(
+  Layer.effectDiscard(
     Effect.gen(function* () {
       const meters = yield* Meters
       const { count = 1 } = yield* OtherProcesses
-      const run = Runtime.runFork(yield* Effect.runtime<never>())
+      const run = Effect.runForkWith(yield* Effect.context<never>())
       const shed = meters.counter("effectmq_memory_shed_clients_total", "Clients that were disconnected to free memory")
       meters.gauge("effectmq_memory_budget_bytes", "Memory budget of the process", () => processMemory.limitBytes)
       meters.gauge("effectmq_memory_used_bytes", "Memory that counts against the budget", () => processMemory.usedBytes)

@@ -1,10 +1,12 @@
 /**
  * What a route of the management API is given, and how it answers.
  */
+import * as SchemaTransformation from "effect/SchemaTransformation"
+import { BooleanText, NumberText, nullAsDefault } from "@effectmq/schemas/internal/fields"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
-import type { HttpServerRequest } from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import type { HttpServerRequest } from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { AdminError, body, done } from "@effectmq/admin/http/AdminRequest"
 import type { AdminCall, AdminList } from "@effectmq/admin/protocols/AdminView"
 import type { AmqpBindingBody, AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
@@ -12,7 +14,6 @@ import type { AmqpHostSummary, AmqpOverview } from "@effectmq/schemas/admin/Amqp
 import type { Caller } from "@effectmq/schemas/admin/SignIn"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
-import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import { hasProperty } from "effect/Predicate"
 import * as Schema from "effect/Schema"
@@ -48,10 +49,9 @@ export const converted = <A, B>(items: ReadonlyArray<A>, convert: (item: A) => B
     return Effect.as(visitInSteps("amqp.view-request", items, add), results)
   })
 
-export const isItems = (value: unknown): value is Items<unknown> => hasProperty(value, Stream.StreamTypeId)
+export const isItems = (value: unknown): value is Items<unknown> => hasProperty(value, Stream.TypeId)
 
-export const collected = <A>(items: Items<A>): Answer<ReadonlyArray<A>> =>
-  Effect.map(Stream.runCollect(items), Chunk.toReadonlyArray)
+export const collected = <A>(items: Items<A>): Answer<ReadonlyArray<A>> => Effect.map(Stream.runCollect(items), (all) => all)
 
 /** The admin API, about one virtual host. */
 export class Host {
@@ -176,12 +176,12 @@ export class ViewRequest {
   /** One list of the virtual host of the path or, where that names none, of all. */
   ofHosts<A>(list: (host: Host) => Answer<ReadonlyArray<A>>): Answer<ReadonlyArray<A>> {
     if ("vhost" in this.params) return list(this.host)
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const hosts = (yield* this.tenants).map(({ tenant }) => new Host(this.vhostOf(tenant), tenant, this.call, this.list))
       hosts.sort((left, right) => (left.vhost < right.vhost ? -1 : 1))
       // A short list of this node is read without a turn of the event loop, and there may be thousands of them.
       const pause = makePause("amqp.view-request")
-      const ofHost = (host: Host) => Effect.map(Effect.zipRight(pause, unlessMissing(list(host))), (items) => items ?? [])
+      const ofHost = (host: Host) => Effect.map(Effect.andThen(pause, unlessMissing(list(host))), (items) => items ?? [])
       return joined(yield* Effect.forEach(hosts, ofHost, { concurrency: hostsAtOnce }))
     })
   }
@@ -199,7 +199,7 @@ export class ViewRequest {
     const endsQuietly = ({ status }: AdminError) => status === 404 && !("vhost" in this.params)
     return Stream.flatMap(
       Stream.fromIterable(lists),
-      Stream.catchAll((error) => (endsQuietly(error) ? Stream.empty : Stream.fail(error)))
+      Stream.catch((error) => (endsQuietly(error) ? Stream.empty : Stream.fail(error)))
     )
   }
 }
@@ -230,23 +230,32 @@ export const put = (before: Answer<unknown>, change: Answer<unknown>): Answer<ob
 export const deleted = (change: Answer<unknown>): Answer<object> => Effect.as(change, done)
 
 /** RabbitMQ passes over fields that it does not know. */
-export const bodyOf = <A, I>(schema: Schema.Schema<A, I>, bytesMax = 1024 * 1024) =>
+export const bodyOf = <A, I>(schema: Schema.Codec<A, I>, bytesMax = 1024 * 1024) =>
   body(schema, { hasBigInts: true, ignoresOthers: true, bytesMax })
 
 /** `rabbitmqadmin` sends flags and numbers as text. */
-export const flag = (fallback: boolean) =>
-  Schema.optionalWith(Schema.Union(Schema.Boolean, Schema.BooleanFromString), { default: () => fallback, nullable: true })
-export const integer = Schema.Union(Schema.Number, Schema.NumberFromString).pipe(Schema.int())
+export const flag = (fallback: boolean) => nullAsDefault(Schema.Union([Schema.Boolean, BooleanText]), fallback)
+export const integer = Schema.Union([Schema.Number, NumberText]).check(Schema.isInt())
 
-const record = Schema.Record({ key: Schema.String, value: Schema.Unknown })
+const record = Schema.Record(Schema.String, Schema.Unknown)
 /** Some clients write an empty table as `[]` or null. */
-export const table = Schema.optionalWith(
-  Schema.Union(Schema.transform(Schema.Tuple(), record, { decode: () => ({}), encode: () => [] as const }), record),
-  { default: () => ({}), nullable: true }
+export const table = nullAsDefault(
+  Schema.Union([
+    Schema.Tuple([]).pipe(
+      Schema.decodeTo(record, SchemaTransformation.transform({ decode: () => ({}), encode: () => [] as const }))
+    ),
+    record
+  ]),
+  {}
 )
 
 /** As a list, or as text with commas. */
-export const Tags = Schema.transform(Schema.Union(Schema.String, Schema.Array(Schema.String)), Schema.Array(Schema.String), {
-  decode: (tags) => (typeof tags === "string" ? tags.split(",") : tags).map((tag) => tag.trim()).filter((tag) => tag !== ""),
-  encode: (tags) => tags
-})
+export const Tags = Schema.Union([Schema.String, Schema.Array(Schema.String)]).pipe(
+  Schema.decodeTo(
+    Schema.Array(Schema.String),
+    SchemaTransformation.transform<ReadonlyArray<string>, string | ReadonlyArray<string>>({
+      decode: (tags) => (typeof tags === "string" ? tags.split(",") : tags).map((tag) => tag.trim()).filter((tag) => tag !== ""),
+      encode: (tags) => tags
+    })
+  )
+)

@@ -1,7 +1,8 @@
 /** `/api/bindings`, and the bindings of a queue or an exchange. A binding is named by its ends and its `properties_key`. */
+import { nullAsDefault } from "@effectmq/schemas/internal/fields"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { createHash } from "node:crypto"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { notFound } from "@effectmq/admin/http/AdminRequest"
 import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
 import * as Effect from "effect/Effect"
@@ -102,7 +103,7 @@ const named = (request: ViewRequest) =>
   })
 
 const PostBody = Schema.Struct({
-  routing_key: Schema.optionalWith(Schema.String, { default: () => "", nullable: true }),
+  routing_key: nullAsDefault(Schema.String, ""),
   arguments: table
 })
 

@@ -1,6 +1,6 @@
 /** `/api/connections`, `/api/channels` and `/api/consumers`, of all nodes. */
 import { isUtf8 } from "node:buffer"
-import { HttpServerRequest } from "@effect/platform/HttpServerRequest"
+import { HttpServerRequest } from "effect/http/HttpServerRequest"
 import { notFound } from "@effectmq/admin/http/AdminRequest"
 import type { AmqpChannelSummary, AmqpConnectionSummary } from "@effectmq/schemas/admin/AmqpDetails"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"

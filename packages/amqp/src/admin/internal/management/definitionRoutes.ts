@@ -116,8 +116,10 @@ const exported = (request: ViewRequest) =>
     return yield* okWithLists<AdminError>(withColumns(file, request.query) as object)
   })
 
-const File = Schema.Record({ key: Schema.String, value: Schema.Unknown })
-const Tagged = Schema.Array(Schema.Struct({ ...RabbitUser.fields, tags: Schema.optionalWith(Tags, { default: () => [] }) }))
+const File = Schema.Record(Schema.String, Schema.Unknown)
+const Tagged = Schema.Array(
+  Schema.Struct({ ...RabbitUser.fields, tags: Tags.pipe(Schema.withDecodingDefaultType(Effect.succeed([]))) })
+)
 
 /** The path decides the virtual host, whatever the file says. */
 const forOneHost = (file: typeof File.Type) =>

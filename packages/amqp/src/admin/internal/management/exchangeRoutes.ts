@@ -32,7 +32,7 @@ export const exchangeNamed = (host: Host, inPath: string) => host.get<AmqpExchan
 const pathOf = (request: ViewRequest) => `/amqp/exchanges/${escaped(request.part("name"))}`
 
 const PutBody = Schema.Struct({
-  type: Schema.optionalWith(Schema.String, { default: () => "direct" }),
+  type: Schema.String.pipe(Schema.withDecodingDefaultType(Effect.succeed("direct"))),
   durable: flag(false),
   auto_delete: flag(false),
   internal: flag(false),
@@ -50,7 +50,7 @@ export const exchangeRoutes: ViewRoutes = {
     ),
   "DELETE /exchanges/:vhost/:name": (request) =>
     request.part("name").startsWith("amq.")
-      ? Effect.zipRight(
+      ? Effect.andThen(
           exchangeNamed(request.host, request.part("name")),
           new AdminError({ status: 403, error: "Forbidden", message: "deletion of a system exchange is not allowed" })
         )

@@ -1,5 +1,5 @@
 /** `/api/health/checks`, and the older checks that tools still use. */
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { badRequest } from "@effectmq/admin/http/AdminRequest"
 import type { AmqpCertificate } from "@effectmq/schemas/admin/AmqpCluster"
 import type { AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
@@ -21,7 +21,7 @@ const check = (find: (request: ViewRequest) => Answer<Finding>) => (request: Vie
     Effect.map((finding) =>
       finding.reason === undefined
         ? { status: "ok", ...finding }
-        : HttpServerResponse.unsafeJson({ status: "failed", ...finding }, { status: 503 })
+        : HttpServerResponse.jsonUnsafe({ status: "failed", ...finding }, { status: 503 })
     )
   )
 

@@ -1,10 +1,10 @@
 /**
  * The parameters that all lists take: `sort`, `sort_reverse`, `columns`, and with `page` also `page_size`, `name` and `use_regex`.
  */
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { ok, okList } from "@effectmq/admin/http/AdminRequest"
 import * as Effect from "effect/Effect"
-import { isRecord } from "effect/Predicate"
+import { isObject as isRecord } from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import { withName } from "./namePattern.js"
 import { collected, converted, type Items, isItems } from "./ViewRequest.js"
@@ -50,7 +50,7 @@ const sorted = (items: ReadonlyArray<unknown>, query: URLSearchParams): Effect.E
   })
 
 const refused = (error: string, reason: string) =>
-  Effect.succeed(HttpServerResponse.unsafeJson({ error, reason }, { status: 400 }))
+  Effect.succeed(HttpServerResponse.jsonUnsafe({ error, reason }, { status: 400 }))
 
 export interface Page {
   /** The number of all items, and of those that the parameter `name` finds. */

@@ -1,8 +1,8 @@
 /**
  * Finds the route of a request to the management API, and words refusals as RabbitMQ does.
  */
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
-import * as HttpServerResponse from "@effect/platform/HttpServerResponse"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { AdminError, badRequest, notFound, ok } from "@effectmq/admin/http/AdminRequest"
 import type { ViewApp } from "@effectmq/admin/protocols/AdminView"
 import type { Caller } from "@effectmq/schemas/admin/SignIn"
@@ -58,7 +58,7 @@ const notFoundForChange = "not_found"
 
 const refusal = ({ error: name, message, status }: AdminError) => {
   const answer = (code: number, error: string, reason = message, headers = {}) =>
-    HttpServerResponse.unsafeJson({ error, reason }, { status: code, headers })
+    HttpServerResponse.jsonUnsafe({ error, reason }, { status: code, headers })
   if (name === notFoundForChange) return answer(404, name)
   if (status === 404) return answer(404, "Object Not Found", "Not Found")
   if (status === 401 || status === 403) {
@@ -105,7 +105,7 @@ export const managementApp = (settings: Settings): ViewApp => ({
             ? new AdminError({ status: 404, error: notFoundForChange, message: error.message })
             : error
       )
-      if (HttpServerResponse.isServerResponse(result)) return result
+      if (HttpServerResponse.isHttpServerResponse(result)) return result
       return Array.isArray(result) || isItems(result) ? yield* listResponse(result, query) : ok(withColumns(result, query))
     })
 })

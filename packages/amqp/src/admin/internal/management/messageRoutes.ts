@@ -13,7 +13,7 @@ const PublishBody = Schema.Struct({
   routing_key: Schema.String,
   properties: table,
   payload: Schema.String,
-  payload_encoding: Schema.Literal("string", "base64")
+  payload_encoding: Schema.Literals(["string", "base64"])
 })
 
 /** A text is encoded unless that could exceed the limit, because the home may run a release that does not know `isText`. */
@@ -33,8 +33,8 @@ const settleByMode = {
 
 const GetBody = Schema.Struct({
   count: integer,
-  ackmode: Schema.Literal("ack_requeue_true", "reject_requeue_true", "ack_requeue_false", "reject_requeue_false"),
-  encoding: Schema.Literal("auto", "base64"),
+  ackmode: Schema.Literals(["ack_requeue_true", "reject_requeue_true", "ack_requeue_false", "reject_requeue_false"]),
+  encoding: Schema.Literals(["auto", "base64"]),
   truncate: Schema.optional(integer)
 })
 

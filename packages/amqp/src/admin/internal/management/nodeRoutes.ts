@@ -185,13 +185,13 @@ export const nodeRoutes: ViewRoutes = {
   "GET /nodes": nodes,
   "GET /nodes/:name": (request) =>
     Effect.flatMap(nodes(request), (all) =>
-      Effect.mapError(Effect.fromNullable(all.find(({ name }) => name === request.part("name"))), () => notFound("no such node"))
+      Effect.mapError(Effect.fromNullishOr(all.find(({ name }) => name === request.part("name"))), () => notFound("no such node"))
     ),
   "GET /nodes/:name/memory": nodeMemory,
 
   "GET /feature-flags": () => Effect.succeed(featureFlags),
   "PUT /feature-flags/:name/enable": (request) =>
-    Effect.zipRight(
+    Effect.andThen(
       request.asAdministrator,
       featureFlags.some(({ name }) => name === request.part("name"))
         ? Effect.succeed(done)

@@ -57,7 +57,7 @@ const putShovel = (request: ViewRequest) =>
 const noLimits = { "max-connections": -1, "max-queues": -1 }
 
 const putLimits = (request: ViewRequest) =>
-  Effect.flatMap(bodyOf(Schema.Struct({ value: Schema.Record({ key: Schema.String, value: integer }) })), ({ value }) =>
+  Effect.flatMap(bodyOf(Schema.Struct({ value: Schema.Record(Schema.String, integer) })), ({ value }) =>
     setLimits(request, { ...noLimits, ...value })
   )
 

@@ -1,4 +1,5 @@
 /** `/api/users`, `/api/whoami`, `/api/user-limits`, `/api/permissions` and `/api/topic-permissions`. */
+import { nullAsAbsent, nullAsDefault } from "@effectmq/schemas/internal/fields"
 import { badRequest, notFound } from "@effectmq/admin/http/AdminRequest"
 import { AmqpPermission, AmqpTopicPermission, type AmqpUser } from "@effectmq/schemas/admin/AmqpDetails"
 import { AdminRole } from "@effectmq/schemas/metadata/User"
@@ -100,13 +101,13 @@ const setLimit = (request: ViewRequest, value: number) => {
   return deleted(Effect.mapError(patch, (error) => (error.status === 404 ? badRequest("no_such_user") : error)))
 }
 
-const text = Schema.optionalWith(Schema.String, { nullable: true })
+const text = nullAsAbsent(Schema.String)
 const PutBody = Schema.Struct({
   // A message about another type would repeat it.
   password: Schema.optional(Schema.Unknown),
   password_hash: text,
   hashing_algorithm: text,
-  tags: Schema.optionalWith(Tags, { default: () => [], nullable: true })
+  tags: nullAsDefault(Tags, [])
 })
 
 export const userRoutes: ViewRoutes = {
@@ -145,7 +146,7 @@ export const userRoutes: ViewRoutes = {
   "PUT /permissions/:vhost/:user": (request) =>
     Effect.flatMap(bodyOf(AmqpPermission), (permission) => put(permissionOf(request), change(request, { permission }))),
   "DELETE /permissions/:vhost/:user": (request) =>
-    deleted(Effect.zipRight(permissionOf(request), change(request, { permission: null }))),
+    deleted(Effect.andThen(permissionOf(request), change(request, { permission: null }))),
 
   "GET /topic-permissions": listed(topicsAt),
   "GET /users/:user/topic-permissions": listed(topicsAt),
@@ -154,7 +155,7 @@ export const userRoutes: ViewRoutes = {
   "PUT /topic-permissions/:vhost/:user": (request) =>
     Effect.flatMap(bodyOf(AmqpTopicPermission), (topic) => put(topicsOf(request), change(request, { topic }))),
   "DELETE /topic-permissions/:vhost/:user": (request) =>
-    deleted(Effect.zipRight(topicsOf(request), change(request, { withoutTopics: true }))),
+    deleted(Effect.andThen(topicsOf(request), change(request, { withoutTopics: true }))),
   "DELETE /topic-permissions/:vhost/:user/:exchange": (request) =>
-    deleted(Effect.zipRight(topicsOf(request), change(request, { withoutTopic: request.part("exchange") })))
+    deleted(Effect.andThen(topicsOf(request), change(request, { withoutTopic: request.part("exchange") })))
 }

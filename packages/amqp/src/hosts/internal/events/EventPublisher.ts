@@ -70,15 +70,15 @@ export class EventPublisher implements EventSink {
     this.waiting.push({ routingKey, headers: kept, atMs: agreedNowMs() })
     if (this.isDraining) return
     this.isDraining = true
-    this.ports.run(Effect.catchAllDefect(this.drain(), (defect) => Effect.logError("an event could not be published", defect)))
+    this.ports.run(Effect.catchDefect(this.drain(), (defect) => Effect.logError("an event could not be published", defect)))
   }
 
   private drain(): Effect.Effect<void> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       while (this.waiting.length > 0) {
         yield* nextTurnOf("amqp.event-publisher")
         const host = yield* this.ports.host
-        yield* Effect.async<void>((resume) => this.routeBatch(host, () => resume(Effect.void)))
+        yield* Effect.callback<void>((resume) => this.routeBatch(host, () => resume(Effect.void)))
       }
     }).pipe(Effect.ensuring(Effect.sync(() => Object.assign(this, { isDraining: false }))))
   }

@@ -2,6 +2,7 @@
  * Keeps the offsets of the followed partitions of one shard group current, during one epoch. One call at a time asks the owner about the
  * partitions that have new records, so the traffic does not depend on the number of consumers or of quiet partitions.
  */
+import * as Latch from "effect/Latch"
 import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -33,7 +34,7 @@ const topicsPerConnectionMax = 4096
 export class FollowedGroup {
   private readonly partitionsByKey = new Map<string, FollowedPartition>()
   private readonly due = new Set<FollowedPartition>()
-  private readonly hasDue = Effect.unsafeMakeLatch()
+  private readonly hasDue = Latch.makeUnsafe()
   private target = { appliedIndex: 0, atMs: 0 }
   private sweepCount = 0
   private callCount = 0
@@ -76,10 +77,10 @@ export class FollowedGroup {
   }
 
   /** Makes the calls that become due within a second, and then sweeps the partitions. */
-  readonly round: Effect.Effect<void> = Effect.gen(this, function* () {
+  readonly round: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     const untilMs = performance.now() + sweepMs
     for (let leftMs = sweepMs; leftMs > 0; leftMs = untilMs - performance.now()) {
-      this.hasDue.unsafeClose()
+      this.hasDue.closeUnsafe()
       yield* this.due.size > 0 ? this.call : Timeouts.timeoutOption(this.hasDue.await, Math.ceil(leftMs))
     }
     const open: Array<FollowedPartition> = []
@@ -97,10 +98,10 @@ export class FollowedGroup {
 
   private readonly request = (partition: FollowedPartition): void => {
     this.due.add(partition)
-    this.hasDue.unsafeOpen()
+    this.hasDue.openUnsafe()
   }
 
-  private readonly call: Effect.Effect<void> = Effect.gen(this, function* () {
+  private readonly call: Effect.Effect<void> = Effect.gen({ self: this }, function* () {
     const { due, host } = this
     const taken = Array.from(Iterable.take(due, watermarksPerCallMax))
     for (const partition of taken) due.delete(partition)

@@ -168,7 +168,7 @@ export const leaderOnlyReads = Effect.map(Effect.all([Broker, Metadata]), ([{ no
   return { readerFor: () => (sharesPartitions(metadata.image()) ? read : undefined) }
 })
 
-export class RackReads extends Context.Reference<RackReads>()("@effectmq/kafka/RackReads", {
+export class RackReads extends Context.Reference("@effectmq/kafka/RackReads", {
   defaultValue: (): Pick<RackReader, "readerFor"> | undefined => undefined
 }) {}
 
@@ -192,9 +192,7 @@ export const makeRackReads = Effect.gen(function* () {
     fork: (effect) => fork(Effect.interruptible(effect)),
     askOwner: (call) => {
       const owner = ownerOf(call.groupId)
-      return owner === undefined
-        ? Effect.succeed(null)
-        : Effect.catchAllCause(owner.GetWatermarks(call), () => Effect.succeed(null))
+      return owner === undefined ? Effect.succeed(null) : Effect.catchCause(owner.GetWatermarks(call), () => Effect.succeed(null))
     }
   })
 })

@@ -1,10 +1,11 @@
 /**
  * `/mirrors`. A mirror reaches the node's network and secrets, so only administrators of the cluster define one.
  */
+import { issuesOf } from "@effectmq/schemas/internal/issuesOf"
 import { handle } from "@effectmq/admin/http/handle"
 import { clusterHas, versionOf } from "@effectmq/schemas/Features"
-import * as HttpRouter from "@effect/platform/HttpRouter"
-import * as HttpServerRequest from "@effect/platform/HttpServerRequest"
+import * as HttpRouter from "@effectmq/admin/http/Router"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import {
   AdminError,
   audited,
@@ -30,7 +31,6 @@ import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import { releasedVersionOf } from "@effectmq/schemas/Version"
 import type { RightsPorts } from "@effectmq/security/Rights"
 import * as Effect from "effect/Effect"
-import * as ParseResult from "effect/ParseResult"
 import * as Schema from "effect/Schema"
 import type { MirrorEngine } from "../MirrorEngine.js"
 import { sumViews } from "./sumViews.js"
@@ -45,7 +45,7 @@ const conflict = (message: string) => new AdminError({ status: 409, error: "Conf
 
 const found = (tenantId: string, name: string) =>
   Effect.flatMap(Metadata, (metadata) =>
-    Effect.mapError(Effect.fromNullable(Definitions.get(metadata.image(), clusterMirrors, tenantId, name)), () =>
+    Effect.mapError(Effect.fromNullishOr(Definitions.get(metadata.image(), clusterMirrors, tenantId, name)), () =>
       notFound(`there is no mirror ${name} in tenant ${tenantId}`)
     )
   )
@@ -54,8 +54,8 @@ const named = Effect.flatMap(Effect.all([tenant, pathPart("name")]), ([tenantId,
 
 /** Schema's own messages repeat the values, which may be secrets. */
 const optionsInBody = Effect.flatMap(body(Schema.Unknown), (given) =>
-  Effect.mapError(Schema.decodeUnknown(MirrorOptions, { onExcessProperty: "error" })(given), (error) => {
-    const paths = new Set(ParseResult.ArrayFormatter.formatErrorSync(error).map(({ path }) => path.join(".") || "the body"))
+  Effect.mapError(Schema.decodeUnknownEffect(MirrorOptions, { onExcessProperty: "error" })(given), (error) => {
+    const paths = new Set(issuesOf(error).map(({ path }) => path.join(".") || "the body"))
     return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
   })
 )

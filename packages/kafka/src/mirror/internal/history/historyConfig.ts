@@ -15,11 +15,13 @@ import type { Partition } from "../../../topics/Partition.js"
 
 export const historyConfigName = "effectmq.mirror.history"
 
-const Histories = Schema.Array(Schema.NullOr(Schema.Tuple(Schema.Int, Schema.NullOr(Schema.Int.pipe(Schema.nonNegative())))))
+const Histories = Schema.Array(
+  Schema.NullOr(Schema.Tuple([Schema.Int, Schema.NullOr(Schema.Int.check(Schema.isGreaterThanOrEqualTo(0)))]))
+)
 type Histories = typeof Histories.Type
 
 export const parseHistories = (text: string | null | undefined): Histories | undefined =>
-  Option.getOrUndefined(Schema.decodeUnknownOption(Schema.parseJson(Histories))(text))
+  Option.getOrUndefined(Schema.decodeUnknownOption(Schema.fromJsonString(Histories))(text))
 
 /** A private fork concerns only the target of one connector. */
 const historyIdOf = ({ group, index, topic }: Partition): number | null => {

@@ -20,7 +20,7 @@ export const SiteAccess = Schema.Struct({
 export const SiteRegistry = Schema.Struct({
   /** It changes with every change of the registry. */
   revision: Schema.Int,
-  lastId: Schema.Int.pipe(Schema.between(0, 2 ** 31 - 1)),
+  lastId: Schema.Int.check(Schema.isBetween({ minimum: 0, maximum: 2 ** 31 - 1 })),
   subjectCount: Schema.Int
 })
 
@@ -46,7 +46,7 @@ export const hasSiteAnswered = (context: MirrorContext): boolean => answered.has
 export const askSite = async <A, I>(
   context: MirrorContext,
   path: string,
-  schema: Schema.Schema<A, I>,
+  schema: Schema.Codec<A, I>,
   connection?: BrokerConnection
 ): Promise<A | undefined> => {
   const parts = isSite(context) ? (await context.source.configs([siteTopic], [path], connection)).get(siteTopic) : undefined
@@ -55,7 +55,7 @@ export const askSite = async <A, I>(
   answered.add(context)
   const json = Buffer.from(parts.map(({ value }) => value).join(""), "base64").toString()
   return Option.getOrThrowWith(
-    Schema.decodeOption(Schema.parseJson(schema))(json),
+    Schema.decodeOption(Schema.fromJsonString(schema))(json),
     () => new Error(`the answer to ${path} is not understood`)
   )
 }

@@ -16,7 +16,7 @@ import { SourceError } from "../source/SourceError.js"
 import { askSite, hasSiteAnswered } from "./askSite.js"
 
 /** For each batch: its end offset, its checksum, and its ids. */
-const SiteSources = Schema.Array(Schema.Tuple(Schema.Int, Schema.Int, Schema.String))
+const SiteSources = Schema.Array(Schema.Tuple([Schema.Int, Schema.Int, Schema.String]))
 
 /** Every output of a job has one of these headers. Searching for them saves the question for all other batches. */
 const outputHeaders = [Buffer.from("effectmq-rules"), Buffer.from("dead-letter-by")]

@@ -58,7 +58,7 @@ class Search {
 
   /** Answers how many bytes it has read. */
   scan({ from, place, to }: Range) {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const before = this.readBytes
       for (let next = from; next < to && !this.isOver;) {
         const bytesMax = to - next === 1 ? 1 : readBytes

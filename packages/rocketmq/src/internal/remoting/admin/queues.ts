@@ -20,7 +20,7 @@ export const storeTimeAt = ({ consumers }: Broker, place: Place, from: number) =
   from < 0
     ? Effect.succeed(0)
     : Effect.map(
-        Effect.zipRight(nextTurnOf("rocketmq.admin-queues"), consumers.Read({ ...place, from, bytesMax: 1, waitMs: 0 })),
+        Effect.andThen(nextTurnOf("rocketmq.admin-queues"), consumers.Read({ ...place, from, bytesMax: 1, waitMs: 0 })),
         ({ batches }) => {
           let timeMs = 0
           visitRecords(batches, from, ({ timestampMs }) => {

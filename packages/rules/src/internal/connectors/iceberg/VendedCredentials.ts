@@ -32,7 +32,7 @@ export class VendedCredentials {
   }
 
   accessTo(uri: string): Effect.Effect<BucketAccess, Outage> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const nowMs = yield* Clock.currentTimeMillis
       const leftMs = (this.find(uri)?.endsAtMs ?? nowMs) - nowMs
       if (leftMs <= 0 || (leftMs < renewBeforeMs && nowMs - this.askedAtMs >= renewAgainMs)) {

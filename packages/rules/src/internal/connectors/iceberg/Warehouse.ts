@@ -10,7 +10,6 @@ import { keyProblem, type ObjectStoreError } from "@effectmq/storage/ObjectStore
 import type { S3ObjectStoreOptions } from "@effectmq/storage/objectStores/S3ObjectStore"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as ExecutionStrategy from "effect/ExecutionStrategy"
 import * as Scope from "effect/Scope"
 import { attempt, Outage } from "../../Connector.js"
 import { asOutage, type Bucket, credentialsFor, openBucket, type S3Target } from "../openBucket.js"
@@ -58,15 +57,15 @@ const clientsMax = 8
 
 /** Keeps a client for each bucket and set of credentials. Beyond the limit, the oldest is closed. */
 const bucketClients = Effect.map(Effect.scope, (parent) => {
-  const clientsByOptions = new Map<string, { readonly bucket: Bucket; readonly scope: Scope.CloseableScope }>()
+  const clientsByOptions = new Map<string, { readonly bucket: Bucket; readonly scope: Scope.Closeable }>()
   const oneAtATime = inTurns(1)
   return (options: S3ObjectStoreOptions) =>
     Effect.gen(function* () {
       const key = JSON.stringify(options)
       const known = clientsByOptions.get(key)
       if (known !== undefined) return known.bucket
-      const scope = yield* Scope.fork(parent, ExecutionStrategy.sequential)
-      const bucket = yield* Effect.onError(Scope.extend(openBucket(options), scope), () => Scope.close(scope, Exit.void))
+      const scope = yield* Scope.fork(parent, "sequential")
+      const bucket = yield* Effect.onError(Scope.provide(openBucket(options), scope), () => Scope.close(scope, Exit.void))
       const [[oldestKey, oldest]] = clientsByOptions.set(key, { bucket, scope })
       if (clientsByOptions.size > clientsMax && clientsByOptions.delete(oldestKey)) yield* Scope.close(oldest.scope, Exit.void)
       return bucket

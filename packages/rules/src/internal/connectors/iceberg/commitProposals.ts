@@ -129,7 +129,7 @@ const removeExpiredFiles = (access: TableAccess, table: Table, expired: Readonly
     if (paths.size > 0) for (const used of yield* pathsIn(others)) paths.delete(used)
     const unused = [...paths, ...gone.map((snapshot) => snapshot["manifest-list"])]
     yield* access.warehouse.remove(unused.filter((path) => isOwnFile(table, path)))
-  }).pipe(Effect.catchAll(({ message }) => Effect.sync(() => access.note(`files of expired snapshots remain: ${message}`))))
+  }).pipe(Effect.catch(({ message }) => Effect.sync(() => access.note(`files of expired snapshots remain: ${message}`))))
 
 /** Returns a verdict for each proposal. After a failure, the same proposals may be given again. */
 export const commitProposals = (
@@ -177,4 +177,4 @@ export const commitProposals = (
       return verdicts
     }
     return yield* Effect.fail(busyTable)
-  }).pipe(Effect.catchAllDefect((defect) => Effect.fail(outageOf(defect))))
+  }).pipe(Effect.catchDefect((defect) => Effect.fail(outageOf(defect))))

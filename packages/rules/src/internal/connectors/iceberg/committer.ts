@@ -2,6 +2,7 @@
  * The one committer of an Iceberg connector. It runs in the shard group of the topic's first partition, and gathers the proposals of all
  * groups into one snapshot. It stores nothing, so any group can take its place at any time.
  */
+import * as Latch from "effect/Latch"
 import { clusterHas } from "@effectmq/schemas/Features"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { ownerNodeOf } from "@effectmq/metadata/core/Groups"
@@ -39,7 +40,7 @@ const callTimeoutMs = 120_000
 const gatherProposals = (access: TableAccess, partitionsOf: (topic: string) => number) =>
   Effect.gen(function* () {
     const waitingByPartition = new Map<number, Waiting>()
-    const hasWaiting = yield* Effect.makeLatch()
+    const hasWaiting = yield* Latch.make()
     const round = Effect.gen(function* () {
       yield* hasWaiting.await
       const [{ proposal }] = waitingByPartition.values()
@@ -53,7 +54,7 @@ const gatherProposals = (access: TableAccess, partitionsOf: (topic: string) => n
       let files = 0
       const taken = [...waitingByPartition.values()].filter((one) => (files += one.proposal.files.length) <= filesPerCommitMax)
       for (const one of taken) waitingByPartition.delete(one.proposal.partition)
-      if (waitingByPartition.size === 0) hasWaiting.unsafeClose()
+      if (waitingByPartition.size === 0) hasWaiting.closeUnsafe()
       const verdicts = yield* Effect.exit(
         commitProposals(
           access,
@@ -70,9 +71,9 @@ const gatherProposals = (access: TableAccess, partitionsOf: (topic: string) => n
     const propose: Propose = (proposal) =>
       Effect.flatMap(Deferred.make<Verdict, Outage>(), (verdict) => {
         const replaced = waitingByPartition.get(proposal.partition)?.verdict
-        if (replaced !== undefined) Deferred.unsafeDone(replaced, Effect.fail(new Outage("the partition has another owner")))
+        if (replaced !== undefined) Deferred.doneUnsafe(replaced, Effect.fail(new Outage("the partition has another owner")))
         waitingByPartition.set(proposal.partition, { proposal, verdict })
-        hasWaiting.unsafeOpen()
+        hasWaiting.openUnsafe()
         return Deferred.await(verdict)
       })
     return propose
@@ -89,12 +90,12 @@ export const joinCommitter = (job: Job, access: TableAccess, groupId: number): E
     const channel = icebergChannelOf(job.settings.run)
     const Commit = (proposal: PartsProposal) =>
       Effect.mapError(
-        Effect.scoped(Effect.zipRight(holdReceived(proposal.files), local(proposal))),
+        Effect.scoped(Effect.andThen(holdReceived(proposal.files), local(proposal))),
         ({ message, pauseMs }) => new CommitFailed({ message, pauseMs })
       )
     const handlers = yield* Layer.build(IcebergPartRpcs.toLayer({ Commit, CommitParts: Commit }))
     const peers = yield* Effect.provide(NodeRpc.serve(IcebergPartRpcs, channel), handlers).pipe(
-      Effect.zipRight(NodeRpcPeers.peers(IcebergPartRpcs, channel, { callTimeoutMs })),
+      Effect.andThen(NodeRpcPeers.peers(IcebergPartRpcs, channel, { callTimeoutMs })),
       Effect.provideService(NodeTransport, transport)
     )
     const propose: Propose = (proposal) =>

@@ -4,9 +4,9 @@
  * A call that moves bytes goes to the name node first, which answers with the address of a data node; the bytes are sent there. A call that
  * got no whole answer is repeated.
  */
-import * as HttpBody from "@effect/platform/HttpBody"
-import type * as HttpClient from "@effect/platform/HttpClient"
-import * as HttpClientRequest from "@effect/platform/HttpClientRequest"
+import * as HttpBody from "effect/http/HttpBody"
+import type * as HttpClient from "effect/http/HttpClient"
+import * as HttpClientRequest from "effect/http/HttpClientRequest"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -138,7 +138,7 @@ export class WebHdfs {
     const what = `${query.op} ${path}`
     const { user } = this.options
     const parameters = new URLSearchParams({ ...query, ...(user === undefined ? {} : { "user.name": user }) })
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       let answer = yield* this.send(what, method, `${this.base}${path}?${parameters}`)
       if (answer.status === 307 && answer.location !== undefined) answer = yield* this.send(what, method, answer.location, body)
       else if (body !== undefined && answer.status < 300) {

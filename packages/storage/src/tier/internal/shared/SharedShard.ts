@@ -171,7 +171,7 @@ export class SharedShard extends ForwardingShard {
   }
 
   override offsetForTimestamp(timestampMs: number): Effect.Effect<number, StorageError> {
-    return Effect.gen(this, function* () {
+    return Effect.gen({ self: this }, function* () {
       const { diskStart, storedId: id, tiered } = this
       const runs = tiered.runs.filter((run) => run.firstOffset < diskStart && run.maxTimestampMs >= timestampMs)
       const find = async () => ({ offset: await this.parts.objects.offsetForTimestamp({ id, runs }, timestampMs) })

@@ -70,7 +70,7 @@ class PrimaryShard extends ForwardingShard {
     return Effect.suspend(() => {
       const to = Math.min(offset, this.committedOffset())
       this.trimmedTo = Math.max(this.trimmedTo, to)
-      return Effect.zipRight(this.recordTrim(to), super.trim(to))
+      return Effect.andThen(this.recordTrim(to), super.trim(to))
     })
   }
 }
