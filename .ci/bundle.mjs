@@ -10,7 +10,6 @@ import { cpSync, existsSync, readFileSync, readdirSync, rmSync, statSync, utimes
 import { createRequire } from "node:module"
 import { basename, dirname, join } from "node:path"
 import { fileURLToPath } from "node:url"
-import { linkFolder } from "./dependencies.mjs"
 import { lateModules } from "./lateModules.mjs"
 import { machineCode } from "./machineCode.mjs"
 
@@ -102,18 +101,6 @@ export const importedOnDemandOnlyModules = ({ inputs }) => {
     const wrong = imports.find((each) => each.kind === "dynamic-import" && inputs[each.path]?.format === "cjs")
     if (wrong !== undefined) throw new Error(`${path} imports ${wrong.path} on demand, which is CommonJS`)
   }
-}
-
-/** Where a package inside the bundle that brings its binaries itself looks for them: in `prebuilds` beside the folder of its code. */
-const binaries = join(dirname(folder), "prebuilds")
-
-const linkBinaries = ({ inputs }) => {
-  const packages = Object.keys(inputs).flatMap((path) => /^node_modules\/(@[^/]+\/)?[^/]+/.exec(path)?.[0] ?? [])
-  const found = [...new Set(packages)].map((name) => join(root, name, "prebuilds")).filter((path) => existsSync(path))
-  // Its loader takes whatever fits the machine, whosever it is.
-  if (found.length > 1) throw new Error(`more than one package brings its binaries: ${found.join(", ")}`)
-  rmSync(binaries, { force: true, recursive: true })
-  if (found[0] !== undefined) linkFolder(found[0], binaries)
 }
 
 /** The options of esbuild that the bundle of the libraries has too. */
@@ -245,7 +232,6 @@ export const bundle = async () => {
     banner: { js: forCommonJs }
   })
   importedOnDemandOnlyModules(metafile)
-  linkBinaries(metafile)
   const made = new Set(Object.keys(metafile.outputs).map((path) => basename(path)))
   for (const name of readdirSync(folder)) if (!made.has(name)) rmSync(join(folder, name))
   const command = await bundleCommand(build, options)

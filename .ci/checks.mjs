@@ -1,7 +1,5 @@
 /**
  * Runs what must hold before a change is taken: set up, `npm test` (which includes the tidy rules), `npm run test:extended`, types and lint.
- * Tests of the simulator and a short check of the server also run on the other supported releases of Node. The extended simulations run only
- * on the newest, where a seed takes the same course in less processor time.
  *
  * A run of Vitest leaves a core idle while it starts and while its last files end, so most suites run in two lanes side by side.
  * The scale and chaos suites have deadlines in real time. They run after both lanes, and they wait a lot. Lint, types and the simulations
@@ -90,8 +88,7 @@ const failures = []
 /** Runs a script of tests, without repeating the set-up, and counts its tests. */
 const runTests = async (title, [script, ...words], options) => {
   const reporters = ["default", "./.ci/CountReporter.mjs", "./.ci/FileTimes.mjs"].map((name) => `--reporter=${name}`)
-  const onNode = options.node === undefined ? [] : ["node", ".ci/onNode.mjs", options.node]
-  const isOk = await step(title, [...onNode, "npm", "run", "--ignore-scripts", script, "--", ...words, ...reporters], options)
+  const isOk = await step(title, ["npm", "run", "--ignore-scripts", script, "--", ...words, ...reporters], options)
   const path = countsPathOf(title)
   const counts = existsSync(path) ? JSON.parse(readFileSync(path, "utf8")) : { passed: 0, failures: [] }
   passed += counts.passed
@@ -111,36 +108,7 @@ const otherRings = rings
   .filter((ring) => ![chaos, installation, scale, simulations].includes(ring))
 const workspaces = ["schemas/", "packages/", "services/"]
 
-const twoWorkers = ["--poolOptions.forks.minForks=2", "--poolOptions.forks.maxForks=2"]
-
-/** The simulator's sandbox, the TCP carrier and the heap's limit depend on internals of Node. A file that is named runs whatever its tier. */
-const dependsOnNode = [
-  ...["EntryFiles", "LikeNode", "Sandbox", "VirtualHost", "VirtualWorld"].map((name) => `packages/testing/test/${name}.test.ts`),
-  "packages/metrics/test/HeapWatch.test.ts",
-  "packages/network/test/TcpCarrier.test.ts",
-  "test/conformance/restartCheck.test.ts"
-]
-const services = "test/sim/Services.test.ts"
-/** On the newest release, whole services run with the other simulations. Only on the oldest, one process accepts for all the others. */
-const filesByNode = {
-  20: [...dependsOnNode, services, "test/conformance/processes.test.ts"],
-  24: [...dependsOnNode, services],
-  26: dependsOnNode
-}
-const canChooseNode = process.platform === "linux" && process.arch === "x64"
-const otherNodes = Object.keys(filesByNode).filter((major) => !process.versions.node.startsWith(`${major}.`))
-/** It is undefined if this process already runs on the newest release. */
-const newestNode = canChooseNode ? otherNodes.find((major) => major === Object.keys(filesByNode).at(-1)) : undefined
-
-const testOnOtherNodes = async (options) => {
-  if (!canChooseNode) {
-    process.stdout.write("did not run: the tests on other releases of Node need Linux on x64\n")
-    return
-  }
-  for (const node of otherNodes) {
-    await runTests(`tests on Node ${node}`, ["test", ...filesByNode[node], ...twoWorkers], { ...options, node })
-  }
-}
+const twoWorkers = { TEST_WORKERS: "2" }
 
 /** The compiler's default of four checkers takes almost twice the processor time. */
 const oneChecker = ["--checkers", "1"]
@@ -163,15 +131,13 @@ const dashboardCheck = runCheck("types of the dashboard", ["check:dashboard", ..
 })
 
 const firstLane = async () => {
-  const env = { EFFECTMQ_TEST_PORTS: "23000-27500" }
-  await runTests("tests", ["test", ...twoWorkers], { untilMinute: 48, env })
-  await runTests("extended tests of the workspaces", ["test:extended", ...workspaces, ...twoWorkers], { untilMinute: 62, env })
+  const env = { ...twoWorkers, EFFECTMQ_TEST_PORTS: "23000-27500" }
+  await runTests("tests", ["test"], { untilMinute: 48, env })
+  await runTests("extended tests of the workspaces", ["test:extended", ...workspaces], { untilMinute: 62, env })
 }
 const secondLane = async () => {
-  const options = { untilMinute: 62, isBuffered: true, env: { EFFECTMQ_TEST_PORTS: "27500-32000" } }
-  // This comes first, because it may install the release that the simulations use.
-  await testOnOtherNodes(options)
-  await runTests("extended tests of the rings", ["test:extended", ...otherRings, ...twoWorkers], options)
+  const options = { untilMinute: 62, isBuffered: true, env: { ...twoWorkers, EFFECTMQ_TEST_PORTS: "27500-32000" } }
+  await runTests("extended tests of the rings", ["test:extended", ...otherRings], options)
   await runTests("installation", ["test:extended", installation], options)
 }
 const lanes = [firstLane(), secondLane()]
@@ -183,10 +149,10 @@ const withDeadlines = async () => {
 }
 const inIdleTime = async () => {
   await Promise.race(lanes)
-  await runTests("simulations", ["test:extended", simulations, ...twoWorkers], {
+  await runTests("simulations", ["test:extended", simulations], {
     untilMinute: 85,
     isBackground: true,
-    node: newestNode
+    env: twoWorkers
   })
 }
 await Promise.all([withDeadlines(), inIdleTime()])

@@ -25,7 +25,7 @@ const sourceOf = ({ compiled, name }) => {
   const path = JSON.stringify(`${compiled}.js`)
   const wrappers = (name === presets ? checkedPresets : []).map(
     (member) => `import { ${member} as ${member}Unchecked } from ${path}
-export const ${member} = (...args) => (requireEffect3(), ${member}Unchecked(...args))`
+export const ${member} = (...args) => (requireEffect(), ${member}Unchecked(...args))`
   )
   return [`export * from ${path}`, ...wrappers].join("\n")
 }
@@ -56,9 +56,9 @@ const importsEffect = (inputs, entryPoint) => {
   return false
 }
 
-/** The first lines of an output file. `checkPath` leads from that file to `requireEffect3`. A module without Effect gets no check. */
+/** The first lines of an output file. `checkPath` leads from that file to `requireEffect`. A module without Effect gets no check. */
 export const checkOf = ({ inputs }, { entryPoint }, checkPath) => {
   if (!entryPoint?.startsWith(`${namespace}:`) || !importsEffect(inputs, entryPoint)) return ""
-  const call = entryPoint === `${namespace}:${presets}` ? "" : " requireEffect3();"
-  return `import { requireEffect3 } from "${checkPath}";${call}\n`
+  const call = entryPoint === `${namespace}:${presets}` ? "" : " requireEffect();"
+  return `import { requireEffect } from "${checkPath}";${call}\n`
 }

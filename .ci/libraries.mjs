@@ -106,8 +106,8 @@ export const bundleLibraries = async (dist) => {
     define: { ...common.define, "import.meta.url": "bundleUrl" }
   })
   importedOnDemandOnlyModules(metafile)
-  const checkPath = join(dist, "requireEffect3.js")
-  cpSync(join(root, ".ci", "packaged", "requireEffect3.mjs"), checkPath)
+  const checkPath = join(dist, "requireEffect.js")
+  cpSync(join(root, ".ci", "packaged", "requireEffect.mjs"), checkPath)
   for (const { path, text } of outputFiles) {
     const check = checkOf(metafile, metafile.outputs[withSlashes(relative(root, path))], pathFrom(path, checkPath))
     const preamble = /\b(bundleUrl|bundleFolder|require)\b/.test(text) ? preambleOf(path, dist) : ""
@@ -118,12 +118,6 @@ export const bundleLibraries = async (dist) => {
   for (const name of ["wa-sqlite.mjs", "wa-sqlite.wasm"]) cpSync(join(dirname(loader), name), join(dist, "bundle", name))
   return [...Object.keys(metafile.inputs), loader]
 }
-
-/**
- * Our types name these packages and `jose`. Their declarations are copied, because npm does not install them. Those of `@effect/platform`
- * are not: its types contain unique symbols, so a copy would not match the values that a user makes with it.
- */
-const copiedTypes = /^(@effect\/(?:rpc|sql|experimental))\/(.+)$/
 
 /** Writes `dist/types`: the declarations of the public modules and of all that they refer to, with relative imports. Returns the files that it copied. */
 export const copyDeclarations = (dist) => {
@@ -137,9 +131,9 @@ export const copyDeclarations = (dist) => {
     const [, library, module] = /^@effectmq\/([^/]+)\/(.+)$/.exec(specifier) ?? []
     if (folders.has(library))
       return [join(root, folders.get(library), "dist", `${module}.d.ts`), targetOf(`${library}/${module}`)]
+    // Our types name `jose`, which npm does not install because its code is in the bundle.
     if (specifier === "jose") return [join(root, "node_modules", "jose", "dist", "types", "index.d.ts"), targetOf("jose/index")]
-    const [, other, otherModule] = copiedTypes.exec(specifier) ?? []
-    return other && [join(root, "node_modules", other, "dist", "dts", `${otherModule}.d.ts`), targetOf(specifier)]
+    return undefined
   }
   // The loop also visits the entries that it adds.
   for (const [target, source] of sourcesByTarget) {

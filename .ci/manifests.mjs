@@ -66,7 +66,7 @@ export const manifestOf = (folder) => {
   const { files: _files, scripts: _scripts, dependencies = {}, peerDependencies = {}, ...rest } = found
   const { exports: _exports, devDependencies, ...head } = rest
   const { effect, ...others } = dependencies
-  const peers = { ...peerDependencies, ...(effect === undefined ? {} : { effect: `^${effect}` }) }
+  const peers = { ...peerDependencies, ...(effect === undefined ? {} : { effect: `~${effect}` }) }
   const wanted = {
     ...head,
     exports: exportsOf(folder, found.name),

@@ -10,8 +10,8 @@
  *     dist/testing/      types of `effectmq/testing`
  *     dist/lib/          the libraries, the client and the simulator
  *     dist/types/        their declarations
- *     dist/prebuilds/    binaries of the fallback SQLite driver for all machines
- *     dist/requireEffect3.js   the libraries' check of the project's Effect version
+ *     dist/requireNode.js   the command's check of Node's version
+ *     dist/requireEffect.js   the libraries' check of the project's Effect version
  *     dist/THIRD-PARTY-NOTICES.txt   the licences of the other packages whose code is in these folders
  */
 import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs"
@@ -25,12 +25,9 @@ const target = join(root, "dist")
 
 /** Unlike the command of a clone, this one needs no shell, because npm also links it on Windows. */
 const entry = `#!/usr/bin/env node
+import "./requireNode.js"
 import process from "node:process"
 
-if (Number(process.versions.node.split(".")[0]) < 20) {
-  process.stderr.write(\`effectmq: Node 20 or newer is needed; this is \${process.version}\\n\`)
-  process.exit(1)
-}
 if (process.argv[2] !== "start" || (await import("./launcher.js")).launch() === "broker") {
   await import("./bundle/main.js")
 }
@@ -63,7 +60,6 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   }
   await buildDashboard()
   cpSync(join(root, "services", "dashboard", "dist"), join(target, "bundle", "dashboard"), { recursive: true })
-  cpSync(join(made, "prebuilds"), join(target, "prebuilds"), { recursive: true, dereference: true })
   for (const name of ["Testing.d.ts", "TestBrokerService.d.ts"]) {
     cpSync(join(root, "services", "server", "dist", name), join(target, "testing", name))
   }
@@ -72,5 +68,6 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   const declarations = copyDeclarations(target)
   writeNotices(target, [...bundleInputs(), ...(await dashboardInputs()), ...libraryInputs, ...declarations])
   for (const name of ["launcher.js", "heapFlag.js", "lifeline.js"]) cpSync(join(made, "internal", name), join(target, name))
+  cpSync(join(root, ".ci", "packaged", "requireNode.mjs"), join(target, "requireNode.js"))
   writeFileSync(join(target, "effectmq.js"), entry, { mode: 0o755 })
 }

@@ -46,7 +46,7 @@ export const visit = (
     let told = 0
     let listener: (frame: Buffer, index: number) => void = () => undefined
     socket.on("error", () => undefined)
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       bytes = Buffer.concat([bytes, chunk])
       for (const [index, frame] of framesIn(bytes).entries()) if (index >= told) listener(frame, told++)
     })

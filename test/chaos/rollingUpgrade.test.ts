@@ -9,7 +9,7 @@ import { expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../support/BrokerProcess.js"
 import { isFull } from "../support/Full.js"
 import { Broker } from "../support/MirrorSites.js"
-import { buildRelease, bundleRelease, hasRelease } from "../support/Releases.js"
+import { buildRelease, bundleRelease, hasRelease, lastOnEffect3 } from "../support/Releases.js"
 import { RetainedLoad } from "./RetainedLoad.js"
 import { type LoadedClusterOptions, underLoad } from "./underLoad.js"
 
@@ -77,18 +77,18 @@ const upgrade = async (version: string, level: number, { goesBack = false, ...op
 
 const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
 
-it.runIf(hasRelease("b65476e9"))(
-  "a cluster of 0.9.0 is upgraded and goes back, with failovers while both releases run",
-  { timeout: 600_000 },
-  async () => upgrade("0.9.0", 10, { bin: await bundleRelease("b65476e9"), settings, goesBack: true })
+it.runIf(hasRelease(lastOnEffect3))(
+  "a cluster of 0.10.0 is upgraded and goes back, with failovers while both releases run",
+  { timeout: 900_000 },
+  async () => upgrade("0.10.0", 11, { bin: await buildRelease(lastOnEffect3), settings, goesBack: true })
 )
 
-it.runIf(hasRelease("b65476e9"))("a single node goes back to 0.9.0 after a crash", async () => {
+it.runIf(hasRelease(lastOnEffect3))("a single node goes back to 0.10.0 after a crash", async () => {
   const given = { ...settings, "kafka.topic.retentionSeconds": 3600 }
   const broker = new Broker(await BrokerProcess.prepare({ hasAllProtocols: true, settings: given }))
   onTestFinished(() => broker.remove())
   const { process: node } = broker
-  const earlier = await bundleRelease("b65476e9")
+  const earlier = await buildRelease(lastOnEffect3)
   node.bin = earlier
   await node.start()
   await broker.createTopic("before")
@@ -117,7 +117,7 @@ it.runIf(hasRelease("b65476e9"))("a single node goes back to 0.9.0 after a crash
 
   node.bin = earlier
   await node.start()
-  expect(await broker.admin("GET", "status")).toMatchObject({ version: "0.9.0" })
+  expect(await broker.admin("GET", "status")).toMatchObject({ version: "0.10.0" })
   expect(await broker.insist(state)).toEqual(stored)
   for (const path of Object.keys(definitions)) await broker.admin("GET", path)
   for (const topic of topics) {
@@ -125,6 +125,10 @@ it.runIf(hasRelease("b65476e9"))("a single node goes back to 0.9.0 after a crash
     await broker.produce(topic, 0, ["c"])
   }
 })
+
+it.runIf(isFull && hasRelease("b65476e9"))("a cluster of 0.9.0 is upgraded, with failovers while both releases run", async () =>
+  upgrade("0.9.0", 10, { bin: await bundleRelease("b65476e9"), settings })
+)
 
 it.runIf(isFull && hasRelease("1604d468"))("a cluster of 0.8.9 is upgraded, with failovers while both releases run", async () =>
   upgrade("0.8.9", 9, { bin: await bundleRelease("1604d468"), settings })

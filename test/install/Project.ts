@@ -18,9 +18,6 @@ export const compiler = [join(root, "node_modules", "typescript", "bin", "tsc"),
 /** npm sets variables for what it runs, as these tests are: the npm of the project must not hear of them. */
 const environment = {
   ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(npm_|EFFECTMQ_|NODE_ENV$|VITEST)/i.test(name))),
-  // Nothing but the registry is asked: no binary of better-sqlite3 and no headers are downloaded.
-  npm_config_build_from_source: "better-sqlite3",
-  npm_config_nodedir: join(execPath, "..", ".."),
   CC: "false",
   CXX: "false"
 }
@@ -38,7 +35,7 @@ export const pnpm = (folder: string, ...args: ReadonlyArray<string>): Promise<st
 
 /** False, and said, where no registry answers. */
 export const hasRegistry = (): boolean => {
-  const { status } = spawnSync("npm", ["view", "effect@3.22.4", "version"], { env: environment, timeout: 30_000 })
+  const { status } = spawnSync("npm", ["view", "effect", "version"], { env: environment, timeout: 30_000 })
   if (status !== 0) console.warn("did not run: the tests of installation need a registry of npm packages, and none answers")
   return status === 0
 }
@@ -76,14 +73,13 @@ export class Project {
     return this.effectmq("start", "--data-dir", join(this.folder, "data"), ...settings.flatMap((setting) => ["--set", setting]))
   }
 
-  /** Starts a broker, and has it deliver a message. It uses the prebuilt SQLite library, because the project has no compiler. */
+  /** Starts a broker, and has it deliver a message. */
   async serves(): Promise<string> {
     const port = await freePort()
     const broker = this.start(port, { warmsUp: true })
     try {
       await broker.says(/ serves /, startMsMax)
       await broker.says(/http:\/\/127\.0\.0\.1:\d+/)
-      await broker.says(/@photostructure\/sqlite/)
       const [admin = ""] = /http:\/\/127\.0\.0\.1:\d+/.exec(broker.stdout) ?? []
       const page = await (await fetch(admin)).text()
       if (!page.includes("<title>EffectMQ</title>")) throw new Error(`no dashboard: ${page.slice(0, 200)}`)

@@ -13,10 +13,10 @@ import { compiler, type Project, root } from "./Project.js"
 
 /** What the manual's code imports beside `effectmq`. */
 export const toolsOfManual = [
-  "effect@3.22.4",
-  "@effect/platform-node@0.108.2",
-  "@types/node@20.19.0",
-  "vitest@3.2.7",
+  "effect@~4.2.3",
+  "@effect/platform-node@~4.2.3",
+  "@types/node@26.6.13",
+  "vitest@5.1.2",
   "amqplib@2.4.6",
   "kafkajs@2.2.4"
 ]

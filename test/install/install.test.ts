@@ -11,13 +11,12 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { isFull } from "../support/Full.js"
 import { freePort } from "../support/BrokerProcess.js"
 import { hasTool, Tool } from "../support/Tool.js"
-import { checkBesideEffect4 } from "./checkBesideEffect4.js"
+import { checkBesideEffect3 } from "./checkBesideEffect3.js"
 import { bundlerPackages, checkBundlers } from "./checkBundlers.js"
 import { checkLauncher } from "./checkLauncher.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
 import { checkNotices } from "./checkNotices.js"
 import { checkPromisedPaths } from "./checkPromisedPaths.js"
-import { checkSqliteDrivers, hasBuiltSqlite } from "./checkSqliteDrivers.js"
 import { docBlocks } from "./DocBlocks.js"
 import { compiler, hasRegistry, npm, pnpm, Project, root } from "./Project.js"
 
@@ -74,11 +73,11 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     })
   })
 
-  it.runIf(isFull)("beside Effect 4, the command and the test broker work, and the libraries ask for Effect 3", async () => {
-    await project.install("effect@4.2.2")
+  it.runIf(isFull)("beside Effect 3, the command and the test broker work, and the libraries ask for Effect 4", async () => {
+    await project.install("effect@3.22.6")
     await project.install(tarball("effectmq"))
     expect(await project.serves()).toBe("hello")
-    await checkBesideEffect4(project)
+    await checkBesideEffect3(project)
   })
 
   it.runIf(isFull)("the embedded broker runs as CommonJS, and after esbuild and webpack", async () => {
@@ -86,9 +85,9 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     await checkBundlers(project)
   })
 
-  it.runIf(isFull)("the libraries ask for Effect 3 under pnpm too", async () => {
-    await pnpm(project.folder, "add", "effect@4.2.2", tarball("effectmq"))
-    await checkBesideEffect4(project)
+  it.runIf(isFull)("the libraries ask for Effect 4 under pnpm too", async () => {
+    await pnpm(project.folder, "add", "effect@3.22.6", tarball("effectmq"))
+    await checkBesideEffect3(project)
   })
 
   it.runIf(isFull)("with pnpm, the tarball delivers, runs the manual and has every promised path", async () => {
@@ -99,15 +98,10 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   })
 
   it.runIf(isFull)("the packages of the single libraries run the client too", async () => {
-    await project.install(...readdirSync(tarballs).map((file) => join(tarballs, file)), "effect@3.22.4")
+    await project.install(...readdirSync(tarballs).map((file) => join(tarballs, file)), "effect@~4.2.3")
     const code = docBlocks().find(({ name }) => name.startsWith("docs-how-to-client"))?.code ?? ""
     project.write("orders.mjs", code.replaceAll('"effectmq/', '"@effectmq/'))
     expect(await Tool.run(execPath, [join(project.folder, "orders.mjs")])).toContain("ann owes 1200")
-  })
-
-  it.runIf(hasBuiltSqlite)("it uses the project's better-sqlite3 with the same data and lock", async () => {
-    await project.install(tarball("effectmq"))
-    await checkSqliteDrivers(project)
   })
 
   it.runIf(isFull)(
@@ -222,7 +216,7 @@ test("a lamp says that it is on", async () => {
   it.runIf(isFull)("a wrong version of effect is named", async () => {
     const files = readdirSync(tarballs).map((file) => join(tarballs, file))
     await expect(project.install(...files, "effect@3.10.0")).rejects.toThrow(
-      /peer effect@"\^3[\s\S]*effect@"3\.10\.0"|effect@3\.10\.0[\s\S]*peer effect@/
+      /peer effect@"~4[\s\S]*effect@"3\.10\.0"|effect@3\.10\.0[\s\S]*peer effect@/
     )
   })
 

@@ -255,7 +255,7 @@ export class BrokerProcess {
 
   private environment(): NodeJS.ProcessEnv {
     // Variables of the suites begin like configuration keys do, and the broker refuses those it does not know.
-    // With NODE_EXTRA_CA_CERTS, Node 20 parses all root certificates at every start.
+    // With NODE_EXTRA_CA_CERTS, Node reads more certificates at every start.
     const inherited = Object.entries(process.env).filter(([name]) => !/^(EFFECTMQ_|NODE_EXTRA_CA_CERTS$)/.test(name))
     return {
       ...Object.fromEntries(inherited),

@@ -42,7 +42,7 @@ export class LinkProxy {
     return new Promise((resolve, reject) => {
       const server = createServer((near) => {
         near.on("error", () => near.destroy())
-        near.once("data", (hello) => this.accept(nodeId, rpcPort, near, hello))
+        near.once("data", (hello: Buffer) => this.accept(nodeId, rpcPort, near, hello))
       }).on("error", reject)
       this.servers.push(server)
       server.listen(0, "127.0.0.1", () => {
@@ -101,7 +101,7 @@ export class LinkProxy {
     }
     forward(hello)
     near.on("data", forward)
-    far.on("data", (chunk) => this.pass(to, from, chunk, far, near))
+    far.on("data", (chunk: Buffer) => this.pass(to, from, chunk, far, near))
   }
 
   private pass(from: number, to: number, chunk: Buffer, source: Socket, target: Socket): void {

@@ -19,11 +19,9 @@ export const hasRelease = (commit: string): boolean => {
   return isThere
 }
 
-/**
- * Returns the path of the release's `effectmq`. A build takes minutes, so it is kept beside the other peers. Each version of Node's
- * binary interface has its own build, because the oldest release compiles SQLite.
- */
-export const buildRelease = async (commit: string): Promise<string> => {
+/** Builds the release once, and returns its folder. A build takes a minute or more and needs npm's registry, so it is kept beside the other peers. */
+const builtClone = async (commit: string): Promise<string> => {
+  // Each version of Node's binary interface has its own build, because the oldest release compiles SQLite.
   const folder = join(cache, `release-${commit}-abi${process.versions.modules}`)
   const marker = join(folder, "built")
   if (!existsSync(marker)) {
@@ -33,10 +31,17 @@ export const buildRelease = async (commit: string): Promise<string> => {
     await promisify(execFile)("sh", ["-c", script, "build", commit, folder], { cwd: root })
     writeFileSync(marker, "")
   }
-  return join(folder, "services/cli/bin/effectmq.js")
+  return folder
 }
 
-/** The release's own packages go into its bundle. All other packages are loaded from this clone's `node_modules`. */
+/** Returns the path of the release's `effectmq`. */
+export const buildRelease = async (commit: string): Promise<string> =>
+  join(await builtClone(commit), "services/cli/bin/effectmq.js")
+
+/** The commit of 0.10.0, which is the last release on Effect 3. */
+export const lastOnEffect3 = "c204cea95"
+
+/** The release's own packages go into its bundle. All other packages are loaded from the `node_modules` above it. */
 const installedOutside: Plugin = {
   name: "installed-outside",
   setup: ({ onResolve }) =>
@@ -44,11 +49,11 @@ const installedOutside: Plugin = {
 }
 
 /**
- * Like `buildRelease`, but takes seconds and needs no registry: it bundles the release's sources against the packages that are installed
- * here. This suits a recent release, whose dependencies have not changed. The bundle has no dashboard and no worker threads.
+ * Like `buildRelease`, but takes seconds: it bundles the release's sources against the packages that 0.10.0 has installed. This suits the
+ * releases shortly before that one, whose dependencies are the same. The bundle has no dashboard and no worker threads.
  */
 export const bundleRelease = async (commit: string): Promise<string> => {
-  const folder = join(root, "node_modules", ".cache", "effectmq-releases", commit)
+  const folder = join(await builtClone(lastOnEffect3), "node_modules", ".cache", "effectmq-releases", commit)
   const sources = join(folder, "sources")
   const marker = join(folder, "built")
   if (!existsSync(marker)) {
@@ -70,7 +75,7 @@ export const bundleRelease = async (commit: string): Promise<string> => {
       splitting: true,
       format: "esm",
       platform: "node",
-      target: "node20",
+      target: "node26",
       conditions: ["source"],
       logLevel: "error",
       plugins: [installedOutside]

@@ -118,7 +118,7 @@ export class SessionClient {
       this.faults.push(`${this.options.clientId}: unreadable bytes from the broker: ${error.message}`)
       socket.destroy()
     })
-    socket.on("data", (chunk) => {
+    socket.on("data", (chunk: Buffer) => {
       if (this.socket === socket) parser.parse(chunk)
     })
     socket.on("error", () => undefined)

@@ -1,7 +1,6 @@
 /**
  * Users of Debian's slapd, with real clients of every protocol; and roles, their times and device secrets at the same broker.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { once } from "node:events"
 import { readFileSync } from "node:fs"
 import * as LdapProvider from "@effectmq/security/LdapProvider"
@@ -229,7 +228,9 @@ describe.runIf(needs("logins by LDAP", "slapd", "openssl"))("a broker with a dir
       const usual = { urls: [ldap.tlsUrl], authorities: readFileSync(ldap.certificates.caFile, "utf8"), userBase, groupBase }
       const withAccount = LdapProvider.make({ ...usual, account: { dn, password: "broker-secret" } })
       const follow = (provider: typeof withAccount, password: string) =>
-        Effect.runPromise(Removed.merge(provider.follow?.("carol", Buffer.from(password)) ?? Effect.die("it cannot follow")))
+        Effect.runPromise(
+          Effect.catch(provider.follow?.("carol", Buffer.from(password)) ?? Effect.die("it cannot follow"), Effect.succeed)
+        )
       expect(await follow(withAccount, "old")).toMatchObject({ groups: ["admins"] })
       expect(await follow(LdapProvider.make(usual), "carol-secret")).toMatchObject({ groups: ["admins"] })
       expect(await follow(LdapProvider.make(usual), "old")).toMatchObject({ reason: "bad-credentials" })

@@ -68,7 +68,7 @@ export class RemotingClient {
     public key: AccessKey | undefined
   ) {
     socket.setNoDelay().on("error", () => undefined)
-    socket.on("data", (chunk) => this.read(chunk))
+    socket.on("data", (chunk: Buffer) => this.read(chunk))
     socket.on("close", () => {
       this.isClosed = true
       for (const resolve of this.waiting.values()) resolve(closed)

@@ -145,7 +145,7 @@ describe.concurrent("RocketMQ over gRPC", () => {
     await until(() => broker.output.includes("PullMessage is not supported"), "the refusal is logged")
   })
 
-  it.sequential("counts unpacked bodies and unanswered requests against the memory budget", async () => {
+  it("counts unpacked bodies and unanswered requests against the memory budget", { concurrent: false }, async () => {
     for (const topic of ["packed", "parked"]) await api("PUT", `topics/${topic}`, { partitions: 1 })
     const classic = await RemotingClient.open(port)
     const session = connect(`http://127.0.0.1:${port}`).on("error", () => undefined)

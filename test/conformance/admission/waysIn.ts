@@ -179,7 +179,7 @@ export const protocolWays: Readonly<Record<string, Way>> = Object.fromEntries(
       onTestFinished(() => void client.close().catch(() => undefined))
       return async () => {
         let isStored: boolean | undefined
-        Promise.resolve()
+        void Promise.resolve()
           .then(() => client.publish(name))
           .catch(() => false)
           .then((result) => (isStored = result))

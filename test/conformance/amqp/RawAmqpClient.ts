@@ -93,7 +93,7 @@ export class RawAmqpClient {
   constructor(port: number) {
     const splitter = new FrameSplitter({ frame: (...frame) => this.frame(...frame) }, 2 ** 20)
     this.socket = createConnection({ port, host: "127.0.0.1", noDelay: true }).on("error", () => {})
-    this.socket.on("data", (chunk) => {
+    this.socket.on("data", (chunk: Buffer) => {
       splitter.feed(chunk)
       this.wake()
     })

@@ -53,7 +53,7 @@ class Wire {
     }
     const splitter = new FrameSplitter({ frame }, 4096)
     this.socket = createConnection({ port, host: "127.0.0.1" })
-    this.socket.on("data", (chunk) => splitter.feed(chunk)).on("error", () => {})
+    this.socket.on("data", (chunk: Buffer) => splitter.feed(chunk)).on("error", () => {})
   }
 
   /** The last of so many answers. */

@@ -82,7 +82,7 @@ export class Wire {
 
   private constructor(readonly socket: Socket) {
     socket.on("error", () => undefined)
-    socket.on("data", (chunk) => this.read(chunk))
+    socket.on("data", (chunk: Buffer) => this.read(chunk))
     socket.on("close", () => {
       this.isClosed = true
       for (const wake of this.wakers) wake()

@@ -295,7 +295,7 @@ describe.skipIf(isStandIn || isGuest)("AMQP 1.0", () => {
       })
       many.socket.removeAllListeners("data")
       let tail = ""
-      many.socket.on("data", (chunk) => (tail = tail.slice(-200) + chunk.toString("latin1").slice(-200)))
+      many.socket.on("data", (chunk: Buffer) => (tail = tail.slice(-200) + chunk.toString("latin1").slice(-200)))
       many.socket.write(Buffer.concat(links))
       await until(() => tail.includes("the limit of 20000 links"), "the refusal")
       many.socket.destroy()
@@ -347,7 +347,7 @@ describe.skipIf(isStandIn || isGuest)("AMQP 1.0", () => {
           : random.pick([0, 0x40, 0x41, 0x45, 0xa1, 0xc0, 0xff])
       }
       const answers: Array<Buffer> = []
-      wire.socket.removeAllListeners("data").on("data", (chunk) => answers.push(chunk))
+      wire.socket.removeAllListeners("data").on("data", (chunk: Buffer) => answers.push(chunk))
       // After an orderly close, the broker waits for the client to end the stream.
       wire.socket.end(Buffer.concat([...changed, Wire.frame("close", {})]))
       await new Promise((resolve) => wire.socket.on("close", resolve))

@@ -21,9 +21,7 @@ const createGroup = (limitBytes: number): string | undefined => {
   const group = join(parent, `effectmq-test-${process.pid}-${count++}`)
   try {
     mkdirSync(group)
-    // Node 20 reads the soft limit of version 1.
-    const files = first ? ["memory.limit_in_bytes", "memory.soft_limit_in_bytes"] : ["memory.max"]
-    for (const file of files) writeFileSync(join(group, file), String(limitBytes), { flag: "r+" })
+    writeFileSync(join(group, first ? "memory.limit_in_bytes" : "memory.max"), String(limitBytes), { flag: "r+" })
     // Version 1 counts the buffers of sockets apart from the other memory, and only once they have a limit.
     if (first) writeFileSync(join(group, "memory.kmem.tcp.limit_in_bytes"), String(16 * limitBytes), { flag: "r+" })
     return group

@@ -20,7 +20,7 @@ const request = (apiKey: number, version: number, ...parts: ReadonlyArray<Buffer
 const caller = (world: World, port: number) => {
   const waiting: Array<(response: Buffer) => void> = []
   let received = Buffer.alloc(0)
-  const socket = world.socket(port).on("data", (chunk) => {
+  const socket = world.socket(port).on("data", (chunk: Buffer) => {
     received = Buffer.concat([received, chunk])
     while (received.length >= 4 && received.length >= 4 + received.readInt32BE(0)) {
       waiting.shift()?.(received.subarray(0, 4 + received.readInt32BE(0)))

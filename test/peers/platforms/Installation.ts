@@ -10,7 +10,7 @@ import { root } from "../../install/Project.js"
 import { until } from "../../support/Until.js"
 import { installed } from "../installs.mjs"
 
-export interface Runtime {
+interface Runtime {
   readonly command: ReadonlyArray<string>
   readonly env?: Readonly<Record<string, string>>
   /** The peer with the native packages for this runtime. Without it, those of the clone are used. */
@@ -24,7 +24,7 @@ export interface Program {
   says(pattern: RegExp): Promise<void>
 }
 
-export const entry = "node_modules/effectmq/dist/effectmq.js"
+const entry = "node_modules/effectmq/dist/effectmq.js"
 
 const patienceMs = 200_000
 
@@ -52,7 +52,6 @@ export class Installation {
     fs.symlinkSync(join(root, "node_modules"), join(this.parent, "node_modules"))
   }
 
-  /** The output goes to a file, because Node under Wine cannot use a pipe of Linux. */
   run(...args: ReadonlyArray<string>): Program {
     const [command, ...words] = [...this.runtime.command, ...args]
     const path = join(this.parent, `${++this.programCount}.log`)
@@ -77,7 +76,7 @@ export class Installation {
     return this.run(entry, ...args)
   }
 
-  /** Wine does not keep its processes in one group, so they are recognized by their working directory. */
+  /** The processes of the project are recognized by their working directory. */
   private pids(): ReadonlyArray<number> {
     const runsHere = (pid: number) => {
       try {

@@ -1,19 +1,17 @@
 /**
- * The packed package on other systems and runtimes: Windows under Wine, arm64 under qemu, newer releases of Node, Bun and Deno.
+ * The packed package on other systems and runtimes: arm64 under qemu, Bun, Deno, and a release of Node that is too old.
  */
-import { spawnSync } from "node:child_process"
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs"
+import { cpSync, mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { connect } from "amqplib"
 import { Kafka, logLevel, Partitioners } from "kafkajs"
 import { connectAsync } from "mqtt"
-import { afterAll, beforeAll, describe, expect, it } from "vitest"
+import { afterAll, beforeAll, expect, it } from "vitest"
 import { npm, root } from "../../install/Project.js"
 import { freePort } from "../../support/BrokerProcess.js"
-import { needs } from "../../support/Tool.js"
 import { installed } from "../installs.mjs"
-import { entry, Installation, type Program, type Runtime } from "./Installation.js"
+import { Installation, type Program } from "./Installation.js"
 
 const scratch = mkdtempSync(join(tmpdir(), "effectmq-platforms-"))
 const ports = { mqtt: await freePort(), kafka: await freePort(), amqp: await freePort(), admin: await freePort() }
@@ -89,73 +87,6 @@ const usesLibraries = (project: Installation) => {
   return succeeds(project.run("libraries.mjs"))
 }
 
-describe.runIf(needs("Windows", "wine", "wineserver"))("Windows", () => {
-  const bin = join(installed("node-windows"), "bin")
-  const env = { WINEPREFIX: join(scratch, "wine"), WINEDEBUG: "-all", WINEPATH: `Z:${bin}`, LC_ALL: "C.UTF-8" }
-  const windows: Runtime = { command: ["wine", join(bin, "node.exe")], env, binaries: "binaries-windows" }
-  const control = (command: string, ...args: ReadonlyArray<string>) =>
-    void spawnSync(command, args, { env: { ...process.env, ...env }, stdio: "ignore" })
-
-  beforeAll(() => {
-    mkdirSync(env.WINEPREFIX)
-    control("wineserver", "--persistent=60")
-    control("wine", "winecfg", "-v", "win10")
-  })
-  afterAll(() => control("wineserver", "--kill"))
-
-  it("a broker survives a kill, locks its directory, stops on Ctrl-C, and is restored from a backup", async () => {
-    const project = new Installation(tarball, windows)
-    const broker = await survivesKill(project)
-    const second = project.effectmq("start", ...settings)
-    await second.says(/is in use by process/)
-    expect(await second.exited).toBe(1)
-    // Wine 8 lacks the socket option for keep-alive, which Node's HTTP client sets.
-    const preload = 'require("node:net").Socket.prototype.setKeepAlive = function () { return this }'
-    writeFileSync(join(project.folder, "wine.cjs"), preload)
-    await succeeds(project.run("--require", "./wine.cjs", entry, "backup", "backups\\first", "--admin", adminUrl))
-    await pressCtrlC(project, broker)
-    await succeeds(project.effectmq("restore", "backups\\first", "--data-dir", "restored"))
-    await start(project, "--data-dir", "restored")
-    await playRound(2)
-  })
-
-  it("a local cluster outlives a killed node, and its command stops the others in order", async () => {
-    const project = new Installation(tarball, windows)
-    const flags = Object.entries({ ...ports, rpc: await freePort() }).flatMap(([name, port]) => [
-      name === "mqtt" ? "--port" : `--${name}-port`,
-      String(port)
-    ])
-    const cluster = project.effectmq("cluster", "local", ...flags, ...withoutFixedPorts, ...set("node.warmUp=false"))
-    await cluster.says(/( serves .*){3}/s)
-    await playRound(0)
-    const pid = Number(readFileSync(join(project.folder, "data-local", "node-3", "lock.owner"), "utf8"))
-    await succeeds(project.run("-e", `process.kill(${pid})`))
-    await cluster.says(/node 3 was killed/)
-    process.kill(cluster.pid, "SIGINT")
-    await succeeds(cluster)
-    await project.untilIdle()
-  })
-
-  it("several processes serve together", async () => {
-    const project = new Installation(tarball, windows)
-    const broker = await start(project, "--processes", "2", ...set(`cluster.rpc.port=${await freePort()}`, "node.warmUp=false"))
-    await playRound(0)
-    await pressCtrlC(project, broker)
-  })
-
-  it("the test broker and the simulator run", () => usesLibraries(new Installation(tarball, windows)))
-
-  it("the command of a built clone starts without bash", async () => {
-    const project = new Installation(tarball, { ...windows, command: ["wine", "cmd", "/c"] })
-    const { writeWindowsCommand } = await import(join(root, ".ci", "windowsCommand.mjs"))
-    symlinkSync(join(root, "services"), join(project.folder, "services"))
-    mkdirSync(join(project.folder, "node_modules", ".bin"), { recursive: true })
-    writeWindowsCommand(project.folder)
-    await project.run("node_modules\\.bin\\effectmq", "start", ...settings).says(/ serves /)
-    await playRound(0)
-  })
-})
-
 it("on arm64, a broker survives a kill", { timeout: 600_000 }, async () => {
   const at = (path: string) => join(installed("node-arm64"), path)
   // With these flags and this variable the command does not start Node again, which would leave the emulator.
@@ -165,10 +96,19 @@ it("on arm64, a broker survives a kill", { timeout: 600_000 }, async () => {
   await pressCtrlC(project, await survivesKill(project, ...set("node.warmUp=false")))
 })
 
-it.each(["node-20", "node-24", "node-26"])("on %s, a broker survives a kill, and the libraries run", async (name) => {
-  const project = new Installation(tarball, { command: [join(installed(name), "bin", "node")] })
+it("on this release of Node, a broker survives a kill, and the libraries run", async () => {
+  const project = new Installation(tarball, { command: [process.execPath] })
   await pressCtrlC(project, await survivesKill(project))
   await usesLibraries(project)
+})
+
+it("on Node 24, the command is refused", async () => {
+  const command = new Installation(tarball, { command: [join(installed("node-24"), "bin", "node")] }).effectmq(
+    "start",
+    ...settings
+  )
+  await command.says(/Node 26.15 or newer is needed; this is v24/)
+  expect(await command.exited).toBe(1)
 })
 
 it("on Bun, a broker survives a kill", async () => {

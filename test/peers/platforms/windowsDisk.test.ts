@@ -1,5 +1,5 @@
 /**
- * Wine allows some things that Windows refuses, so the suites that use a simulated disk also run with the rules of Windows.
+ * No test runs on Windows itself, so the suites that use a simulated disk also run with the rules of Windows.
  */
 import { readdirSync, readFileSync } from "node:fs"
 import { expect, it } from "vitest"

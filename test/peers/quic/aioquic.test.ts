@@ -4,7 +4,7 @@
 import { spawn } from "node:child_process"
 import { randomBytes } from "node:crypto"
 import { join } from "node:path"
-import { Duplex } from "node:stream"
+import { Duplex, Readable, Writable } from "node:stream"
 import { fileURLToPath } from "node:url"
 import { connectAsync, type IClientOptions, MqttClient } from "mqtt"
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
@@ -39,7 +39,7 @@ const relay = (alpn = "mqtt") => {
 
 const connect = async (options: IClientOptions = {}) => {
   const { child, said } = relay()
-  const stream = Duplex.from({ readable: child.stdout, writable: child.stdin })
+  const stream = Duplex.fromWeb({ readable: Readable.toWeb(child.stdout), writable: Writable.toWeb(child.stdin) })
   const client = new MqttClient(() => stream, { protocolVersion: 5, reconnectPeriod: 0, ...options }).on("error", () => {})
   const received: Array<Buffer> = []
   client.on("message", (_, payload) => received.push(payload))

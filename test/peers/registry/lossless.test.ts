@@ -32,7 +32,7 @@ it.each(["AVRO", "PROTOBUF", "JSON"] as const)("%s", async (type) => {
   const [admin, producer] = [adminOf(broker), await producerAt(broker.kafkaPort)]
   const seed = isFull ? Date.now() : 1
   const topics = []
-  for (const [at, evolution] of fc.sample(evolutions(type), { seed, numRuns: isFull ? 200 : 30 }).entries()) {
+  for (const [at, evolution] of (await fc.sample(evolutions(type), { seed, numRuns: isFull ? 200 : 30 })).entries()) {
     const topic = `${type}-${at}`
     await admin.put(`topics/${topic}`, { partitions: 1 })
     const rows = []
@@ -40,7 +40,7 @@ it.each(["AVRO", "PROTOBUF", "JSON"] as const)("%s", async (type) => {
       const schema = schemaOf(evolution, version)
       const { id } = await admin.call("POST", `schemas/${topic}-value/versions`, { type, schema })
       const parsed = parseSchema({ type, schema, dependencies: [] })
-      const records = fc.sample(recordsOf(evolution, version), { seed: seed + at, numRuns: 15 })
+      const records = await fc.sample(recordsOf(evolution, version), { seed: seed + at, numRuns: 15 })
       const payloads = records.map(({ value }) => framed(id, parsed.encode(value, true)))
       await producer.send({ topic, messages: payloads.map((value) => ({ value })) })
       rows.push(

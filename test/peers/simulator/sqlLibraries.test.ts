@@ -25,7 +25,7 @@ const [{ drizzle }, { migrate }, { integer, pgTable }, { eq, sql }] = [
 ].map((path) => require(`drizzle-orm${path}`))
 const { Kysely, Migrator, PostgresDialect, sql: kyselySql } = require("kysely")
 const { Effect, ManagedRuntime, Redacted, Stream } = require("effect")
-const [PgClient, SqlMigrator] = ["@effect/sql-pg/PgClient", "@effect/sql/Migrator"].map((name) => require(name))
+const [PgClient, SqlMigrator] = ["@effect/sql-pg/PgClient", "effect/sql/Migrator"].map((name) => require(name))
 
 const schema = "create table accounts (id int primary key, cents int not null); insert into accounts values (1, 0), (2, 0)"
 

@@ -1,7 +1,7 @@
 /**
  * Part of the package `effectmq`: refuses to run the libraries in a project that has another major version of Effect.
  *
- * npm gives the package its own copy of Effect 3 there, so the libraries load. But the project's Effect cannot run their effects and
+ * npm gives the package its own copy of Effect 4 there, so the libraries load. But the project's Effect cannot run their effects and
  * Layers, and fails with errors that name neither version.
  */
 import { existsSync, readFileSync } from "node:fs"
@@ -51,29 +51,29 @@ const hasPnpmWorkspaces = (project) => {
   return existsSync(path) && /^packages:/m.test(readFileSync(path, "utf8"))
 }
 
-/** A module cannot tell who imports it. The importer may be a workspace or a dependency with its own Effect 3, or use an alias of Effect 3. */
-const mayAlsoUseEffect3 = (project) =>
+/** A module cannot tell who imports it. The importer may be a workspace or a dependency with its own Effect 4, or use an alias of Effect 4. */
+const mayAlsoUseEffect4 = (project) =>
   readManifest(project).workspaces !== undefined ||
   hasPnpmWorkspaces(project) ||
   Object.entries(dependenciesOf(project)).some(([name, range]) => {
     const { dependencies, peerDependencies } = installedManifest(project, name) ?? {}
-    return /^npm:effect@[~^]?3/.test(range) || "effectmq" in { ...dependencies, ...peerDependencies }
+    return /^npm:effect@[~^]?4/.test(range) || "effectmq" in { ...dependencies, ...peerDependencies }
   })
 
 const findProblem = () => {
   const project = findProject()
   if (project === undefined) return undefined
   const version = installedManifest(project, "effect")?.version
-  if (version === undefined || version.startsWith("3.") || mayAlsoUseEffect3(project)) return undefined
+  if (version === undefined || version.startsWith("4.") || mayAlsoUseEffect4(project)) return undefined
   return (
-    `The libraries of EffectMQ need Effect 3, but the project in ${project} has effect ${version}. ` +
-    'Run "npm install effect@3", or use the libraries from a separate package that depends on effect@3. ' +
+    `The libraries of EffectMQ need Effect 4, but the project in ${project} has effect ${version}. ` +
+    'Run "npm install effect@4", or use the libraries from a separate package that depends on effect@4. ' +
     'The command "effectmq", startBroker of "effectmq/broker", the test broker "effectmq/testing" and the simulator work with any version of Effect.'
   )
 }
 
 const problem = findProblem()
 
-export const requireEffect3 = () => {
+export const requireEffect = () => {
   if (problem !== undefined) throw new Error(problem)
 }
