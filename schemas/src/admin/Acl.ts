@@ -22,7 +22,7 @@ export const PutAclBody = Schema.Struct({
   /** Absent: after all others. */
   position: Schema.optional(Schema.Int),
   effect: AclEffect,
-  who: AclWho.pipe(Schema.withDecodingDefaultType(Effect.succeed({}))),
+  who: AclWho.pipe(Schema.withDecodingDefaultType(Effect.sync(() => ({})))),
   action: AclAction,
   retain: Schema.optional(Schema.Boolean),
   filter: Schema.String,

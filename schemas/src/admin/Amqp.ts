@@ -6,7 +6,7 @@ import * as Schema from "effect/Schema"
 
 /** Arguments as JSON: whole numbers are integers on the wire. */
 export const AmqpArguments = Schema.Record(Schema.String, Schema.Unknown)
-const given = AmqpArguments.pipe(Schema.withDecodingDefaultType(Effect.succeed({})))
+const given = AmqpArguments.pipe(Schema.withDecodingDefaultType(Effect.sync(() => ({}))))
 const flag = (fallback: boolean) => Schema.Boolean.pipe(Schema.withDecodingDefaultType(Effect.succeed(fallback)))
 
 export const AmqpQueueSummary = Schema.Struct({

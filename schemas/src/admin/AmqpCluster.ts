@@ -1,6 +1,7 @@
 /**
  * What RabbitMQ's HTTP API needs of `/api/v1` beside queues and users: virtual hosts with limits, nodes, global parameters and shovels.
  */
+import { NonNegativeInt } from "../internal/fields.js"
 import * as Schema from "effect/Schema"
 import { QueueType } from "../metadata/Tenant.js"
 import { AmqpArguments } from "./Amqp.js"
@@ -17,7 +18,7 @@ export const AmqpHostSummary = Schema.Struct({
 export type AmqpHostSummary = typeof AmqpHostSummary.Type
 
 /** An absent limit stays, and null removes it. */
-const limitChange = Schema.optional(Schema.NullOr(Schema.Natural))
+const limitChange = Schema.optional(Schema.NullOr(NonNegativeInt))
 
 export const PatchAmqpHostLimitsBody = Schema.Struct({ queuesMax: limitChange })
 export const PatchAmqpUserLimitsBody = Schema.Struct({ connectionsMax: limitChange, channelsMax: limitChange })
@@ -71,8 +72,8 @@ export const AmqpCertificate = Schema.Struct({
 })
 export type AmqpCertificate = typeof AmqpCertificate.Type
 
-export const PutAmqpParameterBody = Schema.Struct({ value: Schema.Unknown })
-export const AmqpParameter = Schema.Struct({ name: Schema.String, value: Schema.Unknown })
+export const PutAmqpParameterBody = Schema.Struct({ value: Schema.optionalKey(Schema.Unknown) })
+export const AmqpParameter = Schema.Struct({ name: Schema.String, value: Schema.optionalKey(Schema.Unknown) })
 export type AmqpParameter = typeof AmqpParameter.Type
 
 /** The value has RabbitMQ's keys, such as `src-queue`. */

@@ -5,7 +5,7 @@ import * as Schema from "effect/Schema"
 
 /** Each is a partition, so that a flood of logins pushes no change out. */
 export const auditChains = ["changes", "access"] as const
-export const AuditChainName = Schema.Literals([...auditChains])
+export const AuditChainName = Schema.Literals(auditChains)
 export type AuditChainName = typeof AuditChainName.Type
 
 const text = Schema.optional(Schema.String)

@@ -5,8 +5,8 @@ import * as Schema from "effect/Schema"
 
 export const ChangedDefault = Schema.Struct({
   key: Schema.String,
-  before: Schema.Unknown,
-  after: Schema.Unknown,
+  before: Schema.optionalKey(Schema.Unknown),
+  after: Schema.optionalKey(Schema.Unknown),
   /** The key is configured on the node that answers, or for the whole cluster, so its default is not used there. */
   isConfigured: Schema.Boolean,
   /** A node uses the new default from its next start. */

@@ -6,14 +6,14 @@ import * as Schema from "effect/Schema"
 export const ConfigEntry = Schema.Struct({
   key: Schema.String,
   /** JSON; null where it is unset. */
-  value: Schema.Unknown,
+  value: Schema.optionalKey(Schema.Unknown),
   source: Schema.String,
   /** Whether it can be changed while the cluster runs. */
   dynamic: Schema.Boolean,
   unit: Schema.String,
   doc: Schema.String,
   /** What the node was started with, where the metadata says otherwise. */
-  hidden: Schema.optional(Schema.Struct({ value: Schema.Unknown, source: Schema.String })),
+  hidden: Schema.optional(Schema.Struct({ value: Schema.optionalKey(Schema.Unknown), source: Schema.String })),
   /** Why what the metadata says of the key does not hold on this node. */
   problem: Schema.optional(Schema.String)
 })
@@ -22,4 +22,4 @@ export type ConfigEntry = typeof ConfigEntry.Type
 export const ConfigList = Schema.Array(ConfigEntry)
 
 /** `PUT /api/v1/config/<key>` */
-export const PutConfigBody = Schema.Struct({ value: Schema.Unknown })
+export const PutConfigBody = Schema.Struct({ value: Schema.optionalKey(Schema.Unknown) })

@@ -12,6 +12,6 @@ export const WatchEvent = Schema.Struct({
   watch: Schema.String,
   /** As the path alone is answered: 200, or why not. */
   status: Schema.Int,
-  body: Schema.Unknown
+  body: Schema.optionalKey(Schema.Unknown)
 })
 export type WatchEvent = typeof WatchEvent.Type

@@ -9,7 +9,7 @@ export type MemoryPart = (typeof memoryParts)[number]
 /** The gauge that has a series for each part, with the label `part`. */
 export const memoryGauge = "effectmq_memory_bytes"
 
-export const MemoryByPart = Schema.Record(Schema.Literals([...memoryParts]), Schema.Number)
+export const MemoryByPart = Schema.Record(Schema.Literals(memoryParts), Schema.Number)
 export type MemoryByPart = typeof MemoryByPart.Type
 
 export const memoryByPart = (bytesOf: (part: MemoryPart) => number | undefined): MemoryByPart =>

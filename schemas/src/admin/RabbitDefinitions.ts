@@ -23,7 +23,7 @@ const pairs = Schema.Array(Schema.Tuple([Schema.String, Schema.Unknown])).pipe(
 const table = nullAsDefault(Schema.Union([record, pairs]), {})
 /** Of a definitions file of a single virtual host the objects do not name it. */
 const vhost = Schema.optional(Schema.String)
-const list = <A, I>(item: Schema.Codec<A, I>) => Schema.Array(item).pipe(Schema.withDecodingDefaultType(Effect.succeed([])))
+const list = <A, I>(item: Schema.Codec<A, I>) => Schema.Array(item).pipe(Schema.withDecodingDefaultType(Effect.sync(() => [])))
 
 export const RabbitUser = Schema.Struct({
   name: Schema.String,
@@ -33,9 +33,7 @@ export const RabbitUser = Schema.Struct({
   password: text,
   limits: table,
   /** Text with commas up to 3.8, a list since. */
-  tags: Schema.Union([Schema.String, Schema.Array(Schema.String)]).pipe(
-    Schema.withDecodingDefaultType(Effect.succeed([] as ReadonlyArray<string>))
-  )
+  tags: Schema.Union([Schema.String, Schema.Array(Schema.String)]).pipe(Schema.withDecodingDefaultType(Effect.sync(() => [])))
 })
 export const RabbitPermission = Schema.Struct({
   user: Schema.String,
@@ -78,7 +76,7 @@ export const RabbitPolicy = Schema.Struct({
   definition: table
 })
 /** Of a plugin, or the limits of a virtual host (component `vhost-limits`). */
-export const RabbitParameter = Schema.Struct({ name: text, vhost, component: text, value: Schema.Unknown })
+export const RabbitParameter = Schema.Struct({ name: text, vhost, component: text, value: Schema.optionalKey(Schema.Unknown) })
 
 /** Releases differ in where they put the default queue type. The file of a single virtual host has these at its top. */
 const hostFields = {

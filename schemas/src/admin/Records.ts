@@ -1,6 +1,7 @@
 /**
  * `/api/v1/records/<topic>`: `GET` browses and searches all partitions of a stored topic together, `POST` produces a record.
  */
+import { NonNegativeInt } from "../internal/fields.js"
 import * as Schema from "effect/Schema"
 
 /** Longer keys, headers and values are cut, unless the request asks for a whole record. */
@@ -68,11 +69,11 @@ export const contentFields = {
 export const ProduceBody = Schema.Struct({
   key: Schema.optional(Schema.String),
   /** Absent: the key chooses the partition. */
-  partition: Schema.optional(Schema.Natural),
+  partition: Schema.optional(NonNegativeInt),
   ...contentFields,
   /** The payload is JSON, and is encoded by the latest schema of this subject. */
   subject: Schema.optional(Schema.String)
 })
 
 /** Deletes the records of a partition whose offsets are below `beforeOffset`. */
-export const TrimBody = Schema.Struct({ partition: Schema.Natural, beforeOffset: Schema.Natural })
+export const TrimBody = Schema.Struct({ partition: NonNegativeInt, beforeOffset: NonNegativeInt })

@@ -2,6 +2,7 @@
  * `POST /api/v1/routing/try`: where a message would go, and what would stop it. It is put together from `GET /subscribers` and
  * `GET /rocketmq-groups` of all nodes, and `GET /amqp/routing` of the node that has the virtual host.
  */
+import { NonNegativeInt } from "../internal/fields.js"
 import * as Schema from "effect/Schema"
 import { contentFields } from "./Records.js"
 
@@ -77,7 +78,7 @@ export const AmqpTrial = Schema.Struct({
   exchange: Schema.String,
   routingKey: Schema.String,
   headers: Schema.Record(Schema.String, Schema.String),
-  payloadBytes: Schema.Natural,
+  payloadBytes: NonNegativeInt,
   /** Absent: rights are not checked. */
   publisher: optional(TrialPublisher),
   /** The message comes from this MQTT topic. */

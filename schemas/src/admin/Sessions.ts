@@ -99,9 +99,9 @@ export const SessionView = Schema.Struct({
   ...SessionSummary.fields,
   subscriptionList: Schema.Array(SubscriptionSummary),
   /** The first of them, in the order in which they were given an identifier. */
-  inflightList: Schema.Array(InflightMessage).pipe(Schema.withDecodingDefaultType(Effect.succeed([]))),
+  inflightList: Schema.Array(InflightMessage).pipe(Schema.withDecodingDefaultType(Effect.sync(() => []))),
   /** Newest first. */
-  errors: Schema.Array(ClientError).pipe(Schema.withDecodingDefaultType(Effect.succeed([])))
+  errors: Schema.Array(ClientError).pipe(Schema.withDecodingDefaultType(Effect.sync(() => [])))
 })
 export type SessionView = typeof SessionView.Type
 

@@ -15,7 +15,7 @@ export const TracedPacket = Schema.Struct({
   address: Schema.String,
   sizeBytes: Schema.Number,
   type: Schema.String,
-  fields: Schema.Unknown
+  fields: Schema.optionalKey(Schema.Unknown)
 })
 export type TracedPacket = typeof TracedPacket.Type
 

@@ -8,9 +8,7 @@ const vaultUrl: Key<string | undefined> = {
   ...optionalText({
     doc: "URL of a Vault server whose transit engine holds the master key. Setting it enables encryption at rest."
   }),
-  schema: Schema.UndefinedOr(Schema.String.check(Schema.isPattern(/^https?:\/\/[^/@\s]+(\/\S*)?$/))) as Key<
-    string | undefined
-  >["schema"],
+  schema: Schema.UndefinedOr(Schema.String.check(Schema.isPattern(/^https?:\/\/[^/@\s]+(\/\S*)?$/))),
   expected: "a URL with http or https, without a password"
 }
 

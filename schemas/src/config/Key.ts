@@ -35,7 +35,7 @@ interface Words<A> {
 }
 
 const key = <A, I>(schema: Schema.Codec<A, I>, expected: string, form: TextForm, words: Words<A>): Key<A> => ({
-  schema: schema as unknown as Schema.Codec<A, unknown>,
+  schema,
   fallback: words.fallback,
   expected,
   unit: words.unit ?? "",
@@ -98,7 +98,7 @@ export const flag = (words: Words<boolean>): Key<boolean> => ({
 })
 
 const Text = Schema.String.check(Schema.isMinLength(1))
-const OptionalText = Schema.UndefinedOr(Text) as Schema.Codec<string | undefined, unknown>
+const OptionalText = Schema.UndefinedOr(Text)
 
 export const text = (words: Words<string>): Key<string> => key(Text, "a non-empty string", "verbatim", words)
 
@@ -117,10 +117,7 @@ export const longSecret = (
   words: Omit<Words<string>, "fallback"> & { readonly lengthMin: number; readonly how: string }
 ): Key<string | undefined> => ({
   ...secretText(words),
-  schema: Schema.UndefinedOr(Schema.String.check(Schema.isMinLength(words.lengthMin))) as unknown as Schema.Codec<
-    string | undefined,
-    unknown
-  >,
+  schema: Schema.UndefinedOr(Schema.String.check(Schema.isMinLength(words.lengthMin))),
   expected: `at least ${words.lengthMin} random characters, such as from ${words.how}`
 })
 
@@ -128,12 +125,7 @@ export const oneOf = <const Values extends readonly [string, ...Array<string>]>(
   values: Values,
   words: Words<Values[number]>
 ): Key<Values[number]> => ({
-  ...key(
-    Schema.Literals([...values]) as unknown as Schema.Codec<Values[number]>,
-    `one of ${values.join(", ")}`,
-    "verbatim",
-    words
-  ),
+  ...key(Schema.Literals(values), `one of ${values.join(", ")}`, "verbatim", words),
   spelled: (value) =>
     typeof value === "string" ? (values.find((one) => one.toLowerCase() === value.trim().toLowerCase()) ?? value) : value
 })
@@ -142,8 +134,7 @@ export const oneOf = <const Values extends readonly [string, ...Array<string>]>(
 export const oneOfNumbers = <const Values extends readonly [number, ...Array<number>]>(
   values: Values,
   words: Words<Values[number]>
-): Key<Values[number]> =>
-  key(Schema.Literals([...values]) as unknown as Schema.Codec<Values[number]>, `one of ${values.join(", ")}`, "json", words)
+): Key<Values[number]> => key(Schema.Literals(values), `one of ${values.join(", ")}`, "json", words)
 
 /** The name of a storage engine. */
 export const engineName = (words: Words<string>): Key<string> =>
@@ -159,7 +150,7 @@ export const someOf = <Value extends string>(
   words: Words<ReadonlyArray<Value>>
 ): Key<ReadonlyArray<Value>> =>
   key(
-    Schema.Array(Schema.Literals([...values])).check(Schema.isMinLength(1)),
+    Schema.Array(Schema.Literals(values)).check(Schema.isMinLength(1)),
     `one or more of ${values.join(", ")}`,
     "comma-list",
     words
@@ -181,10 +172,12 @@ export const valueOfText = (definition: Key<unknown>, value: string): unknown =>
   }
 }
 
-/** Checks a value. Left is a detail to add to `expected`, such as the position of the fault in a list, or "" if there is none. */
+/** Checks a value. The failure is a detail to add to `expected`, such as the position of the fault in a list, or "" if there is none. */
 export const judge = <A>(definition: Key<A>, value: unknown): Result.Result<A, string> =>
   Result.mapError(
-    Schema.decodeUnknownResult(definition.schema, { onExcessProperty: "error" })(definition.spelled?.(value) ?? value),
+    Schema.decodeUnknownResult(definition.schema, { onExcessProperty: "error", reportInput: true })(
+      definition.spelled?.(value) ?? value
+    ),
     (error) => {
       const first = issuesOf(error)[0]
       if (first !== undefined && first.path.length > 0) return `at ${first.path.join(".")}: ${first.message}`

@@ -5,7 +5,7 @@
  * Pure: the caller reads the file and the environment. All problems are found at once. A settings value has every key.
  */
 import * as Result from "effect/Result"
-import { isObject as isRecord } from "effect/Predicate"
+import { isObject } from "effect/Predicate"
 import { containsSecret, isSecretName } from "../internal/Redaction.js"
 import { ConfigError, mask } from "./ConfigError.js"
 import type { ConfigProblem, Source } from "./ConfigError.js"
@@ -99,14 +99,14 @@ const fromFile = (path: string, content: unknown, problems: Array<ConfigProblem>
         if (given.has(name))
           problems.push({ key: name, source, value: shown, expected: "the key only once", suggestion: undefined })
         if (value !== null || isSecurityKey(name)) given.set(name, { value, source })
-      } else if (isRecord(value)) {
+      } else if (isObject(value)) {
         walk(value, name)
       } else if (value !== null || !keyNames.some((known) => known.startsWith(`${name}.`))) {
         problems.push(unknownKey(name, source, value))
       }
     }
   }
-  if (isRecord(content)) walk(content, "")
+  if (isObject(content)) walk(content, "")
   else if (content !== null && content !== undefined) {
     // The file may be a key or a token that was named by mistake.
     problems.push({ key: "(file)", source, value: mask, expected: "a mapping of keys to values", suggestion: undefined })

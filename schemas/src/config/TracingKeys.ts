@@ -11,7 +11,7 @@ const url: Key<string | undefined> = {
   ...optionalText({
     doc: "URL to which spans are sent as OTLP over HTTP, such as `http://localhost:4318/v1/traces`. Tracing is off without it. It can also be set with `OTEL_EXPORTER_OTLP_ENDPOINT`."
   }),
-  schema: Schema.UndefinedOr(Schema.String.check(Schema.makeFilter(isCollectorUrl))) as Schema.Codec<string | undefined, unknown>,
+  schema: Schema.UndefinedOr(Schema.String.check(Schema.makeFilter(isCollectorUrl))),
   expected: "a URL with http or https, without a password"
 }
 

@@ -1,10 +1,11 @@
 /**
  * RabbitMQ's limits of virtual hosts and users, and its global parameters. A tenant's quota has the limit of its connections.
  */
+import { NonNegativeInt } from "../internal/fields.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 
-const limit = Schema.optional(Schema.Natural)
+const limit = Schema.optional(NonNegativeInt)
 
 /** An absent field is no limit. */
 export const AmqpLimits = Schema.Struct({ queuesMax: limit, connectionsMax: limit, channelsMax: limit })

@@ -150,7 +150,7 @@ const KafkaBridge = Schema.Struct({
   url: secret,
   /** Further brokers to begin with, as `host:port`. */
   brokers: optional(Schema.Array(filled(300)).check(Schema.isMaxLength(16))),
-  mechanism: optional(Schema.Literals([...saslMechanisms])),
+  mechanism: optional(Schema.Literals(saslMechanisms)),
   ...oauthFields,
   tls: KafkaLogin.fields.tls,
   iamRegion: KafkaLogin.fields.iamRegion,

@@ -8,7 +8,7 @@ export const sealedTargets = ["topic", "filter", "exchange"] as const
 
 export const SealedDestination = Schema.Struct({
   /** A stored topic, an MQTT filter, or an AMQP exchange. */
-  target: Schema.Literals([...sealedTargets]),
+  target: Schema.Literals(sealedTargets),
   name: Schema.String
 })
 export type SealedDestination = typeof SealedDestination.Type

@@ -95,7 +95,7 @@ export const checkIfMatch = (what: string, current: unknown) =>
 /** A message repeats the value that it refuses. */
 const issueLengthMax = 1000
 
-const parseErrorToString = (error: Schema.SchemaError): string => {
+const refusalOf = (error: Schema.SchemaError): string => {
   try {
     const issues = issuesOf(error)
     // An optional field also fails as `undefined` or `null`, which tells the caller nothing.
@@ -181,8 +181,8 @@ export const body = <A, I>(
 /** Parsed JSON as the schema reads it. It stops at the first error: describing all of them can take seconds. */
 export const decoded = <A, I>(schema: Schema.Codec<A, I>, content: unknown, ignoresOthers: boolean) => {
   const onExcessProperty = ignoresOthers ? "ignore" : "error"
-  return Effect.mapError(Schema.decodeUnknownEffect(schema, { onExcessProperty })(content), (error) =>
-    badRequest(parseErrorToString(error))
+  return Effect.mapError(Schema.decodeUnknownEffect(schema, { onExcessProperty, reportInput: true })(content), (error) =>
+    badRequest(refusalOf(error))
   )
 }
 
@@ -190,8 +190,8 @@ export const decoded = <A, I>(schema: Schema.Codec<A, I>, content: unknown, igno
 export const query = <A, I extends Readonly<Record<string, string | ReadonlyArray<string> | undefined>>>(
   fields: Schema.Codec<A, I>
 ) =>
-  Effect.mapError(HttpServerRequest.schemaSearchParams(fields, { onExcessProperty: "error" }), (error) =>
-    badRequest(parseErrorToString(error))
+  Effect.mapError(HttpServerRequest.schemaSearchParams(fields, { onExcessProperty: "error", reportInput: true }), (error) =>
+    badRequest(refusalOf(error))
   )
 
 /** The tenant that a request is about; there must be one. */

@@ -2,7 +2,7 @@
  * The routes of AMQP's virtual hosts, users and shovels.
  */
 import * as Effect from "effect/Effect"
-import { BooleanText, NumberText } from "../../internal/fields.js"
+import { BooleanText, jsonText, NumberText } from "../../internal/fields.js"
 import * as Struct from "effect/Struct"
 import * as Schema from "effect/Schema"
 import { AmqpLabels } from "../../metadata/AmqpLabels.js"
@@ -51,7 +51,7 @@ export const QueueRangeQuery = Schema.Struct({
 
 export const PatchAmqpLabelsBody = AmqpLabels.mapFields(Struct.map(Schema.optional))
 
-export const RoutingQuery = Schema.Struct({ ...Queries.TenantQuery.fields, trial: Schema.fromJsonString(AmqpTrial) })
+export const RoutingQuery = Schema.Struct({ ...Queries.TenantQuery.fields, trial: jsonText(AmqpTrial) })
 
 export const UsersQuery = Schema.Struct({ secrets: Schema.optional(Schema.Literal("true")) })
 

@@ -25,7 +25,7 @@ export const KafkaLogin = Schema.Struct({
   /** With OAUTHBEARER, the password is a token. With `tokenUrl` too, the user name and the password are those of an OAuth client. */
   sasl: Schema.optional(
     Schema.Struct({
-      mechanism: Schema.Literals([...saslMechanisms]),
+      mechanism: Schema.Literals(saslMechanisms),
       username: Schema.optional(text(1024)),
       password: secret,
       ...oauthFields

@@ -10,7 +10,7 @@ import { type ClusterSpec, hasVolume, type PoolName, poolNames, stores, votes } 
 
 const Member = Schema.Struct({
   id: Schema.Int,
-  pool: Schema.Literals([...poolNames]),
+  pool: Schema.Literals(poolNames),
   zone: Schema.optional(Schema.String),
   /** One of the voters that created the cluster; later ones join it. */
   isFounder: Schema.Boolean,

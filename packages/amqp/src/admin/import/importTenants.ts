@@ -8,7 +8,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
 import { QueueType, type TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Effect from "effect/Effect"
-import { isObject as isRecord } from "effect/Predicate"
+import { isObject } from "effect/Predicate"
 import { changeLimits } from "../internal/HostsResource.js"
 import { nameIn, type Report, submit, type TenantOf } from "./Report.js"
 
@@ -90,7 +90,7 @@ export const importTenants = (given: RabbitDefinitions, report: Report, tenantOf
     }
     for (const { component, name, value, vhost } of given.parameters) {
       if (component === "operator_policy" || component === "shovel") continue
-      if (component === "vhost-limits" && isRecord(value)) addLimits(tenantOf(vhost), value)
+      if (component === "vhost-limits" && isObject(value)) addLimits(tenantOf(vhost), value)
       else report.list("parameters", nameIn(name, vhost), `${component || "it"} is not supported`)
     }
     for (const [tenant, limits] of limitsByTenant) yield* importLimits(tenant, limits, report)

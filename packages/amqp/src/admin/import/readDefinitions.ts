@@ -5,7 +5,7 @@ import { badRequest, decoded } from "@effectmq/admin/http/AdminRequest"
 import { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
-import { isObject as isRecord } from "effect/Predicate"
+import { isObject } from "effect/Predicate"
 import { unreadKeys } from "./unreadKeys.js"
 
 const sliceLength = 250
@@ -13,11 +13,11 @@ const sliceLength = 250
 /** `unread`: see `unreadKeys`. */
 export const readDefinitions = (file: unknown) =>
   Effect.gen(function* () {
-    const longLists = Object.entries(isRecord(file) ? file : {}).filter(
+    const longLists = Object.entries(isObject(file) ? file : {}).filter(
       (entry): entry is [string, Array<unknown>] =>
         Object.hasOwn(RabbitDefinitions.fields, entry[0]) && Array.isArray(entry[1]) && entry[1].length > sliceLength
     )
-    const rest = isRecord(file) ? { ...file, ...Object.fromEntries(longLists.map(([key]) => [key, []])) } : file
+    const rest = isObject(file) ? { ...file, ...Object.fromEntries(longLists.map(([key]) => [key, []])) } : file
     const definitions = yield* decoded(RabbitDefinitions, rest, true)
     const unread = new Set(unreadKeys(rest, definitions))
     for (const [key, given] of longLists) {

@@ -71,10 +71,13 @@ const refuseIfTaken = (tenantId: string, name: string) =>
 
 /** Schema's own messages repeat the values, which may be secrets. */
 const decodeBody = (given: unknown) =>
-  Effect.mapError(Schema.decodeUnknownEffect(PutAnyConnectorBody, { onExcessProperty: "error" })(given), (error) => {
-    const paths = new Set(issuesOf(error).map(({ path }) => path.join(".") || "the body"))
-    return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
-  })
+  Effect.mapError(
+    Schema.decodeUnknownEffect(PutAnyConnectorBody, { onExcessProperty: "error", reportInput: true })(given),
+    (error) => {
+      const paths = new Set(issuesOf(error).map(({ path }) => path.join(".") || "the body"))
+      return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
+    }
+  )
 
 const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
   const { before, keepsPause, name, tenantId } = yield* target(anyConnectors)

@@ -4,7 +4,7 @@
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { ok, okList } from "@effectmq/admin/http/AdminRequest"
 import * as Effect from "effect/Effect"
-import { isObject as isRecord } from "effect/Predicate"
+import { isObject } from "effect/Predicate"
 import * as Stream from "effect/Stream"
 import { withName } from "./namePattern.js"
 import { collected, converted, type Items, isItems } from "./ViewRequest.js"
@@ -14,12 +14,12 @@ import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 const pageSizeMax = 500
 
 const valueAt = (item: unknown, path: ReadonlyArray<string>): unknown =>
-  path.reduce((value, key) => (isRecord(value) && Object.hasOwn(value, key) ? value[key] : undefined), item)
+  path.reduce((value, key) => (isObject(value) && Object.hasOwn(value, key) ? value[key] : undefined), item)
 
 const picked = (item: unknown, paths: ReadonlyArray<ReadonlyArray<string>>): unknown => {
   if (Array.isArray(item)) return item.map((one) => picked(one, paths))
   if (isItems(item)) return Stream.map(item, (one) => picked(one, paths))
-  if (!isRecord(item) || paths.some((path) => path.length === 0)) return item
+  if (!isObject(item) || paths.some((path) => path.length === 0)) return item
   return Object.fromEntries(
     Object.entries(item).flatMap(([key, value]) => {
       const rests = paths.filter(([first]) => first === key).map((path) => path.slice(1))

@@ -54,7 +54,7 @@ const named = Effect.flatMap(Effect.all([tenant, pathPart("name")]), ([tenantId,
 
 /** Schema's own messages repeat the values, which may be secrets. */
 const optionsInBody = Effect.flatMap(body(Schema.Unknown), (given) =>
-  Effect.mapError(Schema.decodeUnknownEffect(MirrorOptions, { onExcessProperty: "error" })(given), (error) => {
+  Effect.mapError(Schema.decodeUnknownEffect(MirrorOptions, { onExcessProperty: "error", reportInput: true })(given), (error) => {
     const paths = new Set(issuesOf(error).map(({ path }) => path.join(".") || "the body"))
     return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
   })
