@@ -47,7 +47,7 @@ export const bundleSimulation = async (name = "main", entry = "test/sim/Main.ts"
     bundle: true,
     format: "esm",
     platform: "node",
-    target: "node20",
+    target: "node26",
     conditions: ["source"],
     sourcemap: "inline",
     // Stack traces need only the positions, and Node reads the whole map at every start.

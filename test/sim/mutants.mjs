@@ -43,7 +43,7 @@ export const mutants = {
   "the disk says it is synced and is not": {
     path: store,
     find: "persist: (write) => call(inner.persist(write), (write.entries ?? []).length > 0),",
-    replace: "persist: (write) => Effect.asVoid(Effect.forkDaemon(Effect.delay(inner.persist(write), 200))),",
+    replace: "persist: (write) => Effect.asVoid(Effect.forkDetach(Effect.delay(inner.persist(write), 200))),",
     seed: 17
   },
   "an entry of an older term is committed by counting": {
@@ -266,7 +266,7 @@ export const mutants = {
     path: following,
     find: "const step = replica.apply(index, data)",
     replace:
-      'const step = index % 7 === 0 ? Either.left("it is not known here") : replica.apply(index, data)\n      if (index % 7 === 0) continue',
+      'const step = index % 7 === 0 ? Result.fail("it is not known here") : replica.apply(index, data)\n      if (index % 7 === 0) continue',
     seed: 2
   },
   "a store is opened although its witness knows of more": {

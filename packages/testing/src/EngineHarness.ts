@@ -62,12 +62,7 @@ export const recordsOf = (batches: ReadonlyArray<Uint8Array>): Array<StoredRecor
   return records
 }
 
-/** Runs an effect; rejects with its error itself. */
-export const run = async <A, E>(effect: Effect.Effect<A, E>): Promise<A> => {
-  const result = await Effect.runPromise(Effect.result(effect))
-  if (result._tag === "Failure") throw result.failure
-  return result.success
-}
+export const run: <A, E>(effect: Effect.Effect<A, E>) => Promise<A> = Effect.runPromise
 
 export interface ReadAllOptions {
   readonly fromOffset?: number

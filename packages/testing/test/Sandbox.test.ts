@@ -2,7 +2,7 @@
  * What a process of an application may do with Node's own functions. This file imports them before any simulation, as libraries do.
  */
 import { exec } from "node:child_process"
-import { pbkdf2, pbkdf2Sync, randomBytes, randomFillSync, randomInt, randomUUID } from "node:crypto"
+import { pbkdf2, pbkdf2Sync, randomBytes, randomFillSync, randomInt, randomUUID, randomUUIDv7 } from "node:crypto"
 import { lookup } from "node:dns/promises"
 import { EventEmitter } from "node:events"
 import fs from "node:fs"
@@ -68,6 +68,28 @@ describe("time", () => {
     expect(lines).toEqual(["1.5000 job: 2023-11-14T22:13:21.500Z true [ 1, 500000000 ] 1.5"])
     expect(Date).toBe(before)
     expect(new Date().getFullYear()).toBeGreaterThan(2023)
+  })
+
+  it("is simulated for Temporal.Now, and is real again afterwards", async () => {
+    const { Now } = Temporal
+    const { lines } = await simulate(async () => {
+      await sleep(1500)
+      const zone = "Asia/Tokyo"
+      console.log(`${Now.instant()} ${Now.zonedDateTimeISO(zone)} ${Now.zonedDateTimeISO().timeZoneId === Now.timeZoneId()}`)
+      console.log(`${Now.plainDateTimeISO(zone)} ${Now.plainDateISO(zone)} ${Now.plainTimeISO(zone)}`)
+    })
+    expect(lines).toEqual([
+      "1.5000 job: 2023-11-14T22:13:21.5Z 2023-11-15T07:13:21.5+09:00[Asia/Tokyo] true",
+      "1.5000 job: 2023-11-15T07:13:21.5 2023-11-15 07:13:21.5"
+    ])
+    expect(Now.plainDateISO().year).toBeGreaterThan(2023)
+  })
+
+  it("is simulated in a UUID of version 7, whose other bits follow the seed", async () => {
+    const main = () => console.log(randomUUIDv7())
+    const { lines } = await simulate(main)
+    expect(lines).toEqual([expect.stringMatching(/ 018bcfe5-6800-7[\da-f]{3}-[89ab][\da-f]{3}-[\da-f]{12}$/)])
+    expect((await simulate(main)).lines).toEqual(lines)
   })
 
   it("stands still for compression, synchronous hashes and load", async () => {

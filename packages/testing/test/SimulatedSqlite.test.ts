@@ -41,7 +41,7 @@ const inWal = (sql: SqlClient) =>
 
 const count = (sql: SqlClient) => Effect.map(sql<{ n: number }>`SELECT count(*) AS n FROM numbers`, (rows) => rows[0]?.n)
 const add = (sql: SqlClient, n: number) => sql`INSERT INTO numbers (n) VALUES (${n})`
-const codeOf = (error: SqlError) => (error.cause as { readonly code: string }).code
+const codeOf = (error: SqlError) => (error.reason.cause as { readonly code: string }).code
 
 describe("SQLite on a simulated disk", () => {
   it("gives back every kind of value", async () => {
@@ -185,9 +185,9 @@ describe("SQLite on a simulated disk", () => {
         yield* count(sql)
         expect(waits).toEqual([1, 0])
         disk.crash()
-        const fiber = yield* Effect.forkChild(add(sql, 2))
+        const fiber = yield* Effect.forkChild(add(sql, 2), { startImmediately: true })
         yield* Effect.yieldNow
-        expect(yield* Fiber.poll(fiber)).toEqual(expect.objectContaining({ _tag: "None" }))
+        expect(fiber.pollUnsafe()).toBeUndefined()
         yield* Fiber.interrupt(fiber)
       })
     )

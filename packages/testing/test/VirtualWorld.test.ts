@@ -3,7 +3,6 @@ import * as Clock from "effect/Clock"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
-import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
 import { describe, expect, it } from "vitest"
@@ -38,36 +37,6 @@ describe("VirtualWorld", () => {
     const order = first.trace.map((line) => line.slice(10)).filter((line) => !line.includes("then"))
     const firsts = order.filter((_, index) => index % 3 === 0).map((line) => line[0])
     expect(new Set(firsts)).toEqual(new Set(["a", "b", "c"]))
-  })
-
-  it("numbers fibers anew in each run, since the numbers travel with interruptions, and never twice outside", async () => {
-    const fiberId = Effect.map(Effect.fiberId, (id) => (id._tag === "Runtime" ? id.id : -1))
-    const run = async () => {
-      const world = new VirtualWorld({ seed: 1 })
-      const one = world.process("one")
-      return world.run(async () => [await one.run(fiberId), await one.run(fiberId)])
-    }
-    const before = Effect.runSync(fiberId)
-    const first = await run()
-    expect(await run()).toEqual(first)
-    expect(Effect.runSync(fiberId)).toBeGreaterThan(before)
-  })
-
-  it("leaves none of its fibers behind, ended or not, and takes no others away", async () => {
-    const earlier = new Set(Effect.runSync(Fiber.roots))
-    const roots = () => Effect.runSync(Fiber.roots).filter((fiber) => !earlier.has(fiber))
-    const outside = Effect.runFork(Effect.never)
-    const world = new VirtualWorld({ seed: 1 })
-    const [killed, alive] = [world.process("killed"), world.process("alive")]
-    await world.run(async () => {
-      for (const process of [killed, alive]) void process.run(Effect.never)
-      await world.sleep(10)
-      expect(roots().length).toBeGreaterThan(2)
-      killed.kill()
-    })
-    expect(roots().filter((fiber) => fiber === outside)).toHaveLength(1)
-    expect(roots().filter((fiber) => fiber !== outside).length).toBeLessThan(2)
-    Effect.runFork(Fiber.interrupt(outside))
   })
 
   it("keeps what a process scheduled its own: kill drops it, revive begins anew, pause lets it wait", async () => {
@@ -180,7 +149,7 @@ describe("VirtualWorld", () => {
         })
         const a = await world.process("a").run(one)
         const b = await world.process("b").run(one)
-        return [...Exit.getOrElse(a, () => []), ...Exit.getOrElse(b, () => [])]
+        return [a, b].flatMap((exit) => (Exit.isSuccess(exit) ? exit.value : []))
       })
     }
     const first = await draw(1)

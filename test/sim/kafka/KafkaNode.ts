@@ -2,7 +2,6 @@
  * One node that serves Kafka alone, on a simulated disk and the network in memory, with a topic of one partition and one for transactions. Its metadata are made
  * anew with every start, the same each time.
  */
-import * as References from "effect/References"
 import * as KafkaServer from "@effectmq/kafka/KafkaServer"
 import { defaultGroupLimits } from "@effectmq/kafka/groups/GroupCoordinator"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -22,6 +21,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
+import * as References from "effect/References"
 import * as Scope from "effect/Scope"
 import { transactionTopic } from "../../../packages/testing/src/internal/cluster/transactionWorkload.js"
 import { anybody, waitFor } from "../SimNode.js"

@@ -5,7 +5,6 @@
  * Nothing confirmed is lost, nothing comes back whose settling is durable, nothing is given out twice at a time, and a queue with a single
  * active consumer has no other.
  */
-import * as References from "effect/References"
 import { type AmqpMessage, framedMessage } from "@effectmq/amqp/messages/AmqpMessage"
 import { NodeQueues } from "@effectmq/amqp/queue/NodeQueues"
 import type { Consumer, Delivery, Publisher, Queue, QueueDeclaration, QueueHost, Subscription } from "@effectmq/queues/Queue"
@@ -20,6 +19,7 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
+import * as References from "effect/References"
 import * as Scope from "effect/Scope"
 
 const startMs = 1_700_000_000_000

@@ -7,7 +7,7 @@
  */
 import { createRequire, syncBuiltinESMExports } from "node:module"
 
-const nodeNames = ["randomBytes", "randomUUID", "randomInt", "randomFillSync"] as const
+const nodeNames = ["randomBytes", "randomUUID", "randomUUIDv7", "randomInt", "randomFillSync"] as const
 const webNames = ["getRandomValues", "randomUUID"] as const
 
 export const randomFunctionNames = [...new Set([...nodeNames, ...webNames])]

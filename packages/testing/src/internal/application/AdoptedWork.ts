@@ -78,7 +78,7 @@ export class AdoptedWork {
     const timer = process.timer(fire, timeout._idleTimeout, Boolean(timeout._repeat))
     timer.hasRef = () => Boolean(timeout._onTimeout) && timeout.hasRef()
     timeout._idleTimeout = neverMs
-    // Node 26 uses the cleared timer of a socket again, and has already armed it with the real delay.
+    // Node reuses the cleared timer of a socket, and has already armed it with the real delay.
     if (earlier !== undefined) Object.getPrototypeOf(timeout).refresh.call(timeout)
     timeout.refresh = () => {
       timer.refresh()

@@ -16,6 +16,7 @@ import type { VirtualProcess } from "../../VirtualProcess.js"
 import type { Run } from "../cluster/Run.js"
 import { Addresses, hostOf } from "./Addresses.js"
 import { ApplicationProcess } from "./ApplicationProcess.js"
+import { cannotRunEffect3, isEffect3 } from "./effect3.js"
 import { failureOf } from "./failureOf.js"
 import { isEntryFile, problemOfEntry } from "./modules/EntryProgram.js"
 import { ProcessNemesis } from "./ProcessNemesis.js"
@@ -59,6 +60,7 @@ const problemOf = (parts: ApplicationParts, faults: ReadonlyArray<ProcessFault>)
   for (const [index, [name, main]] of mains.entries()) {
     if (!/^[\w.-]+$/.test(name)) return `the name "${name}" may contain only letters, digits, "_", "." and "-"`
     if (name === "setup" || names.indexOf(name) !== index) return `the name "${name}" is taken`
+    if (isEffect3(main)) return `the process "${name}" is ${cannotRunEffect3}`
     if (typeof main !== "function" && !Effect.isEffect(main) && !isEntryFile(main))
       return `the process "${name}" is neither a function, an Effect nor { entry: FILE }`
   }

@@ -21,15 +21,6 @@ interface DispatchOptions {
   readonly body?: string | Uint8Array | AsyncIterable<Uint8Array> | null
 }
 
-/** The handler of `fetch` up to Node 24. */
-interface CallbackHandler {
-  onConnect(abort: (reason?: Error) => void): void
-  onHeaders(status: number, rawHeaders: Array<Buffer>, resume: () => void, statusText: string): boolean
-  onData(chunk: Buffer): boolean
-  onComplete(trailers: Array<Buffer>): void
-  onError(error: Error): void
-}
-
 interface Controller {
   aborted: boolean
   rawHeaders: Array<Buffer>
@@ -38,7 +29,6 @@ interface Controller {
   resume(): void
 }
 
-/** The handler of `fetch` in Node 26. */
 interface DispatchHandler {
   onRequestStart(controller: Controller, context: object): void
   onResponseStart(controller: Controller, status: number, headers: http.IncomingHttpHeaders, statusText: string): void
@@ -46,14 +36,6 @@ interface DispatchHandler {
   onResponseEnd(controller: Controller, trailers: object): void
   onResponseError(controller: Controller, error: Error): void
 }
-
-const adapted = (handler: CallbackHandler): DispatchHandler => ({
-  onRequestStart: ({ abort }) => handler.onConnect(abort),
-  onResponseStart: ({ rawHeaders, resume }, status, _, text) => handler.onHeaders(status, rawHeaders, resume, text),
-  onResponseData: ({ pause }, chunk) => handler.onData(chunk) === false && pause(),
-  onResponseEnd: () => handler.onComplete([]),
-  onResponseError: (_, error) => handler.onError(error)
-})
 
 /** As in undici, for the headers and between two parts of the body. */
 const silenceMsMax = 300_000
@@ -129,9 +111,8 @@ export const confineHttp = (patches: Patches, violation: (text: string) => void)
   for (const dispatcher of dispatchers) {
     if (dispatcher.constructor.name !== "Agent") continue
     patches.replace(dispatcher, "dispatch", (one, values) => {
-      const [options, handler] = values as [DispatchOptions, DispatchHandler | CallbackHandler]
+      const [options, handler] = values as [DispatchOptions, DispatchHandler]
       if (new URL(options.origin).protocol !== "http:") throw patches.refuse(one, usesSockets)
-      if ("onHeaders" in handler) return dispatch(options, adapted(handler))
       return "onResponseStart" in handler ? dispatch(options, handler) : violation(unsupportedNode("fetch"))
     })
   }

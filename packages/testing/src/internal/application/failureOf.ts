@@ -4,6 +4,7 @@
 import * as Effect from "effect/Effect"
 import * as Predicate from "effect/Predicate"
 import type { Condition } from "../../Application.js"
+import { isEffect3 } from "./effect3.js"
 import { isError, isFailedAssertion, messageOf } from "./errors.js"
 
 /**
@@ -46,7 +47,7 @@ export const failureOf = (name: string, condition: Condition): string | undefine
     return isError(error) && isFailedAssertion(error) ? error.message : messageOf(error)
   }
   // Vitest's `resolves` and `rejects` return an object with `then` that is not a Promise.
-  if (Predicate.isPromiseLike(result) || Effect.isEffect(result)) {
+  if (Predicate.isPromiseLike(result) || Effect.isEffect(result) || isEffect3(result)) {
     if (result instanceof Promise) result.catch(() => {})
     throw new TypeError(`"${name}" is asynchronous. Invariants and goals must return at once; they can read the rows of a table`)
   }

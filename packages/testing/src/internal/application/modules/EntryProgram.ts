@@ -5,6 +5,7 @@ import { resolve } from "node:path"
 import process from "node:process"
 import { runInThisContext } from "node:vm"
 import type { EntryFile } from "../../../Application.js"
+import { effect3StoreKey } from "../effect3.js"
 import { compiled, pathOf, resolverOf } from "./ModuleFiles.js"
 import { ModuleRegistry } from "./ModuleRegistry.js"
 import { OwnPatches } from "./OwnPatches.js"
@@ -39,6 +40,8 @@ export class EntryProgram {
   /** TypeORM and Prisma keep state there. */
   private readonly globals = new Map<PropertyKey, PropertyDescriptor>()
   private readonly patches = new OwnPatches()
+  /** The store of Effect 3 that is not in place now. The program must not share that of a test which has imported Effect 3 too. */
+  private otherEffect3Store: unknown = new Map()
   private taskCount = 0
   /** Defined during a task of the process. */
   private sharedKeys: ReadonlySet<PropertyKey> | undefined
@@ -60,6 +63,7 @@ export class EntryProgram {
     process.argv = argv
     this.patches.swap()
     this.subscriptions.swap()
+    this.swapEffect3Store()
     const keys = Reflect.ownKeys(globalThis)
     if (sharedKeys === undefined) {
       this.sharedKeys = new Set(keys)
@@ -73,5 +77,12 @@ export class EntryProgram {
       const descriptor = sharedKeys.has(key) ? undefined : Object.getOwnPropertyDescriptor(globalThis, key)
       if (descriptor !== undefined && Reflect.deleteProperty(globalThis, key)) globals.set(key, descriptor)
     }
+  }
+
+  private swapEffect3Store(): void {
+    const store = this.otherEffect3Store
+    this.otherEffect3Store = Reflect.get(globalThis, effect3StoreKey)
+    if (store === undefined) Reflect.deleteProperty(globalThis, effect3StoreKey)
+    else Reflect.set(globalThis, effect3StoreKey, store)
   }
 }

@@ -5,7 +5,6 @@
  */
 import Module, { isBuiltin } from "node:module"
 import { dirname } from "node:path"
-import { versions } from "node:process"
 import { pathToFileURL } from "node:url"
 import { resolve } from "import-meta-resolve"
 import { type Compiled, compiled, pathOf, resolverOf } from "./ModuleFiles.js"
@@ -57,9 +56,6 @@ const evaluate = (one: Imported): Promise<unknown> | undefined => {
     throw error
   }
 }
-
-/** Since Node 23.1, the namespace of a CommonJS module also has its exports under the name `module.exports`. */
-const marksCommonJs = Number.parseFloat(versions.node) > 23
 
 const isShared = (path: string): boolean => isBuiltin(path) || path.endsWith(".node")
 
@@ -156,7 +152,7 @@ export class ModuleRegistry {
     const run = (): undefined => {
       const exports = this.exportsOf(path)
       define(namespace, "default", () => exports)
-      if (marksCommonJs && file?.format === "commonjs") define(namespace, "module.exports", () => exports)
+      if (file?.format === "commonjs") define(namespace, "module.exports", () => exports)
       if (file?.format !== "json" && Object(exports) === exports) forwardNames(namespace, exports as Namespace)
     }
     const one: Imported = { namespace, dependencies: [], run }
