@@ -1,12 +1,17 @@
 /**
- * Part of the package `effectmq`: refuses to run the libraries in a project that has another major version of Effect.
+ * Part of the package `effectmq`: refuses to run the libraries in a project that has another major or minor release of Effect.
  *
- * npm gives the package its own copy of Effect 4 there, so the libraries load. But the project's Effect cannot run their effects and
- * Layers, and fails with errors that name neither version.
+ * npm gives the package its own copy of Effect there, so the libraries load. But effects and schemas of one release are not made for the
+ * runtime of another. They fail with errors that name neither version, or give wrong results.
  */
 import { existsSync, readFileSync } from "node:fs"
 import { dirname, join, sep } from "node:path"
 import process from "node:process"
+import manifest from "../package.json" with { type: "json" }
+
+/** Such as `~4.2.3`, whose series is `4.2`. */
+const range = manifest.dependencies.effect
+const series = /\d+\.\d+/.exec(range)[0]
 
 const readManifest = (folder) => {
   try {
@@ -43,7 +48,7 @@ const findProject = () => {
 const installedManifest = (project, name) =>
   withAncestors(project)
     .map((folder) => readManifest(join(folder, "node_modules", name)))
-    .find((manifest) => manifest !== undefined)
+    .find((found) => found !== undefined)
 
 /** pnpm also keeps the settings of a single package in this file. */
 const hasPnpmWorkspaces = (project) => {
@@ -51,23 +56,23 @@ const hasPnpmWorkspaces = (project) => {
   return existsSync(path) && /^packages:/m.test(readFileSync(path, "utf8"))
 }
 
-/** A module cannot tell who imports it. The importer may be a workspace or a dependency with its own Effect 4, or use an alias of Effect 4. */
-const mayAlsoUseEffect4 = (project) =>
+/** A module cannot tell who imports it. The importer may be a workspace or a dependency with its own Effect, or use an alias of Effect. */
+const mayUseAnotherEffect = (project) =>
   readManifest(project).workspaces !== undefined ||
   hasPnpmWorkspaces(project) ||
-  Object.entries(dependenciesOf(project)).some(([name, range]) => {
+  Object.entries(dependenciesOf(project)).some(([name, wanted]) => {
     const { dependencies, peerDependencies } = installedManifest(project, name) ?? {}
-    return /^npm:effect@[~^]?4/.test(range) || "effectmq" in { ...dependencies, ...peerDependencies }
+    return wanted.startsWith("npm:effect@") || "effectmq" in { ...dependencies, ...peerDependencies }
   })
 
 const findProblem = () => {
   const project = findProject()
   if (project === undefined) return undefined
   const version = installedManifest(project, "effect")?.version
-  if (version === undefined || version.startsWith("4.") || mayAlsoUseEffect4(project)) return undefined
+  if (version === undefined || version.startsWith(`${series}.`) || mayUseAnotherEffect(project)) return undefined
   return (
-    `The libraries of EffectMQ need Effect 4, but the project in ${project} has effect ${version}. ` +
-    'Run "npm install effect@4", or use the libraries from a separate package that depends on effect@4. ' +
+    `The libraries of EffectMQ need Effect ${series}, but the project in ${project} has effect ${version}. ` +
+    `Run "npm install effect@${range}", or use the libraries from a separate package that depends on that release. ` +
     'The command "effectmq", startBroker of "effectmq/broker", the test broker "effectmq/testing" and the simulator work with any version of Effect.'
   )
 }

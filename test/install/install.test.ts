@@ -11,7 +11,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { isFull } from "../support/Full.js"
 import { freePort } from "../support/BrokerProcess.js"
 import { hasTool, Tool } from "../support/Tool.js"
-import { checkBesideEffect3 } from "./checkBesideEffect3.js"
+import { checkBesideOtherEffect } from "./checkBesideOtherEffect.js"
 import { bundlerPackages, checkBundlers } from "./checkBundlers.js"
 import { checkLauncher } from "./checkLauncher.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
@@ -73,12 +73,15 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     })
   })
 
-  it.runIf(isFull)("beside Effect 3, the command and the test broker work, and the libraries ask for Effect 4", async () => {
-    await project.install("effect@3.22.6")
-    await project.install(tarball("effectmq"))
-    expect(await project.serves()).toBe("hello")
-    await checkBesideEffect3(project)
-  })
+  it.runIf(isFull).each(["3.22.6", "4.1.5"])(
+    "beside Effect %s, the brokers work, and the libraries name their release",
+    async (version) => {
+      await project.install(`effect@${version}`)
+      await project.install(tarball("effectmq"))
+      expect(await project.serves()).toBe("hello")
+      await checkBesideOtherEffect(project)
+    }
+  )
 
   it.runIf(isFull)("the embedded broker runs as CommonJS, and after esbuild and webpack", async () => {
     await project.install(tarball("effectmq"), ...bundlerPackages)
@@ -87,7 +90,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
 
   it.runIf(isFull)("the libraries ask for Effect 4 under pnpm too", async () => {
     await pnpm(project.folder, "add", "effect@3.22.6", tarball("effectmq"))
-    await checkBesideEffect3(project)
+    await checkBesideOtherEffect(project)
   })
 
   it.runIf(isFull)("with pnpm, the tarball delivers, runs the manual and has every promised path", async () => {
@@ -221,8 +224,9 @@ test("a lamp says that it is on", async () => {
   })
 
   // npm clones the repository and installs all of its tools, to pack what is committed.
-  it.runIf(isFull)("the command line from git starts a broker that delivers", { timeout: 600_000 }, async () => {
-    await project.install(`git+file://${root}`)
+  it.runIf(isFull)("the package from git delivers, and runs the code of the manual", { timeout: 900_000 }, async () => {
+    await project.install(`git+file://${root}`, ...toolsOfManual)
     expect(await project.serves()).toBe("hello")
+    await checkManual(project)
   })
 })

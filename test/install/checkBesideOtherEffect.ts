@@ -1,5 +1,5 @@
 /**
- * Checks what docs/how-to/install.md promises to a project that has Effect 3 and has installed `effectmq`.
+ * Checks what docs/how-to/install.md promises to a project that has another major or minor release of Effect, and has installed `effectmq`.
  */
 import { mkdirSync } from "node:fs"
 import { join } from "node:path"
@@ -55,7 +55,7 @@ equal((await unseal(await seal("pulse 72", key), [key])).keyId, "first")
 const scenario = { seed: 1, nodes: [["meta", "journal", "broker"]], faults: [], processFaults: [] }
 equal((await checkApplicationFile(new URL("lamp.mjs", import.meta.url), { runs: 1, scenario: () => scenario })).runs, 1)
 
-const message = /need Effect 4.*, but the project in .* has effect 3\\..*npm install effect@/
+const message = /need Effect 4.\\d+, but the project in .* has effect \\d.*npm install effect@~4/
 for (const path of ["client/Client", "server/TestBroker", "server/Server", "server/ServerSettings", "registry/TypedTopic"]) {
   await rejects(import("effectmq/" + path), message, path)
 }
@@ -64,12 +64,12 @@ throws(() => Presets.inMemory(), message)
 console.log("checked")
 `
 
-export const checkBesideEffect3 = async (project: Project): Promise<void> => {
+export const checkBesideOtherEffect = async (project: Project): Promise<void> => {
   project.write("setup.mjs", 'import { identity } from "effect/Function"; await identity(1)')
   project.write("lamp.mjs", simulated)
-  project.write("effect3.mjs", script)
+  project.write("beside.mjs", script)
   // Any other output is a warning, such as Effect's about two of its versions in one process.
-  expect(await Tool.run(execPath, [join(project.folder, "effect3.mjs")])).toBe("checked\n")
+  expect(await Tool.run(execPath, [join(project.folder, "beside.mjs")])).toBe("checked\n")
 
   // The remedy that the error names: the project imports a separate package, which uses the libraries.
   mkdirSync(join(project.folder, "node_modules", "orders"))
