@@ -3,13 +3,10 @@
  */
 import { mkdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
-import { available } from "@effectmq/storage/sqlite/SqliteDriver"
-import * as Effect from "effect/Effect"
 import { connectAsync } from "mqtt"
 import { expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../support/BrokerProcess.js"
 import { makeCertificates } from "../support/Certificates.js"
-import { until } from "../support/Until.js"
 
 const hook = `const { dlopen } = process
 process.dlopen = (module, path, ...rest) => {
@@ -17,8 +14,8 @@ process.dlopen = (module, path, ...rest) => {
   return dlopen(module, path, ...rest)
 }`
 
-it("with either SQLite as its only binary, a broker names the driver or library and has what the other stored before a crash", async () => {
-  const environment: Record<string, string> = {}
+it("without any binary, a broker serves and has what it stored before a crash", async () => {
+  const environment: Record<string, string> = { LOADABLE: "^$" }
   const broker = await BrokerProcess.prepare({ environment })
   onTestFinished(() => broker.remove())
   writeFileSync(join(broker.dataDir, "hook.cjs"), hook)
@@ -31,13 +28,9 @@ it("with either SQLite as its only binary, a broker names the driver or library 
       `${broker.adminUrl}/api/v1/topics/${name}`,
       body && { method: "PUT", headers: { "content-type": "application/json" }, body: JSON.stringify(body) }
     )
-  const preferred = await Effect.runPromise(available)
   const payload = "x".repeat(2000)
-  for (const [round, driver] of [preferred, "@photostructure/sqlite", preferred].entries()) {
-    environment.LOADABLE = driver === "@photostructure/sqlite" ? "photostructure" : "better_sqlite3"
-    broker.output = ""
+  for (const round of [0, 1]) {
     await broker.start()
-    await until(() => broker.output.includes(driver), `the log names ${driver}`)
     expect((await topic(`t${round}`, {})).ok).toBe(true)
     expect((await topic(`t${Math.max(0, round - 1)}`)).ok).toBe(true)
     const refused = await topic("rocks", { engine: "rocksdb" })

@@ -1,23 +1,16 @@
 /**
  * CRC-32C (Castagnoli, reflected polynomial 0x82f63b78), the checksum of record batches and log frames.
  *
- * Short ranges are done here eight bytes at a time; longer ones by the native code, whose call costs more than it saves below
- * about 256 bytes.
+ * Short ranges are computed here, eight bytes at a time. Longer ones go to Node, whose call costs more than it saves below about 200 bytes.
  */
-import { createRequire } from "node:module"
+import * as zlib from "node:zlib"
 
-/** undefined on a machine for which the package has no binary. */
-const loadNative = (): ((bytes: Uint8Array, previous: number) => number) | undefined => {
-  try {
-    return (createRequire(import.meta.url)("@node-rs/crc32") as typeof import("@node-rs/crc32")).crc32c
-  } catch {
-    return undefined
-  }
+declare module "node:zlib" {
+  /** `@types/node` does not declare it yet. */
+  function crc32c(data: Uint8Array, value?: number): number
 }
 
-const crc32cNative = loadNative()
-
-const nativeBytesMin = 256
+const nativeBytesMin = 200
 
 /** Eight tables of 256 entries: `tables[256 * k + b]` is the checksum of byte b followed by k zero bytes. */
 const tables = new Int32Array(8 * 256)
@@ -37,8 +30,8 @@ for (let index = 256; index < tables.length; index++) {
  * `previous` is the checksum of what comes before the range, so that a text can be summed in pieces.
  */
 export const crc32c = (bytes: Uint8Array, start = 0, end = bytes.length, previous = 0): number =>
-  end - start > nativeBytesMin && crc32cNative !== undefined
-    ? crc32cNative(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end), previous)
+  end - start > nativeBytesMin
+    ? zlib.crc32c(start === 0 && end === bytes.length ? bytes : bytes.subarray(start, end), previous)
     : crc32cSliced(bytes, start, end, previous)
 
 /** The same without native code. */

@@ -1,4 +1,4 @@
-import { crc32c as crc32cNative } from "@node-rs/crc32"
+import { crc32c as crc32cNative } from "node:zlib"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { BytesError } from "@effectmq/bytes/BytesError"

@@ -2,8 +2,6 @@
 import { mkdtempSync, rmSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import type { SqliteDriver } from "@effectmq/storage/sqlite/SqliteDriver"
-import { driverCases } from "@effectmq/testing/SqliteDrivers"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import { afterEach, beforeEach, describe, expect, it } from "vitest"
@@ -52,12 +50,12 @@ const memoryPlace = (): Place => {
   }
 }
 
-const sqlitePlace = (driver: () => SqliteDriver): Place & { readonly filename: string } => {
+const sqlitePlace = (): Place & { readonly filename: string } => {
   const directory = mkdtempSync(join(tmpdir(), "effectmq-eventsource-"))
   const filename = join(directory, "events.sqlite")
   const alter = (statement: string) => () => alterFile(filename, statement)
   return {
-    ...over(() => SqliteEventStore.layer({ filename, driver: driver() })),
+    ...over(() => SqliteEventStore.layer({ filename })),
     filename,
     edit: alter("UPDATE batches SET events = replace(events, 'c', 'x') WHERE first_sequence = 3"),
     dropLastBatch: alter("DELETE FROM batches WHERE first_sequence = (SELECT max(first_sequence) FROM batches)"),
@@ -221,14 +219,12 @@ const suite = (name: string, makePlace: () => Place) =>
   })
 
 suite("MemoryEventStore", memoryPlace)
-const cases = await driverCases()
-for (const { name, next } of cases) suite(`SqliteEventStore on ${name}`, () => sqlitePlace(next))
+suite("SqliteEventStore", sqlitePlace)
 
-// Not both in turn: two libraries in one process do not see each other's locks.
-describe.each(cases.slice(0, 2))("SqliteEventStore on $name, the file", ({ next }) => {
+describe("SqliteEventStore, the file", () => {
   let place: ReturnType<typeof sqlitePlace>
   beforeEach(() => {
-    place = sqlitePlace(next)
+    place = sqlitePlace()
   })
   afterEach(() => place.remove())
 

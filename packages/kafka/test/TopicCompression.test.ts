@@ -1,17 +1,14 @@
 /**
  * A topic's `compression.type`.
  */
-import { createRequire } from "node:module"
+import { syncBuiltinESMExports } from "node:module"
+import zlib from "node:zlib"
 import { batchCompression, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { afterAll, beforeAll, expect, it, onTestFinished, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { type BatchPlan, buildBatch, codecs, splitBatches } from "./support/batches.js"
 import { KafkaWorld, produceOf, type TestClient } from "./support/KafkaWorld.js"
-
-const zstd = createRequire(import.meta.url)("@toondepauw/node-zstd") as {
-  Encoder: new (level: number) => { encode(bytes: Buffer): Promise<Buffer> }
-}
 
 let world: KafkaWorld
 let client: TestClient
@@ -58,15 +55,20 @@ it("the level acts", async () => {
 it("at a high level one batch is compressed at a time, and never above 19", async () => {
   await create("costly", { "compression.type": "zstd", "compression.zstd.level": "22" })
   const packing = { now: 0, most: 0, level: 0 }
-  const { Encoder } = zstd
-  const spy = vi.spyOn(zstd, "Encoder").mockImplementation((level) => ({
-    encode: (bytes) => {
-      packing.most = Math.max(packing.most, ++packing.now)
-      packing.level = level
-      return new Encoder(level).encode(bytes).finally(() => packing.now--)
-    }
-  }))
-  onTestFinished(() => spy.mockRestore())
+  const { zstdCompress } = zlib
+  const spy = vi.spyOn(zlib, "zstdCompress").mockImplementation((bytes, options, done) => {
+    packing.most = Math.max(packing.most, ++packing.now)
+    packing.level = Number(options.params?.[zlib.constants.ZSTD_c_compressionLevel])
+    zstdCompress(bytes, options, (error, packed) => {
+      packing.now--
+      done(error, packed)
+    })
+  })
+  syncBuiltinESMExports()
+  onTestFinished(() => {
+    spy.mockRestore()
+    syncBuiltinESMExports()
+  })
   const producers = Array.from({ length: 4 }, () => world.connect())
   await Promise.all(producers.map((one) => one.call("Produce", 9, produceOf("costly", buildBatch({ records })))))
   expect([(await stored("costly")).length, packing.most, packing.level]).toEqual([4, 1, 19])

@@ -13,7 +13,7 @@ import * as SqlClient from "effect/sql/SqlClient"
 import type { Ballast } from "@effectmq/storage/disk/Ballast"
 import { Disk, type DiskError } from "@effectmq/storage/disk/Disk"
 import * as NodeDisk from "@effectmq/storage/NodeDisk"
-import * as SqliteDriver from "@effectmq/storage/sqlite/SqliteDriver"
+import * as SqliteClient from "@effectmq/storage/sqlite/SqliteClient"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -31,8 +31,6 @@ import { RaftStore, type RaftStoreError, type RaftStoreService } from "./RaftSto
 export interface SqliteRaftStoreOptions {
   /** Its directory must be there. `<filename>-wal` and `<filename>-witness` belong to it. */
   readonly filename: string
-  /** Default: `@effect/sql-sqlite-node` where its binary loads. */
-  readonly driver?: SqliteDriver.SqliteDriver
   /** The size of SQLite's write-ahead log that triggers a checkpoint. Default 1 MiB. */
   readonly checkpointBytes?: number
   /** A write that finds the disk full takes its space from here. */
@@ -92,10 +90,10 @@ const threadCheckBytesMin = 16 * 1024 * 1024
 
 /** On this machine's disk. */
 export const layer = (options: SqliteRaftStoreOptions): Layer.Layer<RaftStore, RaftStoreError> => {
-  const { driver, filename } = options
+  const { filename } = options
   const checkIfLarge = Effect.flatMap(bytesOf(filename), (bytes) =>
-    bytes < threadCheckBytesMin ? Effect.succeed(false) : checkPagesInThread({ driver, filename })
+    bytes < threadCheckBytesMin ? Effect.succeed(false) : checkPagesInThread(filename)
   )
-  const store = open(options, (path) => SqliteDriver.layer({ filename: path, driver }), checkIfLarge)
+  const store = open(options, (path) => SqliteClient.layer({ filename: path }), checkIfLarge)
   return Layer.provide(Layer.effect(RaftStore, store), NodeDisk.layer)
 }

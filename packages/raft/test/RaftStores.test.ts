@@ -4,7 +4,6 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { envelopeFormat, envelopeOverheadBytes } from "@effectmq/storage/encryption/Envelope"
 import { type EncryptedStore, Keyring, type KeyringService } from "@effectmq/storage/encryption/Keyring"
-import { driverCases } from "@effectmq/testing/SqliteDrivers"
 import * as Effect from "effect/Effect"
 import type * as Layer from "effect/Layer"
 import { expect, it } from "vitest"
@@ -24,15 +23,13 @@ raftStoreSuite("MemoryRaftStore", 40, () => {
   return { use: over(() => MemoryRaftStore.layerOver(contents)), remove: () => {} }
 })
 
-for (const { name, next } of await driverCases()) {
-  raftStoreSuite(`SqliteRaftStore on ${name}`, 6, () => {
-    const directory = mkdtempSync(join(tmpdir(), "effectmq-raft-store-"))
-    return {
-      use: over(() => SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite"), driver: next() })),
-      remove: () => rmSync(directory, { recursive: true, force: true })
-    }
-  })
-}
+raftStoreSuite("SqliteRaftStore", 6, () => {
+  const directory = mkdtempSync(join(tmpdir(), "effectmq-raft-store-"))
+  return {
+    use: over(() => SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite") })),
+    remove: () => rmSync(directory, { recursive: true, force: true })
+  }
+})
 
 it("EncryptedRaftStore ends a rewrite although a new leader has cut the log", async () => {
   const stores: Array<EncryptedStore> = []

@@ -29,7 +29,6 @@ beforeAll(async () => {
     platform: "node",
     format: "cjs",
     conditions: ["source"],
-    external: ["better-sqlite3", "@photostructure/sqlite", "@node-rs/crc32"],
     logLevel: "error",
     logOverride: { "empty-import-meta": "silent" }
   })

@@ -6,7 +6,7 @@
  */
 import * as fs from "node:fs"
 import { dirname, join } from "node:path"
-import { pid } from "node:process"
+import { getBuiltinModule, pid } from "node:process"
 import * as Layer from "effect/Layer"
 import { Disk, DiskError, type DiskService } from "./disk/Disk.js"
 import { withBackground } from "./disk/internal/backgroundCalls.js"
@@ -23,9 +23,8 @@ import {
   write,
   writev
 } from "./disk/internal/nodeCalls.js"
-import { hasBetterSqlite, openBetterSqlite, openPrebuilt } from "./sqlite/internal/SqliteLibraries.js"
 import { isWindows, renamePausesMs, retryWhileBusy, syncDirectory, unlinkPausesMs } from "./disk/internal/systemFiles.js"
-import { SqliteFile } from "./sqlite/SqliteClient.js"
+import { SqliteError, sqliteCodeOf } from "./sqlite/SqliteError.js"
 
 /** `readdir` would convert all names in one turn of the event loop, which takes 100 ms for 200,000. */
 const listLater = async (directory: string): Promise<ReadonlyArray<string>> => {
@@ -40,17 +39,15 @@ const listLater = async (directory: string): Promise<ReadonlyArray<string>> => {
 
 const lockDirectory = (directory: string): (() => void) => {
   const ownerPath = join(directory, "lock.owner")
-  const database = attempt(
-    "open the lock of",
-    directory,
-    () => new SqliteFile(join(directory, "lock"), hasBetterSqlite() ? openBetterSqlite : openPrebuilt)
-  )
+  // An import would load SQLite into every broker, also one that keeps everything in memory.
+  const { DatabaseSync } = getBuiltinModule("node:sqlite")
+  const database = attempt("open the lock of", directory, () => new DatabaseSync(join(directory, "lock")))
   try {
     // A journal file could not be written on a full disk.
-    database.run("PRAGMA journal_mode = MEMORY; PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE")
+    database.exec("PRAGMA journal_mode = MEMORY; PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE")
   } catch (cause) {
     database.close()
-    if (!String((cause as { code?: unknown }).code).startsWith("SQLITE_BUSY")) throw toDiskError("lock", directory, cause)
+    if (sqliteCodeOf(SqliteError.from(cause)) !== "SQLITE_BUSY") throw toDiskError("lock", directory, cause)
     let owner = "another process"
     try {
       const name = fs.readFileSync(ownerPath, "utf8").trim()

@@ -1,6 +1,6 @@
 /** Compressed batches as Kafka producers write them, and what is no such thing. */
 import { createRequire } from "node:module"
-import { gzipSync, constants } from "node:zlib"
+import { gzipSync, constants, zstdCompressSync } from "node:zlib"
 import {
   batchHeaderSizeBytes,
   batchLayout,
@@ -11,13 +11,13 @@ import {
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { decompressBatch, unpackedBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
+import { codecOf } from "../src/batches/internal/Codecs.js"
 import { compressBatch } from "../src/topics/internal/TopicCompression.js"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
 
 const load = createRequire(import.meta.url)
 const { compressSync: snappyBlock } = load("snappy") as { compressSync: (bytes: Buffer) => Buffer }
 const { compressFrameSync: lz4Frame } = load("lz4-napi") as { compressFrameSync: (bytes: Buffer) => Buffer }
-const { Encoder } = load("@toondepauw/node-zstd") as { Encoder: new (level: number) => { encodeSync: (b: Buffer) => Buffer } }
 
 const uint32 = (value: number): Buffer => {
   const bytes = Buffer.alloc(4)
@@ -33,12 +33,16 @@ const xerial = (bytes: Buffer): Buffer => {
   return Buffer.concat(parts)
 }
 
+/** As the streaming encoders of Java clients write it. */
+const zstdStreamed = (bytes: Buffer): Buffer => zstdCompressSync(bytes, { params: { [constants.ZSTD_c_contentSizeFlag]: 0 } })
+
 const codecs: ReadonlyArray<readonly [name: string, number: number, pack: (bytes: Buffer) => Buffer]> = [
   ["gzip", 1, (bytes) => gzipSync(bytes, { level: constants.Z_BEST_SPEED })],
   ["snappy", 2, snappyBlock],
   ["snappy in frames", 2, xerial],
   ["lz4", 3, lz4Frame],
-  ["zstd", 4, (bytes) => new Encoder(3).encodeSync(bytes)]
+  ["zstd", 4, zstdCompressSync],
+  ["zstd without its size", 4, zstdStreamed]
 ]
 
 const packed = (plain: Buffer, number: number, records: Buffer): Buffer => {
@@ -67,6 +71,46 @@ describe("a batch compressed with", () => {
     expect(() => decompressBatch(packed(plain, number, records.subarray(0, records.length / 2)))).toThrow(
       expect.objectContaining({ name: "BytesError" })
     )
+  })
+})
+
+describe("zstd", () => {
+  const zstd = codecOf("zstd")
+  const textOf = (words: number) => Buffer.from(Array.from({ length: words }, (_, at) => `v${(at * at) % 977} `).join(""))
+  const text = textOf(20_000)
+  const frame = zstd.packNow(text)
+
+  describe.each([
+    ["on the calling thread", async (bytes: Buffer, bytesMax: number) => zstd.unpack(bytes, bytesMax)],
+    ["on the thread pool", zstd.unpackAsync]
+  ])("%s", (_where, unpack) => {
+    it.each([1, 100, 20_000])("reads %i words at the bound and gives up below it", async (words) => {
+      const plain = textOf(words)
+      for (const bytes of [await zstd.pack(plain), zstdStreamed(plain)]) {
+        expect((await unpack(bytes, plain.length))?.equals(plain)).toBe(true)
+        expect(await unpack(bytes, plain.length - 1)).toBeUndefined()
+      }
+    })
+
+    it("reads joined frames, and bounds their sum", async () => {
+      const both = Buffer.concat([frame, frame])
+      expect((await unpack(both, 2 * text.length))?.equals(Buffer.concat([text, text]))).toBe(true)
+      expect(await unpack(both, 2 * text.length - 1)).toBeUndefined()
+    })
+
+    it.each([
+      ["no frame", Buffer.alloc(0)],
+      ["a frame without its last byte", frame.subarray(0, -1)],
+      ["a second frame that is cut off", Buffer.concat([frame, frame.subarray(0, 20)])],
+      ["half a magic after a frame", Buffer.concat([frame, frame.subarray(0, 2)])],
+      ["other bytes after a frame", Buffer.concat([frame, Buffer.from("junkjunk")])]
+    ])("refuses %s", async (_what, bytes) => {
+      await expect(unpack(bytes, unpackedBytesMax)).rejects.toThrow()
+    })
+  })
+
+  it("takes -1 as a fast level, and not as the default", () => {
+    expect(zstd.packNow(text, -1).length).toBeGreaterThan(zstd.packNow(text, 1).length)
   })
 })
 

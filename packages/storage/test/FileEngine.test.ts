@@ -417,9 +417,8 @@ describe("on this machine's disk", () => {
   it("is free again when the holder was killed", async () => {
     const directory = temporary()
     const holder = `
-      const { createRequire } = require("node:module")
       const { writeFileSync } = require("node:fs")
-      const { DatabaseSync } = createRequire(${JSON.stringify(import.meta.url)})("@photostructure/sqlite")
+      const { DatabaseSync } = require("node:sqlite")
       const database = new DatabaseSync(${JSON.stringify(join(directory, "lock"))})
       database.exec("PRAGMA locking_mode = EXCLUSIVE; BEGIN EXCLUSIVE")
       writeFileSync(${JSON.stringify(join(directory, "lock.owner"))}, String(process.pid))

@@ -1,5 +1,5 @@
 import { readFileSync } from "node:fs"
-import { crc32c } from "@node-rs/crc32"
+import { crc32c } from "@effectmq/bytes/Crc32c"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import {
   batchCompression,

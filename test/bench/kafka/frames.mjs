@@ -3,6 +3,7 @@
  * generator must cost little beside what it measures.
  */
 import { createRequire } from "node:module"
+import { constants, zstdCompressSync } from "node:zlib"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 
 const text = (value) => {
@@ -56,7 +57,7 @@ export const batchOf = (count, size, options = {}) => {
   const stored = lz4
     ? load("lz4-napi").compressFrameSync(plain)
     : zstd
-      ? new (load("@toondepauw/node-zstd").Encoder)(1).encodeSync(plain)
+      ? zstdCompressSync(plain, { params: { [constants.ZSTD_c_compressionLevel]: 1 } })
       : plain
   const batch = Buffer.alloc(61 + stored.length)
   batch.writeInt32BE(batch.length - 12, 8)

@@ -4,7 +4,8 @@
  * The codecs apply to the whole process, and so to every test file that runs in it later. They must read whatever the broker stores.
  */
 import { readFileSync } from "node:fs"
-import { Decoder, Encoder } from "@toondepauw/node-zstd"
+import { promisify } from "node:util"
+import { zstdCompress, zstdDecompress } from "node:zlib"
 import kafkajs, { type Consumer, type KafkaConfig } from "kafkajs"
 import { compressFrame, decompressFrame } from "lz4-napi"
 import { compress, uncompress } from "snappy"
@@ -35,11 +36,7 @@ const unpackSnappy = async (bytes: Buffer): Promise<Buffer> => {
 
 plugIn(CompressionTypes.Snappy, compress, unpackSnappy)
 plugIn(CompressionTypes.LZ4, compressFrame, decompressFrame)
-plugIn(
-  CompressionTypes.ZSTD,
-  (bytes) => new Encoder(3).encode(bytes),
-  (bytes) => new Decoder().decode(bytes)
-)
+plugIn(CompressionTypes.ZSTD, promisify(zstdCompress), promisify(zstdDecompress))
 
 const typeByCodec: Readonly<Record<Codec, number>> = {
   none: CompressionTypes.None,

@@ -2,7 +2,7 @@
  * Record batches as producers write them, with every codec, and with the defects that a broker must find.
  */
 import { createRequire } from "node:module"
-import { gzipSync } from "node:zlib"
+import { gzipSync, zstdCompressSync } from "node:zlib"
 import { batchHeaderSizeBytes, batchLayout, batchSizeBytes, sealBatch } from "@effectmq/schemas/record/RecordBatch"
 import { type FinishOptions, RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 
@@ -17,7 +17,7 @@ const packers: Record<Codec, (bytes: Buffer) => Buffer> = {
   gzip: (bytes) => gzipSync(bytes, { level: 1 }),
   snappy: (bytes) => load("snappy").compressSync(bytes),
   lz4: (bytes) => load("lz4-napi").compressFrameSync(bytes),
-  zstd: (bytes) => new (load("@toondepauw/node-zstd").Encoder)(1).encodeSync(bytes)
+  zstd: (bytes) => zstdCompressSync(bytes)
 }
 
 export type Defect =

@@ -1,12 +1,14 @@
 /**
  * An error of SQLite, with the name that SQLite has for its code.
  */
+import * as Predicate from "effect/Predicate"
+import { isSqlError } from "effect/sql/SqlError"
 
 /** `SQLITE_IOERR_SHORT_READ`: the file ends within a page. */
 const shortRead = 522
 
-/** A write failed, or a file could not be made longer: SQLite tells want of space alone from that, and no quota. */
-const writeCodes: ReadonlyArray<unknown> = [778, "SQLITE_IOERR_WRITE", 4874, "SQLITE_IOERR_SHMSIZE"]
+/** `SQLITE_IOERR_WRITE` and `SQLITE_IOERR_SHMSIZE`. SQLite reports an exceeded quota with these, and not as a full disk. */
+const writeCodes = [778, 4874]
 
 const nameByCode: { readonly [code: number]: string } = {
   1: "SQLITE_ERROR",
@@ -38,16 +40,22 @@ export class SqliteError extends Error {
     super(message, options)
   }
 
-  /** What the driver throws: errors of SQLite have its code as `errcode` or its name as `code`; others, of wrong use, stay what they are. `hasRoom` is asked
-   * where it may have been for want of that: a quota ends a write otherwise than a full disk. */
+  /** Names an error that `node:sqlite` threw, and returns any other error unchanged. `hasRoom` is called only after a failed write. */
   static from(cause: unknown, hasRoom: () => boolean = () => true): unknown {
-    const thrown = cause as { readonly errcode?: unknown; readonly code?: unknown } | undefined
-    const code = thrown?.errcode ?? thrown?.code
-    if (writeCodes.includes(code) && !hasRoom()) return new SqliteError((cause as Error).message, "SQLITE_FULL", { cause })
-    if (typeof code === "string" && code.startsWith("SQLITE_")) {
-      const name = code === nameByCode[shortRead] ? code : code.split("_", 2).join("_")
-      return new SqliteError((cause as Error).message, name, { cause })
-    }
-    return typeof code === "number" ? new SqliteError((cause as Error).message, nameOfCode(code), { cause }) : cause
+    if (!Predicate.isError(cause)) return cause
+    const named = (code: string) => new SqliteError(cause.message, code, { cause })
+    // Node refuses to read an integer beyond 2^53. No store writes one, so the file is damaged.
+    if ("code" in cause && cause.code === "ERR_OUT_OF_RANGE") return named("SQLITE_CORRUPT")
+    if (!("errcode" in cause) || typeof cause.errcode !== "number") return cause
+    return named(writeCodes.includes(cause.errcode) && !hasRoom() ? "SQLITE_FULL" : nameOfCode(cause.errcode))
   }
+}
+
+/** The error that a `SqlError` wraps. Any other error is returned unchanged. */
+export const unwrapSqlError = (error: unknown): unknown => (isSqlError(error) ? error.reason.cause : error)
+
+/** The name of SQLite's code, as in `SQLITE_FULL`, also through a `SqlError`. undefined if the error is not one of SQLite. */
+export const sqliteCodeOf = (error: unknown): string | undefined => {
+  const cause = unwrapSqlError(error)
+  return cause instanceof SqliteError ? cause.code : undefined
 }

@@ -3,14 +3,8 @@
  * a thread of its own, before the store opens it.
  */
 import { Worker } from "node:worker_threads"
-import type { SqliteDriver } from "@effectmq/storage/sqlite/SqliteDriver"
 import * as Effect from "effect/Effect"
 import { RaftStoreError } from "../../RaftStore.js"
-
-export interface PageCheckRequest {
-  readonly filename: string
-  readonly driver: SqliteDriver | undefined
-}
 
 export type PageCheckResult = "whole" | Pick<RaftStoreError, "reason" | "message">
 
@@ -25,10 +19,10 @@ const scriptUrl = (): URL =>
  * Succeeds with false if the thread could not run, as in a user's own bundle that lacks its file. The caller must then check the pages itself.
  * It cannot be interrupted, because the thread holds the file's lock until it has ended.
  */
-export const checkPagesInThread = (request: PageCheckRequest): Effect.Effect<boolean, RaftStoreError> =>
+export const checkPagesInThread = (filename: string): Effect.Effect<boolean, RaftStoreError> =>
   Effect.callback<boolean, RaftStoreError>((resume) => {
     let outcome: Effect.Effect<boolean, RaftStoreError> = Effect.succeed(false)
-    new Worker(scriptUrl(), { execArgv: [], workerData: request })
+    new Worker(scriptUrl(), { execArgv: [], workerData: filename })
       .on("message", (result: PageCheckResult) => {
         outcome = result === "whole" ? Effect.succeed(true) : Effect.fail(new RaftStoreError(result))
       })
@@ -37,8 +31,6 @@ export const checkPagesInThread = (request: PageCheckRequest): Effect.Effect<boo
       })
       .on("exit", () => resume(outcome))
   }).pipe(
-    Effect.catchDefect((cause) =>
-      Effect.as(Effect.logWarning(`${request.filename} cannot be checked in a thread: ${cause}`), false)
-    ),
+    Effect.catchDefect((cause) => Effect.as(Effect.logWarning(`${filename} cannot be checked in a thread: ${cause}`), false)),
     Effect.uninterruptible
   )

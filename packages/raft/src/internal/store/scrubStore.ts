@@ -1,9 +1,7 @@
 /**
  * Verifies the rows of an open Raft store in small steps, so that damage is found while the node still has its metadata in memory.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { RaftStoreError } from "../../RaftStore.js"
 import type { Database } from "./SqliteFile.js"
@@ -33,24 +31,22 @@ export const scrubStore = ({
     Effect.gen(function* () {
       const { firstSlot, lastSlot } = current()
       const first = Math.max(from, firstSlot)
-      if (first > lastSlot) return Option.none()
+      if (first > lastSlot) return undefined
       const rows = yield* readPage(database, first)
       const last = first + Math.max(rows.length, 1) - 1
       if (rows.at(-1)?.slot !== last || rows.some(({ content }) => typeof decodeWrite(content, start) === "string"))
         return yield* refuse("damaged", `one of the writes ${first} to ${last} is missing or does not match its checksum`)
-      return Option.some([rows.reduce((bytes, { content }) => bytes + content.length, 0), last + 1] as const)
+      return [rows.reduce((bytes, { content }) => bytes + content.length, 0), last + 1] as const
     })
   const chunkAt = (chunk: number) =>
     Effect.gen(function* () {
       const { chunks, snapshotId } = current()
-      return chunk >= chunks
-        ? Option.none()
-        : Option.some([(yield* readChunk(database, start, snapshotId, chunk)).length, chunk + 1] as const)
+      return chunk >= chunks ? undefined : ([(yield* readChunk(database, start, snapshotId, chunk)).length, chunk + 1] as const)
     })
   const run = <A>(step: Parameters<typeof guarded<A, never>>[2]) => exclusively(guarded("checking", filename, step))
   // SQLite would answer from its own cache of pages.
   return Stream.fromEffectDrain(run(database.rows("PRAGMA shrink_memory"))).pipe(
-    Stream.concat(Removed.unfoldEffect(0, (slot) => run(writesFrom(slot)))),
-    Stream.concat(Removed.unfoldEffect(0, (chunk) => run(chunkAt(chunk))))
+    Stream.concat(Stream.unfold(0, (slot) => run(writesFrom(slot)))),
+    Stream.concat(Stream.unfold(0, (chunk) => run(chunkAt(chunk))))
   )
 }

@@ -1,8 +1,8 @@
 /**
- * Kafka's four compression codecs. Each native library is loaded when it is first used.
+ * Kafka's four compression codecs. gzip and zstd come from Node. The libraries for the others are loaded when they are first used.
  *
- * Invariant: nothing is unpacked before it is known to fit. gzip is stopped at the bound, snappy names its size, and the blocks of lz4 and
- * zstd each have a largest one.
+ * Invariant: no more than `bytesMax` is unpacked. gzip and zstd are stopped at the bound, snappy names its size, and the blocks of lz4 each
+ * have a largest one.
  */
 import { createRequire } from "node:module"
 import { promisify } from "node:util"
@@ -177,49 +177,61 @@ const lz4: Codec = {
   packNow: (bytes) => lz4Library().compressFrameSync(bytes)
 }
 
-const zstdLibrary = () =>
-  load("@toondepauw/node-zstd") as {
-    Decoder: new () => { decodeSync: Convert; decode: ConvertAsync }
-    Encoder: new (level: number) => { encode: ConvertAsync; encodeSync: Convert }
-  }
-
 const zstdMagic = 0xfd2fb528
-const zstdBlockBytesMax = 128 * 1024
-const zstdBlock = { repeated: 1, compressed: 2 } as const
-/** Every frame sets the decoder up anew: it counts as this much at least. */
-const zstdFrameBytesMin = 4096
 
-/** Frames [RFC 8878 3.1.1]: magic, descriptor, [window], [dictionary], [size]; then blocks with headers of 3 bytes. */
-const zstdBound = (bytes: Buffer): number => {
-  let bound = 0
-  for (let at = 0; at < bytes.length;) {
-    if (bytes.readUInt32LE(at) !== zstdMagic) throw new BytesError("a frame of zstd begins with its magic")
-    const descriptor = bytes.readUInt8(at + 4)
-    const isSingle = (descriptor & 0x20) !== 0
-    const sizeBytes = [isSingle ? 1 : 0, 2, 4, 8][descriptor >> 6]
-    at += 5 + (isSingle ? 0 : 1) + [0, 1, 2, 4][descriptor & 3]
-    const named = sizeBytes === 8 ? Number(bytes.readBigUInt64LE(at)) : sizeBytes === 4 ? bytes.readUInt32LE(at) : 0
-    at += sizeBytes
-    let blockBytes = 0
-    for (let isLast = false; !isLast;) {
-      const header = bytes.readUIntLE(at, 3)
-      const kind = (header >> 1) & 3
-      blockBytes += kind === zstdBlock.compressed ? zstdBlockBytesMax : header >> 3
-      isLast = (header & 1) === 1
-      at += 3 + (kind === zstdBlock.repeated ? 1 : header >> 3)
-    }
-    at += (descriptor & 0x04) === 0 ? 0 : 4
-    if (at > bytes.length) throw new BytesError("a frame of zstd is cut off")
-    bound += Math.max(blockBytes, named, zstdFrameBytesMin)
+/** The content size in the header of the first frame [RFC 8878 3.1.1.1]. Streaming encoders leave it out. */
+const zstdContentSize = (bytes: Buffer): number | undefined => {
+  if (bytes.readUInt32LE(0) !== zstdMagic) throw new BytesError("a frame of zstd begins with its magic")
+  const descriptor = bytes.readUInt8(4)
+  const isSingleSegment = (descriptor & 0x20) !== 0
+  const at = 5 + (isSingleSegment ? 0 : 1) + [0, 1, 2, 4][descriptor & 3]
+  switch (descriptor >> 6) {
+    case 0:
+      return isSingleSegment ? bytes.readUInt8(at) : undefined
+    case 1:
+      return bytes.readUInt16LE(at) + 256
+    case 2:
+      return bytes.readUInt32LE(at)
+    default:
+      return Number(bytes.readBigUInt64LE(at))
   }
-  return bound
 }
 
+/** undefined if the header already names more than `bytesMax`. */
+const unzstdOptions = (bytes: Buffer, bytesMax: number): zlib.ZstdOptions | undefined => {
+  const named = zstdContentSize(bytes)
+  if (named !== undefined && named > bytesMax) return undefined
+  return {
+    maxOutputLength: bytesMax,
+    // One chunk for the whole result saves a copy. The header may lie, or name only the first of many frames.
+    chunkSize: Math.min(Math.max(named ?? bytes.length * 4, bytes.length, 1024), bytes.length * 1024, bytesMax) + 64,
+    // By default, Node ignores bytes after the last frame. Consumers would fail on them.
+    rejectGarbageAfterEnd: true
+  }
+}
+
+const zstdOptions = (bytes: Buffer, level: number): zlib.ZstdOptions => ({
+  // Node takes -1 for a parameter that is not set, and would use level 3.
+  params: { [zlib.constants.ZSTD_c_compressionLevel]: level === -1 ? -2 : level },
+  // Each further chunk is another trip to the thread pool.
+  chunkSize: Math.max(bytes.length >> 1, 1024)
+})
+
 const zstd: Codec = {
-  unpack: (bytes, bytesMax) => (zstdBound(bytes) > bytesMax ? undefined : new (zstdLibrary().Decoder)().decodeSync(bytes)),
-  unpackAsync: async (bytes, bytesMax) => (zstdBound(bytes) > bytesMax ? undefined : new (zstdLibrary().Decoder)().decode(bytes)),
-  pack: (bytes, level = 3) => new (zstdLibrary().Encoder)(level).encode(bytes),
-  packNow: (bytes, level = 3) => new (zstdLibrary().Encoder)(level).encodeSync(bytes)
+  unpack: (bytes, bytesMax) => {
+    const options = unzstdOptions(bytes, bytesMax)
+    try {
+      return options && zlib.zstdDecompressSync(bytes, options)
+    } catch (error) {
+      return unlessTooLarge(error)
+    }
+  },
+  unpackAsync: async (bytes, bytesMax) => {
+    const options = unzstdOptions(bytes, bytesMax)
+    return options && promisify(zlib.zstdDecompress)(bytes, options).catch(unlessTooLarge)
+  },
+  pack: (bytes, level = 3) => promisify(zlib.zstdCompress)(bytes, zstdOptions(bytes, level)),
+  packNow: (bytes, level = 3) => zlib.zstdCompressSync(bytes, zstdOptions(bytes, level))
 }
 
 const limited = (codec: Codec): Codec => ({

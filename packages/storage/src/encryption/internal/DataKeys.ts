@@ -5,7 +5,6 @@
  * truncation, restore or failover can repeat a nonce.
  */
 import { createCipheriv, createDecipheriv, createSecretKey, type KeyObject, randomBytes } from "node:crypto"
-import { MessageChannel, type MessagePort } from "node:worker_threads"
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import { envelopeFormat, envelopeLayout, envelopeOverheadBytes, keyIdOf, tagBytes } from "../Envelope.js"
 import { definiteError } from "../../shards/WriteOutcome.js"
@@ -32,16 +31,9 @@ const pieceBytes = 64 * 1024
 /** Less is left to the garbage collector. */
 const freedBytesMin = 8 * 1024
 
-let closedPort: MessagePort | undefined
-
-/** Node 20 has no `ArrayBuffer.transfer`. A closed port takes the memory, and frees it. */
+/** Frees the memory at once, unless the buffer shares it with others. */
 const free = ({ buffer, length }: Buffer): void => {
-  if (length < freedBytesMin || length !== buffer.byteLength) return
-  if (closedPort === undefined) {
-    closedPort = new MessageChannel().port1
-    closedPort.close()
-  }
-  closedPort.postMessage(undefined, [buffer as ArrayBuffer])
+  if (length >= freedBytesMin && length === buffer.byteLength && buffer instanceof ArrayBuffer) buffer.transfer(0)
 }
 
 /** `source` may be the same memory as `target` from `at` on. */

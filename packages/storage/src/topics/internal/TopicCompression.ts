@@ -19,7 +19,7 @@ export const compressionLevels = {
   zstd: { fallback: 3, min: -131_072, max: 22 }
 } as const
 
-/** With 22, zstd takes 700 MiB for any batch, however small. */
+/** Above this, zstd takes hundreds of MiB for a large batch. */
 const usedLevelMax = 19
 
 /** undefined keeps the producer's codec. Invalid values are ignored, because other tools and earlier releases have stored them unchecked. */
