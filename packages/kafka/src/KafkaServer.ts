@@ -128,8 +128,7 @@ const make = (listening: ReadonlyArray<KafkaListener>) =>
     const groups = yield* Groups.Groups
     const transactions = yield* Transactions.Transactions
     const sasl = yield* Sasl.Sasl
-    const runtime = yield* Effect.context<never>()
-    const runFork = Effect.runForkWith(runtime)
+    const runFork = Effect.runForkWith(yield* Effect.context<never>())
 
     meters.gauge("effectmq_kafka_connections", "Open Kafka connections", login.clientCount)
 

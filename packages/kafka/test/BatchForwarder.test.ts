@@ -6,6 +6,7 @@ import type { AppendCallback } from "@effectmq/storage/Shard"
 import { RemoteShard } from "@effectmq/topics/RemoteShard"
 import { allLocal, TopicPartitions } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { BatchForwarder, makeBatchForwarder } from "../src/produce/internal/BatchForwarder.js"
 
@@ -55,7 +56,7 @@ it.effect("a node has finished forwarding when the batches that it had are store
     forward()
     pending[0]?.(undefined, 0)
     yield* TestClock.adjust("1 second")
-    yield* finishing.await
+    yield* Fiber.await(finishing)
     expect(forwarder.pendingCount).toBe(1)
   })
 )

@@ -80,7 +80,7 @@ it("a shard group that has lost its data does not give its former producer ids a
       Effect.scoped,
       Effect.provide(ShardEngines.layer({}))
     )
-  const ids = await Effect.runPromise(Effect.withRandom(Effect.forEach([0, 1, 5], firstIdIn), Random.make(1)))
+  const ids = await Effect.runPromise(Random.withSeed(Effect.forEach([0, 1, 5], firstIdIn), 1))
   expect(new Set(ids).size).toBe(3)
   expect(ids.map((id) => Math.floor(id / 2 ** 32))).toEqual([2, 2, 2])
 })

@@ -2,7 +2,6 @@
  * Idempotent producers against a log that refuses, is slow and crashes: every record is there once, in order.
  */
 import * as References from "effect/References"
-import * as Removed from "@effectmq/runtime/Removed"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { ManualShard } from "@effectmq/testing/ManualShard"
@@ -179,7 +178,7 @@ describe("producer table", () => {
       const opened = Effect.runSync(
         Effect.provideService(ProducerStore.open(store, new ManualTime()), References.MinimumLogLevel, "None")
       )
-      const next = Effect.runPromise(Removed.merge(opened.giveProducerId))
+      const next = Effect.runPromise(Effect.catch(opened.giveProducerId, Effect.succeed))
       return Promise.resolve()
         .then(() => store.commit())
         .then(() => next)

@@ -76,7 +76,7 @@ export const make = (inner: ShardEngineService, given: Options<SharedTierOptions
     assert(writers !== undefined, "a shared tier needs a TieredEngine with writers below it")
     const [store, clock, scope] = [yield* ObjectStore, yield* nodeClock, yield* Effect.scope]
     const calls = yield* Effect.acquireRelease(
-      Effect.map(Effect.context<never>(), (runtime) => new StoreCalls(new StoreAvailability(store, scope).store, runtime)),
+      Effect.map(Effect.context<never>(), (services) => new StoreCalls(new StoreAvailability(store, scope).store, services)),
       (calls) => Effect.sync(() => calls.stop())
     )
     const keyStore = keepingOriginalKeys(storedKeys(calls), () => tier.isCopy())

@@ -20,24 +20,30 @@ const outcomeOf = (decode: (frame: Buffer) => Buffer | undefined, frame: Buffer)
   }
 }
 
-it.each(["604082", "6050fb", "606051", "607073"])("gives and refuses what the library does, with descriptor %s", (descriptor) => {
-  const run = fc.oneof(
-    fc.uint8Array({ maxLength: 600, size: "max" }),
-    fc.nat(600).map((length) => new Uint8Array(length)),
-    fc
-      .tuple(fc.nat(600), fc.uint8Array({ minLength: 1, maxLength: 70, size: "max" }))
-      .map(([length, unit]) => Buffer.alloc(length, unit))
-  )
-  const damage = fc.tuple(fc.nat(), fc.constantFrom(0, 0xf0, 0xff, 0x0f))
-  for (const [runs, [at, byte]] of fc.sample(fc.tuple(fc.array(run, { maxLength: 6 }), damage), { seed: 1, numRuns: 200 })) {
-    const plain = Buffer.concat([Buffer.alloc(100), ...runs])
-    const frame = compressFrameSync(plain)
-    frame.write(descriptor, 4, "hex")
-    expect([unpack(frame)?.equals(plain), decompressFrameSync(frame).equals(plain)]).toEqual([true, true])
-    frame[11 + (at % (frame.length - 15))] = byte
-    expect(outcomeOf(unpack, frame)).toBe(outcomeOf(decompressFrameSync, frame))
+it.each(["604082", "6050fb", "606051", "607073"])(
+  "gives and refuses what the library does, with descriptor %s",
+  async (descriptor) => {
+    const run = fc.oneof(
+      fc.uint8Array({ maxLength: 600, size: "max" }),
+      fc.nat(600).map((length) => new Uint8Array(length)),
+      fc
+        .tuple(fc.nat(600), fc.uint8Array({ minLength: 1, maxLength: 70, size: "max" }))
+        .map(([length, unit]) => Buffer.alloc(length, unit))
+    )
+    const damage = fc.tuple(fc.nat(), fc.constantFrom(0, 0xf0, 0xff, 0x0f))
+    for (const [runs, [at, byte]] of await fc.sample(fc.tuple(fc.array(run, { maxLength: 6 }), damage), {
+      seed: 1,
+      numRuns: 200
+    })) {
+      const plain = Buffer.concat([Buffer.alloc(100), ...runs])
+      const frame = compressFrameSync(plain)
+      frame.write(descriptor, 4, "hex")
+      expect([unpack(frame)?.equals(plain), decompressFrameSync(frame).equals(plain)]).toEqual([true, true])
+      frame[11 + (at % (frame.length - 15))] = byte
+      expect(outcomeOf(unpack, frame)).toBe(outcomeOf(decompressFrameSync, frame))
+    }
   }
-})
+)
 
 it("refuses a block that unpacks to more than its frame allows", () => {
   const frame = compressFrameSync(Buffer.alloc(100_000))
@@ -45,8 +51,8 @@ it("refuses a block that unpacks to more than its frame allows", () => {
   expect(() => unpack(frame)).toThrow()
 })
 
-it("decodes compressed and stored blocks of one frame, and shows nothing of what its memory held before", () => {
-  const [random] = fc.sample(fc.uint8Array({ minLength: 3000, maxLength: 3000 }), { seed: 2, numRuns: 1 })
+it("decodes compressed and stored blocks of one frame, and shows nothing of what its memory held before", async () => {
+  const [random] = await fc.sample(fc.uint8Array({ minLength: 3000, maxLength: 3000 }), { seed: 2, numRuns: 1 })
   const parts = [Buffer.alloc(60_000, "secret"), Buffer.from(random), Buffer.alloc(500, "abc")]
   const blocks = parts.map((part) => compressFrameSync(part).subarray(7, -4))
   const frameOf = (...chosen: ReadonlyArray<Buffer>) =>

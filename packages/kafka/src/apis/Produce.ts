@@ -458,7 +458,7 @@ export const produce = api(
   table,
   Effect.map(
     Effect.all([Broker, Meters, Transactions, delaying, makeForwarding, Effect.context<never>()]),
-    ([{ options }, meters, transactions, holdDelayed, { barrier, forwarder }, runtime]): Handler<typeof table> => {
+    ([{ options }, meters, transactions, holdDelayed, { barrier, forwarder }, services]): Handler<typeof table> => {
       const received = meters.counter("effectmq_kafka_records_in_total", "Records produced by Kafka clients")
       const dropped = meters.counter(
         "effectmq_kafka_dropped_requests_total",
@@ -484,7 +484,7 @@ export const produce = api(
         const opening = forEachInTurns(call, closed, ([topic, index]) =>
           mayWrite(quietly(call.client), topic) ? open(topic, index) : Effect.void
         )
-        return beginAfter(runtime, call, Effect.andThen(opening, forwarded ?? Effect.void), () =>
+        return beginAfter(services, call, Effect.andThen(opening, forwarded ?? Effect.void), () =>
           begin(request, call, unopenable)
         )
       }

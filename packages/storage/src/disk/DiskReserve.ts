@@ -130,9 +130,9 @@ export class Reserve {
 }
 
 /** Local engines and the Raft store use it if it is provided. By default there is no reserve and no ballast. */
-export class DiskReserve extends Context.Reference("@effectmq/storage/DiskReserve", {
-  defaultValue: (): Reserve | undefined => undefined
-}) {}
+export const DiskReserve = Context.Reference<Reserve | undefined>("@effectmq/storage/DiskReserve", {
+  defaultValue: () => undefined
+})
 
 /** Provides no reserve if the disk does not know its size. The size of the reserve may change while it runs. */
 export const layer = (given: Options<DiskReserveOptions>): Layer.Layer<never, never, Disk> =>

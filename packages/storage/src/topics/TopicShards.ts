@@ -1,10 +1,10 @@
 /**
  * The shards of a topic: in its engine, and in those that it is being moved from.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { forEachInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
 import type { ShardEngineService } from "../ShardEngine.js"
 import type { ShardEnginesService } from "../ShardEngines.js"
 import type { StorageError } from "../StorageError.js"
@@ -55,9 +55,9 @@ export const list = (engines: ShardEnginesService, topic: StoredTopic): Effect.E
 
 /** Whether `list` has this partition. It is much cheaper for a caller that asks about each of thousands of partitions. */
 export const has = (engines: ShardEnginesService, topic: StoredTopic, partition: number): Effect.Effect<boolean, StorageError> =>
-  Removed.exists(enginesOf(engines, topic), (engine) =>
+  Effect.findFirst(enginesOf(engines, topic), (engine) =>
     Effect.map(partitionsIn(engines, engine, topic), (partitions) => partitions.includes(partition))
-  )
+  ).pipe(Effect.map(Option.isSome))
 
 /** Removes the shards of a topic that was deleted. Shared engines do that themselves. */
 export const remove = (engines: ShardEnginesService, topic: StoredTopic): Effect.Effect<void, StorageError> =>

@@ -2,7 +2,6 @@
  * Reads one partition for an old consumer. As in Kafka, the headers and the markers of transactions are left out. The messages are not
  * compressed, so they can begin at the wanted offset and end at the fetch's limit, however large the stored batch is.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { batchEndOffset, batchHasAppendTime, batchIsControl } from "@effectmq/schemas/record/RecordBatch"
@@ -51,7 +50,7 @@ export const readMessageSet = Effect.fnUntraced(function* (entry: FetchEntry, ca
     const last = read.batches.at(-1)
     if (last === undefined) return { ...read, errorCode: oldErrorCodeOf(read.errorCode) }
     const conversion = Effect.tryPromise({ try: () => convert(read.batches, entry.offset, bytesMax, magic), catch: String })
-    const converted = yield* alone(Effect.uninterruptible(Removed.merge(conversion)))
+    const converted = yield* alone(Effect.uninterruptible(Effect.catch(conversion, Effect.succeed)))
     if (typeof converted === "string") {
       call.log("warn", "records cannot be converted for an old Kafka client", {
         topic: entry.topic,

@@ -61,7 +61,7 @@ export const advertise = (listeners: ReadonlyArray<BoundListener>) =>
       const node = newRegistration()
       if (node === undefined) return Effect.void
       return Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "RegisterNode", ...stamped, ...node }))
-    }).pipe(Effect.ignore({ log: "Debug" }), Effect.interruptible)
+    }).pipe(Effect.ignoreCause({ log: "Debug" }), Effect.interruptible)
     if ((yield* ClusterContext).transport !== undefined) yield* Timeouts.timeoutOption(tell, firstTryMsMax)
     const untilChanged = sleepUntilDue(againMs, () => newRegistration() !== undefined)
     yield* Effect.forkScoped(Effect.andThen(whenShared(metadata), Effect.forever(Effect.andThen(untilChanged, tell))))

@@ -5,7 +5,7 @@
 import { randomBytes } from "node:crypto"
 import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
 import * as Effect from "effect/Effect"
-import type { Fiber as RuntimeFiber } from "effect/Fiber"
+import type { Fiber } from "effect/Fiber"
 import type { Partition } from "../../topics/Partition.js"
 import type { ShareSettings } from "../../groups/internal/groupConfigs.js"
 import type { ShareCallQueue } from "./ShareCallQueue.js"
@@ -16,7 +16,7 @@ export interface ShareNode {
   settings(tenant: string, groupId: string): ShareSettings
   load(call: LoadShareCall): Effect.Effect<LoadedShare>
   store(call: StoreShareCall): Effect.Effect<StoredShare>
-  run(effect: Effect.Effect<unknown>): RuntimeFiber<unknown>
+  run(effect: Effect.Effect<unknown>): Fiber<unknown>
   expireSoon(expire: () => void): void
   countUnsettled(tenant: string, more: number, own: number): number
   readonly dropped: { value: number }

@@ -2,7 +2,6 @@
  * Kafka's controller for transactions: the coordinators and the pending offsets of one shard group. A tenant's log is created by its first
  * transactional request, and opened with the group from then on, since its transactions must end whether or not a client comes.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -137,7 +136,7 @@ export const activateTransactions = (group: ActiveGroup, host: TransactionGroupH
       synced.pipe(
         Effect.andThen(remove(tenant)),
         Effect.catch((error) => Effect.logError("the transactions of a deleted tenant cannot be removed", error)),
-        Removed.whenLazy(() => openByTenant.has(tenant) && isDeleted(tenant))
+        Effect.when(Effect.sync(() => openByTenant.has(tenant) && isDeleted(tenant)))
       )
     const stopFollowing = host.metadata.onChange(({ tenants }) => {
       for (const tenant of tenants.removed.keys()) {

@@ -10,7 +10,6 @@ import {
 } from "@effectmq/schemas/record/RecordBatch"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import { encryptedCompression, isEncryptedBatch } from "../Envelope.js"
 import type { KeyringService } from "../Keyring.js"
 import type { BatchCipher } from "../../Shard.js"
@@ -44,11 +43,8 @@ export class ShardCipher implements BatchCipher {
   async decrypt(batch: Uint8Array): Promise<Uint8Array> {
     const known = this.decryptNow(batch)
     if (known !== undefined) return known
-    const plain = await Effect.runPromise(Effect.result(this.keyring.decrypt(this.context, batch.subarray(batchHeaderSizeBytes))))
-    return this.checked(
-      batch,
-      Result.getOrThrowWith(plain, (error) => error)
-    )
+    const plain = await Effect.runPromise(this.keyring.decrypt(this.context, batch.subarray(batchHeaderSizeBytes)))
+    return this.checked(batch, plain)
   }
 
   /** undefined if its key must be fetched first. Throws `corrupt`. */

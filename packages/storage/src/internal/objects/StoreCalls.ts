@@ -26,9 +26,9 @@ export class StoreCalls {
 
   constructor(
     readonly store: ObjectStoreService,
-    runtime: Context.Context<never>
+    services: Context.Context<never>
   ) {
-    this.fork = Effect.runForkWith(runtime)
+    this.fork = Effect.runForkWith(services)
   }
 
   /** Rejects with the error of the effect itself. */

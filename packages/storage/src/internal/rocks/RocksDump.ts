@@ -2,15 +2,13 @@
  * A backup of the database: all keys and values of one moment, as files `dump/NUMBER` in the format of `RocksWrites`.
  * The package cannot make RocksDB's own checkpoints, but an iterator sees the database as it was when the iterator was made.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { existsSync } from "node:fs"
 import { readdir, readFile, rm } from "node:fs/promises"
 import { inThreadPool } from "@effectmq/runtime/scheduler/ThreadPool"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
-import type * as Stream from "effect/Stream"
+import * as Stream from "effect/Stream"
 import { type BackupFile, fileOfBytes, type PreparedBackup } from "../../recovery/EngineBackup.js"
 import * as NodeDisk from "../../NodeDisk.js"
 import type { StorageError } from "../../StorageError.js"
@@ -25,7 +23,7 @@ const fileBytes = 4 * 1024 * 1024
 const rowsPerRead = 1000
 const allKeys = { gte: Buffer.of(0), lt: Buffer.of(0xff), highWaterMarkBytes: fileBytes / 4 }
 
-const nextFile = async (iterator: RocksIterator, number: number): Promise<Option.Option<BackupFile>> => {
+const nextFile = async (iterator: RocksIterator, number: number): Promise<BackupFile | undefined> => {
   const writes = new RocksWrites()
   for (let bytes = 0; bytes < fileBytes;) {
     const rows = await inThreadPool("read", () => iterator.nextv(rowsPerRead))
@@ -35,7 +33,7 @@ const nextFile = async (iterator: RocksIterator, number: number): Promise<Option
       bytes += key.length + value.length
     }
   }
-  return writes.count === 0 ? Option.none() : Option.some(fileOfBytes(`${folder}/${number}`, Buffer.from(writes.encode())))
+  return writes.count === 0 ? undefined : fileOfBytes(`${folder}/${number}`, Buffer.from(writes.encode()))
 }
 
 const unreadable = (cause: unknown) =>
@@ -46,9 +44,9 @@ export const dump = (database: Rocks): Effect.Effect<Stream.Stream<BackupFile, S
     Effect.promise(() => iterator.close())
   ).pipe(
     Effect.map((iterator) =>
-      Removed.unfoldEffect(1, (number) =>
+      Stream.unfold(1, (number) =>
         Effect.tryPromise({ try: () => nextFile(iterator, number), catch: unreadable }).pipe(
-          Effect.map(Option.map((file) => [file, number + 1] as const))
+          Effect.map((file) => file && ([file, number + 1] as const))
         )
       )
     )

@@ -168,9 +168,9 @@ export const leaderOnlyReads = Effect.map(Effect.all([Broker, Metadata]), ([{ no
   return { readerFor: () => (sharesPartitions(metadata.image()) ? read : undefined) }
 })
 
-export class RackReads extends Context.Reference("@effectmq/kafka/RackReads", {
-  defaultValue: (): Pick<RackReader, "readerFor"> | undefined => undefined
-}) {}
+export const RackReads = Context.Reference<Pick<RackReader, "readerFor"> | undefined>("@effectmq/kafka/RackReads", {
+  defaultValue: () => undefined
+})
 
 export const makeRackReads = Effect.gen(function* () {
   const [broker, metadata, topics, { groups }] = yield* Effect.all([Broker, Metadata, Topics, ClusterContext])
