@@ -11,7 +11,7 @@ import { startEffectmq } from "./peers.mjs"
 import { freePort } from "./processes.mjs"
 import { median, number, table } from "./report.mjs"
 
-const Order = Schema.Struct({ customer: Schema.String, cents: Schema.Int, at: Schema.Date, note: Schema.String })
+const Order = Schema.Struct({ customer: Schema.String, cents: Schema.Int, at: Schema.DateFromString, note: Schema.String })
 const [encode, decode] = [Schema.encodeSync(Order), Schema.decodeUnknownSync(Order)]
 const toBytes = (order) => Buffer.from(JSON.stringify(encode(order)))
 const fromBytes = (bytes) => decode(JSON.parse(bytes.toString()))

@@ -4,7 +4,6 @@
  * `AmqpServer.layerStrict(options)` opens the virtual hosts that have durable queues, then listens. When its scope ends every client is told
  * (connection.close, 320) and exclusive queues are gone.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { listenForClients } from "@effectmq/cluster/listenForClients"
 import { tenantOfHost } from "@effectmq/schemas/VirtualHostName"
@@ -122,8 +121,8 @@ const make = (given: AmqpServerOptions) =>
     const network = yield* Network
     const definitions = yield* Definitions
     const alarms = yield* Alarms
-    const runtime = yield* Effect.context<never>()
-    const runFork = Effect.runForkWith(runtime)
+    const services = yield* Effect.context<never>()
+    const runFork = Effect.runForkWith(services)
     const nowMs = agreedNowMs
     const counters = new AmqpCounters()
     const connections = new Set<ServedConnection>()
@@ -187,7 +186,7 @@ const make = (given: AmqpServerOptions) =>
         isStopping: () => changes.isStopping,
         host: (tenant) => hosts.openLive(tenant)
       },
-      runtime
+      services
     )
 
     const clientLines = new ClientLines(() => performance.now())
@@ -288,12 +287,11 @@ const make = (given: AmqpServerOptions) =>
       const bound = yield* listenForClients(network, listener, accept, "AMQP")
       if (bound !== undefined) listeners.push(bound)
     }
-    const stop = yield* Removed.once(
-      Effect.suspend(() => {
-        changes.isStopping = true
-        return Effect.andThen(stopClients(connections), hosts.stopMirrors)
-      })
-    )
+    const stop = Effect.suspend(() => {
+      if (changes.isStopping) return Effect.void
+      changes.isStopping = true
+      return Effect.andThen(stopClients(connections), hosts.stopMirrors)
+    })
     groups?.beforeStop?.(stop)
     yield* Effect.addFinalizer(() => stop)
     const clients = function* (tenant: string): Iterable<AmqpClient> {

@@ -1,8 +1,6 @@
 /**
  * `Definitions` in the cluster's metadata: every node sees the same exchanges, queues, bindings and policies, in the same order.
  */
-import * as Removed from "@effectmq/runtime/Removed"
-import * as Latch from "effect/Latch"
 import { clusterHas } from "@effectmq/schemas/Features"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
@@ -19,6 +17,7 @@ import { type Image, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import { type FieldTable, isInteger } from "./codec/FieldTable.js"
 import { Definitions, definitionKey, policyKind } from "./Definitions.js"
@@ -238,9 +237,8 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
           }
         }
         for (const tenant of tenants.removed.keys()) changesByTenant.set(tenant, [])
-        const [replaced, updated] = Removed.partition(
-          amqp.changed,
-          ([, { after, before }]) => amqpIdOf(after) !== amqpIdOf(before)
+        const { replaced = [], updated = [] } = Object.groupBy(amqp.changed, ([, { after, before }]) =>
+          amqpIdOf(after) === amqpIdOf(before) ? "updated" : "replaced"
         )
         const versions = (entries: typeof updated, version: "before" | "after") =>
           entries.map(([key, change]) => [key, change[version]] as const)

@@ -1,9 +1,9 @@
 /**
  * Changes of a binding whose queue was stored by another node, and is still being opened on this one, has failed to open, or waits for its name.
  */
-import * as Latch from "effect/Latch"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as Logger from "effect/Logger"
 import * as ManagedRuntime from "effect/ManagedRuntime"

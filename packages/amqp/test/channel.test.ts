@@ -10,40 +10,44 @@ import { type Holder, Unacked } from "../src/amqp091/Unacked.js"
 describe("confirms", () => {
   it("tell each message once, as it was settled, however they come", async () => {
     await fc.assert(
-      fc.property(fc.integer({ min: 1, max: 60 }), fc.infiniteStream(fc.nat()), (count, random) => {
-        const draw = (max: number) => (random.next().value as number) % max
-        const open = new Set<number>()
-        const outcome = new Map<number, boolean>()
-        const told = new Map<number, boolean>()
-        const tell = (isAck: boolean) => (tag: number, multiple: boolean) => {
-          const tags = multiple ? [...outcome.keys(), ...open].filter((one) => one <= tag && !told.has(one)) : [tag]
-          for (const one of tags) {
-            expect(told.has(one)).toBe(false)
-            told.set(one, isAck)
+      fc.property(
+        fc.integer({ min: 1, max: 60 }),
+        fc.iterator(fc.nat(), { minLength: Number.POSITIVE_INFINITY }),
+        (count, random) => {
+          const draw = (max: number) => (random.next().value as number) % max
+          const open = new Set<number>()
+          const outcome = new Map<number, boolean>()
+          const told = new Map<number, boolean>()
+          const tell = (isAck: boolean) => (tag: number, multiple: boolean) => {
+            const tags = multiple ? [...outcome.keys(), ...open].filter((one) => one <= tag && !told.has(one)) : [tag]
+            for (const one of tags) {
+              expect(told.has(one)).toBe(false)
+              told.set(one, isAck)
+            }
           }
+          let scheduled = false
+          const confirms = new Confirms({ ack: tell(true), nack: tell(false), schedule: () => (scheduled = true) })
+          let made = 0
+          while (outcome.size < count) {
+            if (made < count && draw(2) === 0) {
+              made++
+              open.add(confirms.next())
+            }
+            const tag = [...open][draw(Math.max(1, open.size))]
+            if (tag !== undefined && draw(2) === 0) {
+              open.delete(tag)
+              outcome.set(tag, draw(4) > 0)
+              confirms.settled(tag, outcome.get(tag) as boolean)
+            }
+            if (scheduled && draw(3) === 0) {
+              scheduled = false
+              confirms.flush()
+            }
+          }
+          confirms.flush()
+          expect([...told].sort()).toEqual([...outcome].sort())
         }
-        let scheduled = false
-        const confirms = new Confirms({ ack: tell(true), nack: tell(false), schedule: () => (scheduled = true) })
-        let made = 0
-        while (outcome.size < count) {
-          if (made < count && draw(2) === 0) {
-            made++
-            open.add(confirms.next())
-          }
-          const tag = [...open][draw(Math.max(1, open.size))]
-          if (tag !== undefined && draw(2) === 0) {
-            open.delete(tag)
-            outcome.set(tag, draw(4) > 0)
-            confirms.settled(tag, outcome.get(tag) as boolean)
-          }
-          if (scheduled && draw(3) === 0) {
-            scheduled = false
-            confirms.flush()
-          }
-        }
-        confirms.flush()
-        expect([...told].sort()).toEqual([...outcome].sort())
-      }),
+      ),
       { numRuns: 500 }
     )
   })

@@ -8,6 +8,7 @@ import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { Wire } from "@effectmq/queues/Wire"
 import type { FromHome, FromMirror } from "@effectmq/schemas/rpc/HostLink"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import { expect, it, onTestFinished, vi } from "vitest"
@@ -345,7 +346,7 @@ it.each([checkPolicyTargets, checkPolicyRetention])(
       ) as Effect.Effect<void, unknown>
     )
     for (; checked.pollUnsafe() === undefined; turn++) await new Promise(setImmediate)
-    await Effect.runPromise(checked)
+    await Effect.runPromise(Fiber.join(checked))
     expect(visitedInTurns.size).toBeGreaterThan(1)
     expect(visitedInTurns.size).toBeLessThan(10)
   }

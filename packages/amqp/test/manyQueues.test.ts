@@ -1,7 +1,6 @@
 /**
  * A start with so many stored queues that they are opened on demand.
  */
-import * as Latch from "effect/Latch"
 import { apply } from "@effectmq/metadata/core/apply"
 import { emptyImage } from "@effectmq/metadata/core/Image"
 import type { Queue } from "@effectmq/queues/Queue"
@@ -11,6 +10,7 @@ import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { plainOptions, run, start } from "@effectmq/testing/EngineHarness"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
 import { wasHostDeleted } from "../src/internal/wasHostDeleted.js"

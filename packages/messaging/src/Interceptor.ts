@@ -4,7 +4,6 @@
  *
  * Synchronous, like the `Authorizer`: an adapter answers from memory.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -149,7 +148,7 @@ export const layerEffect = <E, R>(make: Effect.Effect<Interceptor, E, R>) =>
   )
 
 /** The provided interceptors, in the order in which they run: by `order`, then by name. */
-export const all: Effect.Effect<ReadonlyArray<Interceptor>> = Removed.mapContext(({ mapUnsafe }: Context.Context<never>) =>
+export const all: Effect.Effect<ReadonlyArray<Interceptor>> = Effect.map(Effect.context<never>(), ({ mapUnsafe }) =>
   [...mapUnsafe.keys()]
     .filter((key) => key.startsWith(keyPrefix))
     .sort()

@@ -6,7 +6,7 @@ import { ForwardFrameBuilder, readForwardFrame, toRecordBatch } from "../src/clu
 import { Message } from "../src/Message.js"
 import { readMessages } from "../src/MessageRecord.js"
 
-const { constantFrom: oneOf } = FastCheck
+const { constantFrom: oneOf } = fc
 
 const messages = fc
   .record({

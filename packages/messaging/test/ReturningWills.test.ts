@@ -83,7 +83,8 @@ const duringSlowReport = async () => {
   const setUp = await whileStoring()
   const ownGroups = setUp.ownPeers["peers"] as PeerGroups
   const after = vi.spyOn(setUp.keeperGroups, "after").mockImplementation(() => {})
-  let uptimeMs = ownGroups.uptimeMs()
+  // With a fraction, the sum of the waits could be rounded to just beyond a deadline.
+  let uptimeMs = Math.ceil(ownGroups.uptimeMs())
   vi.spyOn(ownGroups, "uptimeMs").mockImplementation(() => uptimeMs)
   await setUp.comeBack()
   await eventually(() => expect(after).toHaveBeenCalled())

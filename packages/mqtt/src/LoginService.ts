@@ -1,11 +1,11 @@
 /**
  * The shared login as MQTT needs it: callbacks and reason codes. Only an authenticated client counts as flapping, so nobody else can have it banned.
  */
-import type * as Context from "effect/Context"
 import type { Credentials, Principal } from "@effectmq/security/Authenticator"
 import type { FlappingDetectorService } from "@effectmq/security/FlappingDetector"
 import { type LoginExchange, type LoginPorts, LoginRefused, Login as SharedLogin } from "@effectmq/security/Login"
 import type { StorageError } from "@effectmq/storage/StorageError"
+import type * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { ReasonCode } from "./codec/ReasonCode.js"
 import type { Login, LoginAnswer, Refusal, TenantSessions } from "./core/ConnectionContext.js"
@@ -38,8 +38,8 @@ const unavailable: LoginAnswer = {
 type Answering = Effect.Effect<LoginAnswer, LoginRefused | StorageError>
 type Admit = (principal: Principal, credentials: Credentials, data?: Uint8Array) => Answering
 
-export const makeLogin = (parts: LoginParts, runtime: Context.Context<never>): Login => {
-  const runFork = Effect.runForkWith(runtime)
+export const makeLogin = (parts: LoginParts, services: Context.Context<never>): Login => {
+  const runFork = Effect.runForkWith(services)
   const login = new SharedLogin(parts)
 
   /** Returns a function that withdraws the login. */

@@ -152,8 +152,8 @@ const make = (given: MqttServerOptions) =>
     const ports = yield* loginPorts
     const { authenticator, authorizer, quotas } = ports
     const flapping = yield* FlappingDetector
-    const runtime = yield* Effect.context<never>()
-    const runFork = Effect.runForkWith(runtime)
+    const services = yield* Effect.context<never>()
+    const runFork = Effect.runForkWith(services)
     const nowMs = () => given.time?.nowMs() ?? agreedNowMs()
     const hostNowMs = () => given.time?.nowMs() ?? Date.now()
     const uptimeMs = () => performance.now()
@@ -183,7 +183,7 @@ const make = (given: MqttServerOptions) =>
       packetLimits: new PacketLimits(options.userPropertiesMax, options.unfinishedPacketsBytesMax, options.filtersPerPacketMax),
       unfinishedLines: new LineBudget(1, unfinishedQuietMs, nowMs()),
       counters: new ConnectionCounters(),
-      login: makeLogin({ ...ports, flapping, nowMs: hostNowMs, tenant: openTenant, tenantNow }, runtime),
+      login: makeLogin({ ...ports, flapping, nowMs: hostNowMs, tenant: openTenant, tenantNow }, services),
       nowMs,
       receivedAtMs: nowMs(),
       epoch: 0,

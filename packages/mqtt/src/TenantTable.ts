@@ -2,7 +2,6 @@
  * The tenants that are open on this node: space, sessions and timers of each. A tenant is opened, and its sessions are restored,
  * at the start of the server or when its first client comes. A deleted tenant is dropped together with its space.
  */
-import * as Latch from "effect/Latch"
 import { borrowSpace, type MessagingService } from "@effectmq/messaging/Messaging"
 import { Slices } from "@effectmq/messaging/core/Slices"
 import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
@@ -19,6 +18,7 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as FiberSet from "effect/FiberSet"
+import * as Latch from "effect/Latch"
 import * as Schedule from "effect/Schedule"
 import type * as Scope from "effect/Scope"
 import type { ClientLines } from "@effectmq/network/core/ClientLines"
@@ -288,7 +288,12 @@ export class TenantTable {
       { discard: true }
     )
   ).pipe(
-    (save) => Effect.acquireUseRelease(Effect.forkChild(this.liftRoundLimitsLater()), () => save, Fiber.interrupt),
+    (save) =>
+      Effect.acquireUseRelease(
+        Effect.forkChild(this.liftRoundLimitsLater(), { startImmediately: true }),
+        () => save,
+        Fiber.interrupt
+      ),
     // It runs as the scope ends, where nothing is interrupted by itself.
     Effect.interruptible,
     (save) => Effect.suspend(() => Timeouts.timeoutOption(save, saveMsMax + saveMsPerSession * this.sum(({ size }) => size))),
@@ -305,7 +310,7 @@ export class TenantTable {
   }
 
   private liftRoundLimitsLater(): Effect.Effect<void> {
-    return Effect.map(Effect.interruptible(Effect.sleep(limitedRoundsTimeout)), () => {
+    return Effect.map(Effect.sleep(limitedRoundsTimeout), () => {
       for (const { store } of this.tenantsByName.values()) store.liftRoundLimit()
     })
   }

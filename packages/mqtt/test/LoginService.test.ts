@@ -2,7 +2,7 @@
 import { AuthenticationFailed, type AuthenticatorService, type Credentials } from "@effectmq/security/Authenticator"
 import { withImmediateCheck } from "@effectmq/security/ImmediateCheck"
 import * as Effect from "effect/Effect"
-import * as Runtime from "effect/Runtime"
+import * as Context from "effect/Context"
 import { expect, it } from "vitest"
 import type { Login, LoginAnswer, LoginExchange } from "../src/core/ConnectionContext.js"
 import { type LoginParts, makeLogin } from "../src/LoginService.js"
@@ -46,7 +46,7 @@ const setup = (chosen = authenticator) => {
     tenant: () => Effect.succeed({}),
     tenantNow: () => ({})
   } as unknown as LoginParts
-  const login = makeLogin(parts, Runtime.defaultRuntime)
+  const login = makeLogin(parts, Context.empty())
   const outcome = (answer: LoginAnswer) => (answer.kind === "refused" ? answer.refusal.reasonCode : answer.kind)
   const connect = (clientId: string, password: string) =>
     new Promise((resolve) => login.login(of(clientId, password), (answer) => resolve(outcome(answer))))

@@ -1,7 +1,6 @@
 /**
  * Subscribers get what a shard has committed, whoever appended it: in the MQTT log, and in stored topics that are bound to a filter.
  */
-import * as Latch from "effect/Latch"
 import { Message } from "@effectmq/messaging/Message"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { Streams } from "@effectmq/messaging/bound/Streams"
@@ -12,6 +11,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
 import type { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Logger from "effect/Logger"
 import { describe, expect, it } from "vitest"
 import { MqttWorld, type WorldClient } from "./support/MqttWorld.js"

@@ -163,7 +163,7 @@ it("a stop writes the whole backlog within its time limit, although each round t
   for (const clientId of manyIds) store.headerChanged(session(clientId))
   const sizes: Array<number> = []
   await Effect.gen(function* () {
-    const saving = yield* Effect.forkChild(Effect.uninterruptible(world.tenants.saveAll))
+    const saving = yield* Effect.forkChild(Effect.uninterruptible(world.tenants.saveAll), { startImmediately: true })
     yield* TestClock.adjust("500 millis")
     while (saving.pollUnsafe() === undefined) {
       sizes.push(round().length)
@@ -218,7 +218,7 @@ it("a stop whose time is up still gives the rest of that round to the shard", as
   Object.assign(world.tenant, { store })
   changeAll()
   await Effect.gen(function* () {
-    const saving = yield* Effect.forkChild(Effect.uninterruptible(world.tenants.saveAll))
+    const saving = yield* Effect.forkChild(Effect.uninterruptible(world.tenants.saveAll), { startImmediately: true })
     yield* TestClock.adjust("3 seconds")
     time.endTurn()
     yield* TestClock.adjust("3 seconds")

@@ -3,7 +3,6 @@
  * is an `OpeningQueue`. The others are opened in the background, because only an open queue expires its messages and knows its counts.
  * The background leaves a queue alone until its virtual host is restored, because clients wait for that restore.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import type { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -77,7 +76,7 @@ class DeferredQueue implements OpeningQueuePorts {
   }
 
   get interrupt(): Effect.Effect<void> {
-    return this.fiber === undefined ? Effect.void : Removed.interruptFork(this.fiber)
+    return Effect.sync(() => this.fiber?.interruptUnsafe())
   }
 
   want(isAwaited: boolean): void {

@@ -1,13 +1,12 @@
 /**
  * Opens queues that are declared already. One that fails or takes long becomes an `OpeningQueue`, and is tried until it is open or deleted.
  */
-import * as Removed from "@effectmq/runtime/Removed"
-import * as Latch from "effect/Latch"
 import type { ClientLines } from "@effectmq/network/core/ClientLines"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import type { Queue, QueueDeclaration, QueueHost } from "./Queue.js"
 import type { WritePressure } from "./WritePressure.js"
 import { HostBehindStandIn } from "./internal/HostBehindStandIn.js"
@@ -34,9 +33,9 @@ export class QueueOpener {
     this.failureLines = makeFailureLines(time)
   }
 
-  readonly close: Effect.Effect<void> = Effect.suspend(() =>
-    Effect.forEach([...this.tries], Removed.interruptFork, { discard: true })
-  )
+  readonly close: Effect.Effect<void> = Effect.sync(() => {
+    for (const fiber of this.tries) fiber.interruptUnsafe()
+  })
 
   open(declared: DeclaredQueue, host: QueueHost): Effect.Effect<Queue> {
     const { failureLines, pressure, time, tries } = this
@@ -56,13 +55,17 @@ export class QueueOpener {
         ownHost.standIn?.opened(queue)
         answered.openUnsafe()
       })
-      const fiber = yield* Effect.forkDetach(Effect.interruptible(trying))
+      // The patience may be a single millisecond, which must not pass before the first try has begun.
+      const fiber = yield* Effect.forkDetach(trying, { startImmediately: true })
       yield* answered.await
       stopWaiting()
       if (opened !== undefined) return opened
       tries.add(fiber)
       fiber.addObserver(() => tries.delete(fiber))
-      const discard = Effect.andThen(Removed.interruptFork(fiber), declared.discard)
+      const discard = Effect.andThen(
+        Effect.sync(() => fiber.interruptUnsafe()),
+        declared.discard
+      )
       ownHost.standIn = new OpeningQueue(declaration, { time, pressure, foreignTopic, ownTopic, discard })
       return ownHost.standIn
     })

@@ -3,7 +3,8 @@ import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemo
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import * as Effect from "effect/Effect"
-import { afterEach, expect, it, onTestFinished } from "vitest"
+import * as Fiber from "effect/Fiber"
+import { afterEach, expect, it, onTestFinished, vi } from "vitest"
 import { Cursors } from "../src/consumers/Cursors.js"
 import { leaseBytes, outstandingMin, SharedReader } from "../src/consumers/SharedReader.js"
 
@@ -42,7 +43,7 @@ const groupsOf = (count: number, recordBytes: number, partitions = 1) => {
       return receipts.length === 0 ? [] : [...receipts, ...(await receiveAll())]
     }
     const accept = (receipts: unknown) => Effect.runPromise(reader.settle({ receipts, outcome: "accept" } as never))
-    return { accept, cursors, receive, receiveAll, warnings }
+    return { accept, call, cursors, reader, receive, receiveAll, warnings }
   }
 }
 
@@ -51,6 +52,18 @@ it("gives shorter answers on a small node", async () => {
   expect(await group("large").receive()).toHaveLength(21)
   processMemory.workingBytes = 80 * 1024 * 1024
   expect(await group("small").receive()).toHaveLength(2)
+})
+
+it("receivers that wait for the records of a member that leaves get them only after that call has returned", async () => {
+  const { call, reader, receiveAll } = groupsOf(3, 1)("group")
+  await receiveAll()
+  const waiting = ["a", "b", "d"].map((holder) =>
+    Effect.runFork(reader.receive({ ...call, holder, countMax: 1, waitMs: 60_000 } as never))
+  )
+  await vi.waitUntil(() => reader["sleepers"].size === 3)
+  reader.release("c")
+  expect(waiting.map((fiber) => fiber.pollUnsafe())).toEqual([undefined, undefined, undefined])
+  expect((await Effect.runPromise(Fiber.joinAll(waiting))).flat()).toHaveLength(3)
 })
 
 it("answers with what it has instead of waiting for another paced read", async () => {

@@ -143,7 +143,7 @@ const work = Effect.gen(function* () {
   }
 })
 
-const onStandardError = Logger.replace(Logger.defaultLogger, Logger.withConsoleError(Logger.logfmtLogger))
+const onStandardError = Logger.layer([Logger.withConsoleError(Logger.formatLogFmt)])
 const place = options.member !== undefined ? member : options.members === undefined ? alone : observer
 const parts = Layer.provideMerge(place(), onStandardError)
 const result = await Effect.runPromise(Effect.provide(work, parts))

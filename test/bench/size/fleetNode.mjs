@@ -16,7 +16,7 @@ import { deviceRandomBytes, deviceSecretOf } from "@effectmq/security/core/Devic
 import { load } from "@effectmq/server/ConfigFile"
 import { Machine } from "@effectmq/server/Machine"
 import { run } from "@effectmq/server/Main"
-import * as NodeContext from "@effect/platform-node/NodeContext"
+import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -27,7 +27,7 @@ const { values } = parseArgs({
   options: { "data-dir": { type: "string" }, set: { type: "string", multiple: true } }
 })
 const flags = [`data.dir=${values["data-dir"]}`, ...values.set]
-const resolved = await Effect.runPromise(Effect.provide(load({ environment: {}, flags }), NodeContext.layer))
+const resolved = await Effect.runPromise(Effect.provide(load({ environment: {}, flags }), NodeServices.layer))
 const port = resolved.settings["mqtt.tcp.port"]
 
 const host = Machine.defaultValue()
@@ -41,7 +41,7 @@ const memoryNetwork = Layer.fresh(
   )
 )
 
-const network = Layer.scoped(
+const network = Layer.effect(
   Network,
   Effect.gen(function* () {
     const sockets = Context.get(yield* Layer.build(host.network), Network)

@@ -24,7 +24,7 @@ export class CountingStore {
     const after = (count, run) =>
       Effect.suspend(() => {
         count()
-        return Effect.zipRight(Effect.sleep(delayMs), Effect.suspend(run))
+        return Effect.andThen(Effect.sleep(delayMs), Effect.suspend(run))
       })
     const asPut = () => this.counts.puts++
     const asGet = () => this.counts.gets++

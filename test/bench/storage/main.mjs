@@ -55,7 +55,7 @@ const appends =
         shards.push(yield* engine.open(id, { durability: "fsync", cleanup: "delete", ...options }))
       }
       const batch = batchOf(sizeBytes)
-      return yield* Effect.async((resume) => {
+      return yield* Effect.callback((resume) => {
         let [at, done, open, isOver] = [0, 0, 0, false]
         let begin = 0
         const finish = () => resume(Effect.succeed((done * 1000) / (performance.now() - begin)))

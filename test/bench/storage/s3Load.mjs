@@ -20,7 +20,7 @@ const { kind, port, durationMs, warmUpMs, producers, recordBytes, recordsPerBatc
 const mebibyte = 1024 * 1024
 const options = { durability: "fsync", cleanup: "delete" }
 
-Effect.runFork(Effect.scoped(Effect.zipRight(tuneV8, Effect.never)))
+Effect.runFork(Effect.scoped(Effect.andThen(tuneV8, Effect.never)))
 
 const storeLayer = S3ObjectStore.layer({
   endpoint: `http://127.0.0.1:${port}`,

@@ -13,7 +13,7 @@
  */
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import { groupBy } from "effect/Array"
-import { constVoid } from "effect/Function"
+import { constTrue, constVoid } from "effect/Function"
 import type { AmqpError } from "../codec/ReplyCode.js"
 import { guarded } from "../internal/guarded.js"
 import type { OpeningQueues } from "./internal/OpeningQueues.js"
@@ -148,7 +148,7 @@ export class Deletions {
    * Stores the deletion of an object that is still in the topology, and of its bindings. `done` is called before the waiting requests continue.
    * If the write fails and the object has left the topology all the same, the next request for its name repeats the write.
    */
-  store(handle: HostedQueue | Exchange, done: Done, ifUnused = false): void {
+  store(handle: HostedQueue | Exchange, done: Done, ifUnused = false, hasLeft = () => handle.isDeleted): void {
     const isExchange = handle instanceof Exchange
     const [kind, name] = isExchange ? (["exchange", handle.name] as const) : (["queue", handle.definition.name] as const)
     // In the order of the store, neighbours are deleted together. In any other order, each deletion misses the processor's caches.
@@ -169,7 +169,7 @@ export class Deletions {
     const object = definitionOf(handle)
     const changes = [{ change: "deleted", definition: object } as const, ...bindings.map(removalOf)]
     const deletion = { object, rest, incoming, unread: stored, changes, late: [], unusedExchange, waiting: [] }
-    this.write(keyOf(kind, name), deletion, done, () => handle.isDeleted)
+    this.write(keyOf(kind, name), deletion, done, hasLeft)
   }
 
   /** The stored bindings of an unused exchange, whose destinations have ended. Returns undefined if they are too many for one write. */
@@ -181,7 +181,8 @@ export class Deletions {
   /** Stores the deletion of a queue that is about to leave the topology, unless that has begun. Its bindings leave too, so they are copied. */
   storeEnded(hosted: HostedQueue): void {
     const { name } = hosted.definition
-    if (!this.isPending("queue", name)) this.store(hosted, () => {})
+    // The write can fail before this call returns, while the queue is still in the topology.
+    if (!this.isPending("queue", name)) this.store(hosted, constVoid, false, constTrue)
     const deletion = this.deletionsByKey.get(keyOf("queue", name))
     if (deletion?.incoming !== undefined) deletion.incoming = this.topology.bindingsTo("queue", name).values()
   }

@@ -431,6 +431,6 @@ export const openTopics = (
   metadata?: MetadataService,
   opening = messaging.space(tenant)
 ): Effect.Effect<SharedTopics> =>
-  Effect.map(Effect.all([Effect.orDie(opening), Effect.context<never>()]), ([space, runtime]) => {
-    return new Joined(space, Effect.runForkWith(runtime), pressure, metadata)
+  Effect.map(Effect.all([Effect.orDie(opening), Effect.context<never>()]), ([space, services]) => {
+    return new Joined(space, Effect.runForkWith(services), pressure, metadata)
   })

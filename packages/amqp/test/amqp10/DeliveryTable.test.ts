@@ -12,8 +12,8 @@ const step = fc.record({
   isRolledBack: fc.boolean()
 })
 
-it.each([0, 2 ** 31 - 50, 2 ** 32 - 50])("has the entries of a map, oldest first, with ids from %d on", (firstId) => {
-  for (const steps of fc.sample(fc.array(step, { minLength: 6, maxLength: 6 }), { seed: 1, numRuns: 4 })) {
+it.each([0, 2 ** 31 - 50, 2 ** 32 - 50])("has the entries of a map, oldest first, with ids from %d on", async (firstId) => {
+  for (const steps of await fc.sample(fc.array(step, { minLength: 6, maxLength: 6 }), { seed: 1, numRuns: 4 })) {
     const table = new DeliveryTable<{ deliveryId: number }>()
     const ids = new Set<number>()
     let nextId = firstId

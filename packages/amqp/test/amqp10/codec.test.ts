@@ -190,19 +190,23 @@ describe("frames", () => {
 
   it("are found wherever chunks end and the sink stops", () =>
     fc.assert(
-      fc.property(fc.array(bytes(0, 40)), fc.infiniteStream(fc.integer({ min: 1, max: 30 })), (bodies, sizes) => {
-        const sent = [amqpHeader, ...bodies.map((body) => Buffer.from(encodeFrame(0, 0, binary(body))))]
-        const found: Array<Buffer> = []
-        const frame = (all: Buffer, start: number, end: number) =>
-          found.push(all.subarray(start, end)) % 3 === 0 && splitter.stop()
-        const splitter: FrameSplitter = new FrameSplitter({ frame }, 512)
-        for (let rest = Buffer.concat(sent), size = 0; rest.length > 0; rest = rest.subarray(size)) {
-          size = sizes.next().value
-          splitter.feed(rest.subarray(0, size))
+      fc.property(
+        fc.array(bytes(0, 40)),
+        fc.iterator(fc.integer({ min: 1, max: 30 }), { minLength: Number.POSITIVE_INFINITY }),
+        (bodies, sizes) => {
+          const sent = [amqpHeader, ...bodies.map((body) => Buffer.from(encodeFrame(0, 0, binary(body))))]
+          const found: Array<Buffer> = []
+          const frame = (all: Buffer, start: number, end: number) =>
+            found.push(all.subarray(start, end)) % 3 === 0 && splitter.stop()
+          const splitter: FrameSplitter = new FrameSplitter({ frame }, 512)
+          for (let rest = Buffer.concat(sent), size = 0; rest.length > 0; rest = rest.subarray(size)) {
+            size = sizes.next().value ?? rest.length
+            splitter.feed(rest.subarray(0, size))
+          }
+          for (const _ of sent) splitter.resume()
+          expect(found).toEqual(sent)
         }
-        for (const _ of sent) splitter.resume()
-        expect(found).toEqual(sent)
-      })
+      )
     ))
 })
 

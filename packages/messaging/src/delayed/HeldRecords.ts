@@ -7,7 +7,6 @@
  * - In a cluster, a due record is appended only after a proof of ownership that began after the record was due. A former owner would
  *   otherwise append the records that the new owner has delivered or recalled.
  */
-import * as Latch from "effect/Latch"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { type Ownership, requireOwnership, soleOwnership } from "@effectmq/cluster/Ownership"
@@ -37,6 +36,7 @@ import { reserveReached } from "@effectmq/storage/disk/withinReserve"
 import { type LogRecord, unpackRecord } from "@effectmq/topics/LogRecord"
 import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import { Delayed, type DelayedEntry, delayedPrefix } from "./Delayed.js"
 import { BytesUnderWay } from "./internal/BytesUnderWay.js"
 import { Message } from "../Message.js"
@@ -212,10 +212,13 @@ export class HeldRecords {
     const bytes = Math.max(message.sizeBytes, commitBytesMin)
     // The bytes count as soon as the turn is given, because the queue then asks whether the next commit may start too.
     const turn = Effect.callback<() => void>((resume) => {
+      let hasWaited = false
       const leave: () => void = this.commits.enter({ tenant: this.tenant }, () => {
         this.committing.add(bytes)
-        resume(Effect.succeed(() => leave()))
+        // Without the yield, commits that fail at once would each run within the end of the one before.
+        resume(Effect.as(hasWaited ? Effect.yieldNow : Effect.void, () => leave()))
       })
+      hasWaited = true
     })
     const end = (leave: () => void) =>
       Effect.sync(() => {

@@ -133,7 +133,7 @@ export const activateSessions = (group: ActiveGroup, parts: SessionGroupParts) =
         active.isServing = true
         if (hasParked) {
           yield* visitInSteps("mqtt.session-group", clientsOf(tenants), (client) => client.undefer())
-          yield* Effect.forkScoped(Effect.interruptible(endLost))
+          yield* Effect.forkScoped(endLost)
         }
         // The expiry of many sessions begins with a long step, to which the rest of the node's start must not add.
         yield* pause

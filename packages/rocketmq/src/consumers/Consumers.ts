@@ -4,7 +4,6 @@
  *
  * Consumer groups and held records share the slots of Kafka's groups, and so are placed, replicated and moved as those are.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { type ActiveGroup, register } from "@effectmq/cluster/ShardGroups"
 import { generalGroupsOf, groupOf } from "@effectmq/metadata/core/Groups"
@@ -264,7 +263,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
         const asked = ids.map((shardGroupId) =>
           Timeouts.timeout(once("Unresolved", shardGroupId, { tenant, shardGroupId, producers }), 3000)
         )
-        return Effect.map(Removed.allSuccesses(asked, { concurrency: "unbounded" }), (found) => found.flat())
+        return Effect.map(Effect.partition(asked, Effect.sandbox, { concurrency: "unbounded" }), ([found]) => found.flat())
       },
       epochOf: (place) => {
         const shardGroupId = byPartition(place)

@@ -173,7 +173,8 @@ export class SharedReader {
       }
       const wake = () => {
         stop()
-        resume(Effect.void)
+        // A resumed fiber runs within this call. A receiver that finds records wakes the next one, so the calls would nest without bound.
+        resume(Effect.yieldNow)
       }
       const atMs = Math.min(untilMs, ...this.allLeases().map(({ wakeMs }) => wakeMs))
       const stopTimer = systemTime.after(Math.ceil(atMs - uptimeMs()), wake)

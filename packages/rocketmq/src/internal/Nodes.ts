@@ -1,7 +1,6 @@
 /**
  * Reaches the clients and coordinators of all nodes, this one included.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { isAlive } from "@effectmq/metadata/core/Groups"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
@@ -129,9 +128,9 @@ export const makeNodes = (ownId: number, clients: Clients, consumers: Consumers,
       ids,
       ask,
       askAll: (tag, call) =>
-        Removed.allSuccesses(
-          ids().map((nodeId) => ask(nodeId, tag, call)),
-          { concurrency: "unbounded" }
+        Effect.map(
+          Effect.partition(ids(), (nodeId) => Effect.sandbox(ask(nodeId, tag, call)), { concurrency: "unbounded" }),
+          ([answers]) => answers
         )
     }
     return nodes

@@ -1,7 +1,6 @@
 /**
  * What lets virtual hosts span shard groups, for one group: its queues, its links, and the homes that it has.
  */
-import * as Latch from "effect/Latch"
 import type { Queue } from "@effectmq/queues/Queue"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
@@ -11,6 +10,7 @@ import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { hostLinkChannel } from "@effectmq/schemas/rpc/HostLink"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Option from "effect/Option"
 import type { AmqpMessage } from "../../messages/AmqpMessage.js"
 import type { VirtualHost } from "../../hosts/VirtualHost.js"

@@ -1,7 +1,6 @@
 /**
  * The mirrors of one node, and their links. They do not depend on the shard groups that the node owns. See docs/adr/0027.
  */
-import * as Latch from "effect/Latch"
 import { randomUUID } from "node:crypto"
 import { groupOf, isAlive } from "@effectmq/metadata/core/Groups"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
@@ -9,6 +8,7 @@ import type { WritePressure } from "@effectmq/queues/WritePressure"
 import { nodeOfEndpoint } from "@effectmq/schemas/rpc/GroupLink"
 import { type Holding, type HoldingsRequest, hostLinkChannel } from "@effectmq/schemas/rpc/HostLink"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import type { AmqpMessage } from "../../messages/AmqpMessage.js"
 import type { HostPorts, VirtualHost } from "../../hosts/VirtualHost.js"
 import { waitUntil } from "../../internal/waitUntil.js"

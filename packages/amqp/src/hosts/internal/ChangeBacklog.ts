@@ -2,12 +2,12 @@
  * The committed changes that open virtual hosts have yet to apply. A host is behind from a large change until it has applied that change
  * and all later ones, in their order. A small change counts as large if the host has long work to do before it.
  */
-import * as Semaphore from "effect/Semaphore"
-import * as Latch from "effect/Latch"
 import { inSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Semaphore from "effect/Semaphore"
 import type { DefinitionsService } from "../../Definitions.js"
 import type { Binding } from "../../exchanges/Binding.js"
 import type { Definition, DefinitionChange } from "../Definitions.js"

@@ -7,7 +7,7 @@ import { Message } from "@effectmq/messaging/Message"
 import { sourceIdOfMessage } from "@effectmq/messaging/sourceIdOfMessage"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import type { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
-import type { Codec as Schema } from "effect/Schema"
+import type { Codec } from "effect/Schema"
 import { type AmqpMessage, framedMessage } from "../../messages/AmqpMessage.js"
 import { shortened } from "../../codec/FieldTable.js"
 import { encodeDelayed } from "../../messages/DelayedMessage.js"
@@ -53,7 +53,7 @@ export const toWaiting = (
 export const valuesOf = ({ properties }: Message, wanted: string): ReadonlyArray<string> =>
   properties?.userProperties?.flatMap(([name, value]) => (name === wanted ? [value] : [])) ?? []
 
-export const jsonOf = <A>(waiting: Message, name: string, schema: Schema<A>): A | undefined =>
+export const jsonOf = <A>(waiting: Message, name: string, schema: Codec<A>): A | undefined =>
   valuesOf(waiting, name).map((text) => parseChecked(schema, text))[0]
 
 /** A message that came with a source id keeps it. It may be waiting twice, or may have reached its queue meanwhile. */

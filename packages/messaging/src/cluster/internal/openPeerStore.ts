@@ -21,10 +21,10 @@ const newName = (): string => Math.floor(Math.random() * 2 ** 52).toString(36)
 const tooManyWills = "further wills get no record, and can arrive twice after a restart: see cluster.willRecordsBytesMax"
 
 export const openPeerStore = (shard: Shard, { groupId, metadata, tenant, time }: Owner, willBytesMax: () => number | undefined) =>
-  Effect.flatMap(Effect.context<never>(), (runtime) => {
+  Effect.flatMap(Effect.context<never>(), (services) => {
     const history = groupOf(metadata.image(), groupId)?.history
     const recordsWills = () => clusterHas(metadata.image(), "will-records")
     const onFull = () =>
-      void Effect.runForkWith(runtime)(Effect.annotateLogs(Effect.logWarning(tooManyWills), { tenant, groupId }))
+      void Effect.runForkWith(services)(Effect.annotateLogs(Effect.logWarning(tooManyWills), { tenant, groupId }))
     return PeerStore.open(shard, time, newName, history, recordsWills, { bytesMax: willBytesMax, onFull })
   })

@@ -5,7 +5,6 @@
  * - Only an empty space without unfinished work is closed. A successor therefore loses nothing, even if this node has not heard of it yet.
  * - The last check and the detachment of all holders are one synchronous step. That step and the removal of shards hold the lock that opens spaces.
  */
-import * as Latch from "effect/Latch"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { isDeletedTenant } from "@effectmq/metadata/TenantRetirement"
 import { clusterHas } from "@effectmq/schemas/Features"
@@ -14,6 +13,7 @@ import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { EngineName } from "@effectmq/schemas/Ids"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import type { SpaceHolder } from "../../SpaceHolder.js"
 import type { TenantSpace } from "../../TenantSpace.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
@@ -77,6 +77,8 @@ export class Retirement {
   /** Retires the spaces that `review` has found. It runs apart from the upkeep, because it may wait for a leader or a disk. */
   readonly run: Effect.Effect<never> = Effect.gen({ self: this }, function* () {
     yield* this.wakeup.await
+    // The latch resumes this fiber within `review`, whose caller goes on to use the space.
+    yield* Effect.yieldNow
     this.wakeup.closeUnsafe()
     const spaces = [...this.due]
     this.due.clear()

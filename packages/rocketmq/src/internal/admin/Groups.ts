@@ -1,7 +1,6 @@
 /**
  * What an operator sees of consumer groups, and does with them. Any node can answer for any group.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { namesOf, type PageWanted } from "@effectmq/admin/http/NamePages"
 import { endsOnly, placeOf } from "../../consumers/ConsumerPorts.js"
 import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
@@ -44,7 +43,7 @@ export const localViews = (broker: Broker): Effect.Effect<ReadonlyArray<RocketMq
   Effect.suspend(() => {
     const homes = broker.consumers.homes()
     const views = homes.flatMap((home) => Array.from(home.coordinator.groups(), (group) => viewOf(broker, home.tenant, group)))
-    return Removed.allSuccesses(views, { concurrency })
+    return Effect.map(Effect.partition(views, Effect.sandbox, { concurrency }), ([readable]) => readable)
   })
 
 /** A page of the same, by name. `topic`: only groups with offsets in that stored topic. Lag is read for the page alone. */
@@ -56,10 +55,8 @@ export const localPage = (broker: Broker, tenant: string, wanted: PageWanted & {
       [...coordinator.groups()].filter((group) => topic === undefined || coordinator.hasPositionIn(group, topic))
     )
     const page = (yield* namesOf(matching, (group) => group, wanted)).toSorted()
-    return yield* Removed.allSuccesses(
-      page.map((group) => viewOf(broker, tenant, group)),
-      { concurrency }
-    )
+    const [readable] = yield* Effect.partition(page, (group) => Effect.sandbox(viewOf(broker, tenant, group)), { concurrency })
+    return readable
   })
 
 /** How each queue's offset would move, and the cursors that move them. */

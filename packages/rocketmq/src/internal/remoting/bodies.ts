@@ -12,9 +12,7 @@ import { refuse } from "../core/Refusal.js"
 const usual = { subscriptions: 10_000, bytesMax: 4 * 1024 * 1024, valuesMax: 120_000 }
 const depthMax = 16
 
-const orElse = <A, I>(schema: Schema.Codec<A, I>, fallback: NoInfer<A>) => nullAsDefault(schema, fallback)
-
-const list = <A, I>(item: Schema.Codec<A, I>) => orElse(Schema.Array(item), [])
+const list = <A, I>(item: Schema.Codec<A, I>) => nullAsDefault(Schema.Array(item), [])
 
 const reader = <A, I>(name: string, schema: Schema.Codec<A, I>) => {
   const decode = Schema.decodeUnknownResult(Schema.fromJsonString(schema))
@@ -33,10 +31,10 @@ const reader = <A, I>(name: string, schema: Schema.Codec<A, I>) => {
 
 const Subscription = Schema.Struct({
   topic: Schema.String,
-  subString: orElse(Schema.String, "*"),
-  expressionType: orElse(Schema.String, "TAG"),
+  subString: nullAsDefault(Schema.String, "*"),
+  expressionType: nullAsDefault(Schema.String, "TAG"),
   /** The C++ client sends it as text. */
-  subVersion: orElse(Schema.Union([Schema.Number, NumberText]), 0)
+  subVersion: nullAsDefault(Schema.Union([Schema.Number, NumberText]), 0)
 })
 
 const readAnyHeartbeat = reader(
@@ -72,9 +70,9 @@ export const readGroupConfig = reader(
   "a group",
   Schema.Struct({
     groupName: Schema.String,
-    consumeEnable: orElse(Schema.Boolean, true),
-    consumeMessageOrderly: orElse(Schema.Boolean, false),
-    retryMaxTimes: orElse(Schema.Int, 16)
+    consumeEnable: nullAsDefault(Schema.Boolean, true),
+    consumeMessageOrderly: nullAsDefault(Schema.Boolean, false),
+    retryMaxTimes: nullAsDefault(Schema.Int, 16)
   })
 )
 
