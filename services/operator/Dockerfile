@@ -1,5 +1,5 @@
 # From the root of a clone: docker build -f services/operator/Dockerfile -t effectmq:0.10.0 .
-ARG BASE=node:26-slim
+ARG BASE=node:26.15-slim
 
 FROM $BASE AS build
 WORKDIR /src

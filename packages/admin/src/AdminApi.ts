@@ -1,8 +1,8 @@
 /**
  * Everything below `/api/v1`, one resource per file.
  */
-import type * as Removed from "@effectmq/runtime/Removed"
-import * as HttpRouter from "./http/Router.js"
+import * as HttpRouter from "effect/http/HttpRouter"
+import { dispatch, type Responder, wrapHandlers } from "./http/dispatch.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -75,48 +75,48 @@ import * as UsersResource from "./access/UsersResource.js"
 import * as Watches from "./watches/Watches.js"
 import * as WholeChanges from "./http/WholeChanges.js"
 
-const ownRouter = HttpRouter.concatAll(
-  SignInResource.router,
-  EventsResource.router,
-  TraceResource.router,
-  StatusResource.router,
-  BrokersResource.router,
-  DiagnosticsResource.router,
-  ClusterResource.router,
-  CompatibilityResource.router,
-  BackupResource.router,
-  TenantsResource.router,
-  UsersResource.router,
-  FleetResource.router,
-  LoginsResource.router,
-  RolesResource.router,
-  AclResource.router,
-  BansResource.router,
-  TopicsResource.router,
-  RecordsResource.router,
-  RoutingResource.router,
-  StorageResource.router,
-  EncryptionResource.router,
-  AuditResource.router,
-  SealedResource.router,
-  ClientErrorsResource.router,
-  ConnectionsResource.router,
-  BacklogResource.router,
-  ChangesResource.router,
-  RetainedResource.router,
-  DelayedResource.router,
-  AlarmsResource.router,
-  HistoryResource.router,
-  ConfigResource.router
-)
+const ownHandlers = [
+  ...SignInResource.handlers,
+  ...EventsResource.handlers,
+  ...TraceResource.handlers,
+  ...StatusResource.handlers,
+  ...BrokersResource.handlers,
+  ...DiagnosticsResource.handlers,
+  ...ClusterResource.handlers,
+  ...CompatibilityResource.handlers,
+  ...BackupResource.handlers,
+  ...TenantsResource.handlers,
+  ...UsersResource.handlers,
+  ...FleetResource.handlers,
+  ...LoginsResource.handlers,
+  ...RolesResource.handlers,
+  ...AclResource.handlers,
+  ...BansResource.handlers,
+  ...TopicsResource.handlers,
+  ...RecordsResource.handlers,
+  ...RoutingResource.handlers,
+  ...StorageResource.handlers,
+  ...EncryptionResource.handlers,
+  ...AuditResource.handlers,
+  ...SealedResource.handlers,
+  ...ClientErrorsResource.handlers,
+  ...ConnectionsResource.handlers,
+  ...BacklogResource.handlers,
+  ...ChangesResource.handlers,
+  ...RetainedResource.handlers,
+  ...DelayedResource.handlers,
+  ...AlarmsResource.handlers,
+  ...HistoryResource.handlers,
+  ...ConfigResource.handlers
+]
 
 /** Every route there is with these resources of protocols, and its description. */
 export const withResources = (resources: ReadonlyArray<Resources>) => {
   // In the bundled command, an entry is a getter that builds the route's schemas.
   const entries = [ownRoutes, ...resources.map((one) => one.routes)].map(Object.getOwnPropertyDescriptors)
   const routes: Routes = Object.defineProperties({}, Object.assign({}, ...entries))
-  const ofProtocols = HttpRouter.concatAll(...resources.map((one) => one.router))
-  return { routes, router: HttpRouter.concatAll(ownRouter, OpenApi.router(routes), ofProtocols) }
+  const ofProtocols = resources.flatMap((one) => one.handlers)
+  return { routes, handlers: [...ownHandlers, OpenApi.handler(routes), ...ofProtocols] }
 }
 
 type Api = ReturnType<typeof withResources>
@@ -124,14 +124,14 @@ type Api = ReturnType<typeof withResources>
 const prefix = "/api/v1"
 
 /** Roles hold here, whatever a page shows. */
-const allowed = ({ router, routes }: Api) =>
-  HttpRouter.use(router, (handler) =>
+const allowed = ({ handlers, routes }: Api) =>
+  wrapHandlers(handlers, (handler) =>
     Effect.gen(function* () {
       const { route } = yield* HttpRouter.RouteContext
-      yield* checkRoute(routes[`${route.method} ${route.path.replace(prefix, "")}`])
+      yield* checkRoute(routes[`${route.method} ${route.path}`])
       return yield* handler
     }).pipe(auditedRoute)
-  ).pipe(HttpRouter.prefixAll(prefix))
+  )
 
 /** These speak of this node, or say themselves how far what they tell is confirmed. */
 const ownWords = [
@@ -153,7 +153,7 @@ const copiesMetadata = (url: string): boolean => /^\/api\/v1\/(backup|cluster\/e
  * Whatever is read here is what the cluster last acknowledged, on whichever node it is asked. Where no majority confirms that, a
  * change fails at once and a read is answered with what this node knew last, and says so.
  */
-const confirmed = <E, R>(app: Removed.HttpApp<E, R>) =>
+const confirmed = <E, R>(app: Responder<E, R>) =>
   Effect.gen(function* () {
     const request = yield* HttpServerRequest.HttpServerRequest
     // Whoever watches is told of the next change anyhow.
@@ -166,8 +166,8 @@ const confirmed = <E, R>(app: Removed.HttpApp<E, R>) =>
     return HttpServerResponse.setHeader(yield* app, staleHeader, synced.failure.message)
   })
 
-// A client id or topic in a path is as long as its name may be; the router's own bound is 100 characters.
-const appOf = (api: Api) => confirmed(HttpRouter.withRouterConfig(allowed(api), { maxParamLength: headerBytesMax }))
+// A client id or topic in a path is as long as its name may be.
+const appOf = (api: Api) => confirmed(dispatch(allowed(api), { prefix, parameterLengthMax: headerBytesMax }))
 
 type Request = HttpServerRequest.HttpServerRequest
 type Needs = Exclude<Effect.Services<ReturnType<typeof appOf>>, Request | Watches.Watches | RoutingResource.ClusterLook>

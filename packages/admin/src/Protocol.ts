@@ -2,7 +2,7 @@
  * All that a node knows of a protocol: where it listens, how settings become its options, and what the admin API shows of it. Each
  * protocol's package exports one; `Protocols.layer` starts a list of them.
  */
-import type * as HttpRouter from "./http/Router.js"
+import type * as HttpRouter from "effect/http/HttpRouter"
 import type { Content, Destination } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
@@ -145,9 +145,10 @@ export interface ReaderTrial extends Pick<RouteStep, "kind" | "name" | "verdict"
 export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | RecentErrors | ServerSettings
 
 export interface Resources {
-  /** Role and schemas of each route of `router`. */
+  /** Role and schemas of each route of `handlers`. */
   readonly routes: Routes
-  readonly router: HttpRouter.HttpRouter<AdminError, ResourceNeeds>
+  /** Each comes from `handle`, or from `HttpRouter.route`. Its path is below `/api/v1`. */
+  readonly handlers: ReadonlyArray<HttpRouter.Route<AdminError, ResourceNeeds>>
   /** Resources of which each node has a part, by the first part of the path. */
   readonly lists?: Readonly<Record<string, MergedList>>
   /** Resources that one node has for each tenant, by the first part of the path. */

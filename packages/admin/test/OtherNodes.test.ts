@@ -6,6 +6,8 @@ import { NodeTransport } from "@effectmq/network/NodeTransport"
 import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
+import * as Clock from "effect/Clock"
+import * as Duration from "effect/Duration"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -22,16 +24,20 @@ const transportOf = (nodeId: number) =>
     Effect.map(Context.get(NodeTransport))
   )
 
-const untilTimerAt = (atMs: number) =>
-  Effect.repeat(
-    Effect.andThen(
-      Effect.promise(() => new Promise(setImmediate)),
-      TestClock.sleeps()
-    ),
-    {
-      until: (timers) => [...timers].includes(atMs)
-    }
-  )
+/** The times for which a timer has been set. */
+const timersMs = new Set<number>()
+
+const notingTimers = <A, E, R>(test: Effect.Effect<A, E, R>) =>
+  Effect.updateService(test, Clock.Clock, (clock) => ({
+    ...clock,
+    sleep: (duration: Duration.Duration) =>
+      Effect.suspend(() => {
+        timersMs.add(clock.currentTimeMillisUnsafe() + Duration.toMillis(duration))
+        return clock.sleep(duration)
+      })
+  }))
+
+const untilTimerAt = (atMs: number) => Effect.repeat(Effect.yieldNow, { until: () => timersMs.has(atMs) })
 
 it("waits longer than ten seconds for an object of a node that gives signs of life", () =>
   Effect.gen(function* () {
@@ -56,4 +62,4 @@ it("waits longer than ten seconds for an object of a node that gives signs of li
     }
     yield* isFound.open
     expect((yield* Fiber.join(answer)).status).toBe(200)
-  }).pipe(Effect.scoped, Effect.provide(TestClock.layer()), Effect.runPromise))
+  }).pipe(Effect.scoped, notingTimers, Effect.provide(TestClock.layer()), Effect.runPromise))

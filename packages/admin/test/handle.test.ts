@@ -1,10 +1,11 @@
 import { NumberText } from "@effectmq/schemas/internal/fields"
-import * as HttpApp from "effect/http/HttpEffect"
+import * as HttpEffect from "effect/http/HttpEffect"
 import { operator } from "@effectmq/schemas/admin/Route"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
 import { done, errorResponse, notFound, ok } from "../src/http/AdminRequest.js"
+import { dispatch } from "../src/http/dispatch.js"
 import { handle, routesOf } from "../src/http/handle.js"
 
 const Size = Schema.Struct({ size: Schema.Number })
@@ -17,13 +18,15 @@ const table = {
   "DELETE /boxes/:name": operator("Deletes a box")
 }
 
-const router = handle(table, "PUT /boxes/:name", function* (request) {
+const resize = handle(table, "PUT /boxes/:name", function* (request) {
   if (request.params.name !== "a/b") return yield* notFound("there is no such box")
   return ok({ size: (yield* request.body()).size * (yield* request.query()).factor })
 })
 
 const put = (path: string, body: string) => {
-  const respond = HttpApp.toWebHandler(Effect.catchTag(router, "AdminError", errorResponse))
+  const respond = HttpEffect.toWebHandler(
+    Effect.catchTag(dispatch([resize]), "AdminError", (error) => Effect.succeed(errorResponse(error)))
+  )
   return respond(new Request(`http://localhost/boxes/${path}`, { method: "PUT", body }))
 }
 
@@ -33,8 +36,8 @@ it("decodes the input with the route's schemas, once the handler asks for it", a
   expect((await put("other", "not JSON")).status).toBe(404)
 })
 
-it("finds the entries that a router serves", () => {
-  expect(routesOf(table, router)).toEqual({ "PUT /boxes/:name": table["PUT /boxes/:name"] })
+it("finds the entries that handlers serve", () => {
+  expect(routesOf(table, [resize])).toEqual({ "PUT /boxes/:name": table["PUT /boxes/:name"] })
 })
 
 // `npm run check` proves that these mistakes do not compile.

@@ -16,6 +16,7 @@ import { AdminCaller } from "../src/callers/AdminCaller.js"
 import { deleteUnusedTenant } from "../src/access/internal/deleteUnusedTenant.js"
 import { granteesOfRole } from "../src/access/internal/granteesOfRole.js"
 import * as RolesResource from "../src/access/RolesResource.js"
+import { dispatch } from "../src/http/dispatch.js"
 
 const run = <E>(test: Effect.Effect<void, E, Metadata | Controller>) =>
   Effect.runPromise(Effect.provide(test, MetadataStore.layerMemory()))
@@ -34,7 +35,7 @@ const grant = (user: string, ...names: Array<string>) =>
   )
 
 const request = (method: string, path: string) =>
-  RolesResource.router.pipe(
+  dispatch(RolesResource.handlers).pipe(
     Effect.provideService(
       HttpServerRequest.HttpServerRequest,
       HttpServerRequest.fromWeb(new Request(`http://admin${path}`, { method }))

@@ -9,12 +9,13 @@ import * as EventsResource from "../src/watches/EventsResource.js"
 import { answerOfBytes, isSameAnswer } from "../src/watches/internal/answerBytes.js"
 import { portionBytes } from "../src/watches/internal/Portion.js"
 import * as Watches from "../src/watches/Watches.js"
+import { dispatch } from "../src/http/dispatch.js"
 
 /** The pieces of the first event. */
 const piecesOf = (answer: Watches.Answer) =>
   Effect.gen(function* () {
     const request = HttpServerRequest.fromWeb(new Request("http://admin/events?watch=/list"))
-    const { body } = yield* EventsResource.router.pipe(
+    const { body } = yield* dispatch(EventsResource.handlers).pipe(
       Effect.provideService(HttpServerRequest.HttpServerRequest, request),
       Effect.provideService(Watches.Watches, yield* Watches.make(() => Effect.succeed(answer)))
     )

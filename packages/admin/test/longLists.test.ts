@@ -14,13 +14,14 @@ import { AdminCaller, administrator } from "../src/callers/AdminCaller.js"
 import * as BansResource from "../src/access/BansResource.js"
 import * as ClusterResource from "../src/cluster/ClusterResource.js"
 import * as TenantsResource from "../src/access/TenantsResource.js"
+import { dispatch } from "../src/http/dispatch.js"
 
 /** The values need only the members that the route reads. */
 const tableOf = <V>(entries: ReadonlyArray<readonly [string, object]>): Table<V> =>
   entries.reduce((table, [key, value]) => table.set(key, value as V), Table.empty<V>())
 
-const get = async (router: Effect.Effect<unknown, unknown, unknown>, path: string, image: Image, caller = administrator) => {
-  const answer = router.pipe(
+const get = async (responder: Effect.Effect<unknown, unknown, unknown>, path: string, image: Image, caller = administrator) => {
+  const answer = responder.pipe(
     Effect.provideService(HttpServerRequest.HttpServerRequest, HttpServerRequest.fromWeb(new Request(`http://admin${path}`))),
     Effect.provideService(AdminCaller, caller),
     Effect.provideService(Metadata, { image: () => image } as never)
@@ -58,7 +59,7 @@ it("lists the bans in force in steps", async () => {
     bansByKey: tableOf([...names.map((name) => [`default/user/${name}`, banOf(name)] as const), ["other/user/x", banOf("x")]])
   }
   const inForce = names.filter((name) => name !== "name-7").sort()
-  expect(await get(BansResource.router, "/bans", image)).toEqual(inForce.map((value) => ({ value })))
+  expect(await get(dispatch(BansResource.handlers), "/bans", image)).toEqual(inForce.map((value) => ({ value })))
   expect(mostInOneTurn()).toBeLessThan(names.length / 2)
 })
 
@@ -70,8 +71,8 @@ it("lists the tenants in steps and in the order of names, and only its own to th
     }
   })
   const image: Image = { ...emptyImage, tenantsById: tableOf(names.map((name) => [name, tenantOf(name)])) }
-  expect(await get(TenantsResource.router, "/tenants", image)).toEqual([...names].sort().map((name) => ({ name })))
-  expect(await get(TenantsResource.router, "/tenants", image, { ...administrator, tenant: "name-7" })).toEqual([
+  expect(await get(dispatch(TenantsResource.handlers), "/tenants", image)).toEqual([...names].sort().map((name) => ({ name })))
+  expect(await get(dispatch(TenantsResource.handlers), "/tenants", image, { ...administrator, tenant: "name-7" })).toEqual([
     { name: "name-7" }
   ])
   expect(mostInOneTurn()).toBeLessThan(names.length / 2)
@@ -89,8 +90,8 @@ it("looks for the holdings of one node in a turn", async () => {
   // The search for a node's virtual hosts is the only reader of the tenants' names.
   const tenantsById = Object.assign(tableOf([["default", {}]]), { keys: () => counted([].values()) })
   const status = Effect.succeed({ nodes: nodeIds.map((nodeId) => ({ nodeId })) })
-  const router = Effect.provideService(ClusterResource.router, ClusterControl, { status } as never)
-  expect(await get(router, "/cluster", { ...image, tenantsById } as Image)).toMatchObject({
+  const responder = Effect.provideService(dispatch(ClusterResource.handlers), ClusterControl, { status } as never)
+  expect(await get(responder, "/cluster", { ...image, tenantsById } as Image)).toMatchObject({
     nodes: nodeIds.map((nodeId) => ({ nodeId, holds: { partitions: [`orders/${nodeId - 1}`] } }))
   })
   expect(mostInOneTurn()).toBe(1)

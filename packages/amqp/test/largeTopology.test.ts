@@ -1,6 +1,7 @@
 /**
  * Work on a virtual host that takes several turns of the event loop, while the virtual host changes.
  */
+import { dispatch } from "@effectmq/admin/http/dispatch"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
@@ -161,7 +162,7 @@ it("lists the bindings to a queue and an exchange of one name without copying th
   const copy = vi.spyOn(host.topology, "bindingsTo")
   const keysOf = async (query: string) => {
     const request = HttpServerRequest.fromWeb(new Request(`http://admin/amqp/bindings?${query}`))
-    const answer = AmqpResource.router.pipe(
+    const answer = dispatch(AmqpResource.handlers).pipe(
       Effect.provideService(HttpServerRequest.HttpServerRequest, request),
       Effect.provideService(AmqpServer, { hosts } as never),
       Effect.provide(MetadataStore.layerMemory())

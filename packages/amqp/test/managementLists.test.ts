@@ -1,6 +1,7 @@
 /**
  * The lists of the management API do a bounded amount of work in each turn of the event loop.
  */
+import { dispatch } from "@effectmq/admin/http/dispatch"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { AdminCaller, administrator } from "@effectmq/admin/callers/AdminCaller"
@@ -38,7 +39,7 @@ const countPerTurn = () => {
 const get = async (topology: Topology, path: string, clients: ReadonlyArray<object> = []): Promise<unknown> => {
   const host = { name: "/", policies: [], topology }
   const hosts = { get: () => host, open: () => Effect.succeed(host) }
-  const answer = AmqpDetailsResource.router.pipe(
+  const answer = dispatch(AmqpDetailsResource.handlers).pipe(
     Effect.provideService(HttpServerRequest.HttpServerRequest, HttpServerRequest.fromWeb(new Request(`http://admin${path}`))),
     Effect.provideService(AmqpServer, { hosts, clients: () => clients } as never),
     Effect.provideService(AdminCaller, administrator),

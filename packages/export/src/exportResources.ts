@@ -1,7 +1,6 @@
 /**
  * `/topics/:name/export` of the admin API. What it needs is loaded by the first request.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { disconnect } from "@effectmq/admin/callers/AdminGuard"
@@ -105,10 +104,10 @@ export const exportResourcesUpTo = (runningMax?: number): Effect.Effect<Resource
     })
     return {
       routes: exportRoutes,
-      router: HttpRouter.concatAll(
+      handlers: [
         handle(exportRoutes, "GET /topics/:name/export", (request) => inNode(download(request))),
         handle(exportRoutes, "GET /topics/:name/export/plan", (request) => inNode(showPlan(request)))
-      )
+      ]
     }
   })
 

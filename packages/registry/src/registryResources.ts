@@ -1,7 +1,6 @@
 /**
  * `/schemas`, `/schema-config`, `/schema-bindings` and `/schema-checks` of the admin API.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import {
   AdminError,
   audited,
@@ -180,7 +179,7 @@ const unbind = Effect.gen(function* () {
 export const registryResources = (validation: Pick<SchemaValidationService, "counts">): Resources => ({
   routes: registryRoutes,
   lists: { "schema-checks": { limit: Number.MAX_SAFE_INTEGER } },
-  router: HttpRouter.concatAll(
+  handlers: [
     handle(registryRoutes, "GET /schemas", (request) => asAdmin(listSubjects(request))),
     handle(registryRoutes, "GET /schemas/:subject", () => asAdmin(showSubject)),
     handle(registryRoutes, "GET /schemas/:subject/versions/:version", (request) => asAdmin(showVersion(request))),
@@ -195,5 +194,5 @@ export const registryResources = (validation: Pick<SchemaValidationService, "cou
     handle(registryRoutes, "PUT /schema-bindings/:target/:name", (request) => asAdmin(bind(request))),
     handle(registryRoutes, "DELETE /schema-bindings/:target/:name", () => asAdmin(unbind)),
     handle(registryRoutes, "GET /schema-checks", () => listChecks(validation))
-  )
+  ]
 })

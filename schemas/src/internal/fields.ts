@@ -52,7 +52,7 @@ export const nullAsAbsent = <S extends Schema.Top>(schema: S) =>
 export const nullAsDefault = <S extends Schema.Top, const D extends S["Type"]>(schema: S, fallback: D) =>
   Schema.optional(Schema.NullOr(schema)).pipe(
     Schema.decodeTo(Schema.toType(schema), {
-      decode: SchemaGetter.transformOptional((given) => Option.some(Option.getOrUndefined(given) ?? fallback)),
+      decode: SchemaGetter.transformOptional((given) => Option.some(Option.getOrUndefined(given) ?? structuredClone(fallback))),
       encode: SchemaGetter.passthrough({ strict: false })
     })
   )

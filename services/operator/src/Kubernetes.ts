@@ -2,7 +2,6 @@
  * The few calls of the Kubernetes API that the operator needs, in its own namespace and as its service account.
  */
 import { FileSystem } from "effect/FileSystem"
-import { HttpClient } from "effect/http/HttpClient"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as Config from "effect/Config"
 import * as Context from "effect/Context"
@@ -45,8 +44,9 @@ const make = Effect.gen(function* () {
   const folder = yield* Config.withDefault(Config.String("SERVICE_ACCOUNT_DIR"), "/var/run/secrets/kubernetes.io/serviceaccount")
   const [host, port] = yield* Config.all([Config.String("KUBERNETES_SERVICE_HOST"), Config.Port("KUBERNETES_SERVICE_PORT")])
   const namespace = yield* files.readFileString(`${folder}/namespace`)
-  const agent = NodeHttpClient.layerAgentOptions({ ca: yield* files.readFileString(`${folder}/ca.crt`), keepAlive: true })
-  const client = Context.get(yield* Layer.build(Layer.provide(NodeHttpClient.layerNodeHttpNoAgent, agent)), HttpClient)
+  const agent = yield* NodeHttpClient.makeAgent({ ca: yield* files.readFileString(`${folder}/ca.crt`), keepAlive: true })
+  // Effect's Layer would be shared with the client for the brokers, which does not trust this authority.
+  const client = yield* Effect.provideService(NodeHttpClient.makeNodeHttp, NodeHttpClient.HttpAgent, agent)
   const server = `https://${host.includes(":") ? `[${host}]` : host}:${port}`
   // The kubelet renews it.
   const readToken = Effect.mapError(

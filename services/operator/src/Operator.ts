@@ -3,7 +3,6 @@
  *
  * They poll: most of what they wait for, such as a replica that catches up, is not in Kubernetes and cannot be watched there.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -105,11 +104,14 @@ const declarations = Effect.gen(function* () {
   const pass = Effect.gen(function* () {
     const lists = [yield* kubernetes.list<Declaration>("Topic"), yield* kubernetes.list<Declaration>("User")]
     const nowMs = yield* Clock.currentTimeMillis
-    const cachedAdminOf = yield* Removed.cachedFunction(adminOf)
+    const adminsByCluster = new Map<string, Effect.Success<ReturnType<typeof adminOf>>>()
     dueByVersion = new Map(lists.flat().map((resource) => [versionOf(resource), dueByVersion.get(versionOf(resource)) ?? 0]))
     for (const all of lists) {
       for (const resource of all.filter((one) => (dueByVersion.get(versionOf(one)) ?? 0) <= nowMs)) {
-        const { call, hasCluster } = yield* cachedAdminOf(resource.spec.cluster)
+        const { cluster } = resource.spec
+        const admin = adminsByCluster.get(cluster) ?? (yield* adminOf(cluster))
+        adminsByCluster.set(cluster, admin)
+        const { call, hasCluster } = admin
         const secret =
           resource.kind === "User" && isDeleted(resource) ? yield* passwordSecretOf(resource as UserResource) : undefined
         const plan =

@@ -6,7 +6,6 @@ import * as Schedule from "effect/Schedule"
 import { apiGroup, type Kind, type KubeObject } from "./core/Objects.js"
 import type { RequestFailed } from "./Http.js"
 import { Kubernetes } from "./Kubernetes.js"
-import { raceAndAwait } from "./raceAndAwait.js"
 
 /** Kubernetes waits five seconds before it empties a deleted namespace. Until then the operator has its pod and its rights. */
 const pollMs = 1000
@@ -36,7 +35,7 @@ export const untilNamespaceDeleted = <R>(work: Effect.Effect<never, never, R>): 
     const isDeleted = Effect.catch(kubernetes.isNamespaceDeleted, (error) => Effect.as(warn(error), false))
     const release = Effect.catch(releaseFinalizers(["EffectMQCluster", "Topic", "User"]), warn)
     const spaced = Schedule.spaced(pollMs)
-    yield* raceAndAwait(work, Effect.repeat(isDeleted, { schedule: spaced, until: (deleted) => deleted })).pipe(
+    yield* Effect.raceFirst(work, Effect.repeat(isDeleted, { schedule: spaced, until: (deleted) => deleted })).pipe(
       Effect.andThen(Effect.logInfo("the namespace is being deleted: removing the operator's finalizers")),
       Effect.andThen(Effect.repeat(release, spaced)),
       Effect.onInterrupt(() => Effect.when(release, isDeleted))

@@ -7,7 +7,6 @@ import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
 import { type Lease, leaseSeconds, mayTake, type Sighting, sighted } from "./core/Lease.js"
 import { Kubernetes } from "./Kubernetes.js"
-import { raceAndAwait } from "./raceAndAwait.js"
 
 const name = "effectmq-operator"
 const renewMs = 2000
@@ -66,7 +65,7 @@ export const whileLeading = <R>(
 
     return yield* attemptUntil((isHeld) => isHeld === true).pipe(
       Effect.andThen(Effect.logInfo("this operator is the leader")),
-      Effect.andThen(raceAndAwait(work, untilLost)),
+      Effect.andThen(Effect.raceFirst(work, untilLost)),
       Effect.andThen(Effect.logWarning("this operator has lost its lease, and waits")),
       Effect.forever,
       Effect.onInterrupt(() => release)

@@ -19,8 +19,8 @@ const whole = Effect.map(ServedProtocols, (served) => withResources([...served.v
 describe("the description of the admin API", () => {
   it.live("has every route and no other, and is OpenAPI 3.1 whose references lead somewhere", () =>
     Effect.gen(function* () {
-      const { router, routes } = yield* whole
-      const served = Array.from(router.routes, ({ method, path }) => `${method} ${path}`)
+      const { handlers, routes } = yield* whole
+      const served = handlers.map(({ method, path }) => `${method} ${path}`)
       expect(Object.keys(routes).sort()).toEqual(served.sort())
       for (const name of served) expect(yield* Effect.promise(() => loadRoute(name as RouteName)), name).toBe(routes[name])
       const { body } = yield* api("/openapi.json")

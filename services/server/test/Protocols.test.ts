@@ -1,5 +1,5 @@
 /** A node serves the protocols that it is given, and its admin API has their resources and no others. */
-import * as HttpRouter from "@effectmq/admin/http/Router"
+import * as HttpRouter from "effect/http/HttpRouter"
 import { expect, it } from "@effect/vitest"
 import { ok } from "@effectmq/admin/http/AdminRequest"
 import { AdminServer } from "@effectmq/admin/AdminServer"
@@ -64,10 +64,7 @@ const stomp = define({
       admin: {
         resources: {
           routes: { "GET /frames": viewer("Frames"), "GET /frames/secret": administrator("More") },
-          router: HttpRouter.empty.pipe(
-            HttpRouter.get("/frames", Effect.succeed(ok([1]))),
-            HttpRouter.get("/frames/secret", Effect.succeed(ok([2])))
-          )
+          handlers: [HttpRouter.route("GET", "/frames", ok([1])), HttpRouter.route("GET", "/frames/secret", ok([2]))]
         },
         clients: () => [{ id: 7, clientId: "c", user: undefined, address: "::1", sinceMs: 1, end: () => void ended.push(7) }],
         backlog: (_, add) => Effect.sync(() => add("queue", "jobs", 3))

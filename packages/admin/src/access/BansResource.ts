@@ -6,7 +6,6 @@ import { BanKind } from "@effectmq/schemas/metadata/Ban"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { banKey, nameKey } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as HttpRouter from "../http/Router.js"
 import { tenantRoleOf } from "@effectmq/security/Roles"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
@@ -61,4 +60,4 @@ const deleteBan = handle(coreRoutes, "DELETE /bans/:kind/:value", function* () {
   return done
 })
 
-export const router = HttpRouter.concatAll(listBans, putBan, deleteBan)
+export const handlers = [listBans, putBan, deleteBan]

@@ -24,7 +24,7 @@ import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { validityText } from "@effectmq/schemas/WeeklyHours"
 import { ValidityClock } from "@effectmq/security/core/ValidityClock"
-import * as HttpRouter from "../http/Router.js"
+import * as HttpRouter from "effect/http/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import {
@@ -213,11 +213,11 @@ const setGrant = (wished: { readonly validity?: Validity | undefined } | undefin
     return done
   })
 
-export const router = HttpRouter.concatAll(
+export const handlers = [
   listRoles,
   showRole,
   handle(coreRoutes, "PUT /roles/:name", (request) => Effect.scoped(putRole(request))),
   handle(coreRoutes, "DELETE /roles/:name", (request) => Effect.scoped(deleteRole(request))),
   handle(coreRoutes, "PUT /roles/:name/grants/:kind/:grantee", (request) => Effect.flatMap(request.body(), setGrant)),
   handle(coreRoutes, "DELETE /roles/:name/grants/:kind/:grantee", () => setGrant(undefined))
-)
+]

@@ -2,7 +2,6 @@
  * What clients of a tenant left on this node goes when the tenant does, whichever node was told to delete it: a new tenant of that name
  * finds nothing. Its sessions end too, at once. What was deleted while a shard group was offline is cleared as it is activated.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { register } from "@effectmq/cluster/ShardGroups"
 import { Messaging } from "@effectmq/messaging/Messaging"
@@ -73,11 +72,11 @@ export const layer: Layer.Layer<never, never, Metadata | ServedProtocols | Messa
     yield* register((group) => group.afterActivation(clearDeleted))
     // After a change of the groups, retained messages of a deleted tenant can still arrive from a group that was away.
     const lateClearing = yield* FiberHandle.make()
-    const hasLateArrivals = () => deletedSpaces().some(({ retained }) => retained.count > 0)
+    const hasLateArrivals = Effect.sync(() => deletedSpaces().some(({ retained }) => retained.count > 0))
     const clearLater = Effect.forEach(
       lateClearingsMs,
       (delayMs) =>
-        Effect.delay(Effect.ignore(Removed.whenLazy(Effect.andThen(metadata.sync, clearDeleted), hasLateArrivals)), delayMs),
+        Effect.delay(Effect.ignore(Effect.when(Effect.andThen(metadata.sync, clearDeleted), hasLateArrivals)), delayMs),
       { discard: true }
     )
     yield* Effect.acquireRelease(

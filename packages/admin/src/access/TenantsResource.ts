@@ -9,7 +9,6 @@ import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import type { Tenant, TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import { AdminCaller } from "../callers/AdminCaller.js"
 import { forbidden } from "../callers/CallerRights.js"
@@ -97,4 +96,4 @@ const deleteTenant = handle(coreRoutes, "DELETE /tenants/:name", function* (requ
   return done
 })
 
-export const router = HttpRouter.concatAll(listTenants, showTenant, putTenant, deleteTenant)
+export const handlers = [listTenants, showTenant, putTenant, deleteTenant]

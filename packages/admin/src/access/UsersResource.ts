@@ -19,7 +19,6 @@ import { isDeviceHash } from "@effectmq/security/core/DeviceSecret"
 import { parsePasswordFileInSteps } from "@effectmq/security/core/MosquittoHash"
 import { PasswordHash, type Secrets } from "@effectmq/security/PasswordHash"
 import { passwordsOf } from "@effectmq/security/TenantPasswords"
-import * as HttpRouter from "../http/Router.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -210,4 +209,4 @@ const importUsers = handle(coreRoutes, "POST /users/import", function* (request)
   return ok(report)
 })
 
-export const router = HttpRouter.concatAll(listUsers, showUser, putUser, deleteUser, importUsers)
+export const handlers = [listUsers, showUser, putUser, deleteUser, importUsers]

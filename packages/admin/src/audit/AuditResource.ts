@@ -38,31 +38,35 @@ const matches = (record: Readonly<Record<string, unknown>>, wanted: typeof Audit
 
 const unreadable = (offset: number) => ({ atMs: 0, nodeId: 0, kind: "unreadable", tenant: "", offset, previous: "", hash: "" })
 
-export const router = handle(coreRoutes, "GET /audit/:chain", function* (request) {
-  const wanted = yield* request.query()
-  const { chain } = request.params
-  if (!Schema.is(AuditChainName)(chain)) return yield* Effect.fail(notFound(`unknown chain ${chain}: expected changes or access`))
-  const reader = Option.getOrUndefined(yield* Effect.serviceOption(AuditReader))
-  if (reader === undefined) {
-    const message = "this node keeps no audit topic: start all nodes with audit.enabled"
-    return yield* Effect.fail(new AdminError({ status: 409, error: "AuditOff", message }))
-  }
-  yield* (yield* AuditTrail)?.stored(chain) ?? Effect.void
-  const records: Array<AuditRecord> = []
-  for (let reads = 1, fromOffset = wanted.offset; ; reads++) {
-    const page = yield* Effect.mapError(
-      reader.read(chain, { fromOffset, sinceMs: wanted.sinceMs }),
-      ({ message }) =>
-        new AdminError({ status: 503, error: "AuditUnavailable", message: `the audit topic cannot be read: ${message}` })
-    )
-    for (const [offset, stored] of page.records) {
-      // A record is passed on as it was stored, so that the caller can verify its hash.
-      const record = (parseRecord(stored) as AuditRecord | undefined) ?? unreadable(offset)
-      if (matches(record, wanted) && records.push(record) >= wanted.limit) return ok({ ...page, records, nextOffset: offset + 1 })
+export const handlers = [
+  handle(coreRoutes, "GET /audit/:chain", function* (request) {
+    const wanted = yield* request.query()
+    const { chain } = request.params
+    if (!Schema.is(AuditChainName)(chain))
+      return yield* Effect.fail(notFound(`unknown chain ${chain}: expected changes or access`))
+    const reader = Option.getOrUndefined(yield* Effect.serviceOption(AuditReader))
+    if (reader === undefined) {
+      const message = "this node keeps no audit topic: start all nodes with audit.enabled"
+      return yield* Effect.fail(new AdminError({ status: 409, error: "AuditOff", message }))
     }
-    fromOffset = page.nextOffset
-    if (fromOffset >= page.endOffset || reads >= readsMax) return ok({ ...page, records })
-  }
-})
+    yield* (yield* AuditTrail)?.stored(chain) ?? Effect.void
+    const records: Array<AuditRecord> = []
+    for (let reads = 1, fromOffset = wanted.offset; ; reads++) {
+      const page = yield* Effect.mapError(
+        reader.read(chain, { fromOffset, sinceMs: wanted.sinceMs }),
+        ({ message }) =>
+          new AdminError({ status: 503, error: "AuditUnavailable", message: `the audit topic cannot be read: ${message}` })
+      )
+      for (const [offset, stored] of page.records) {
+        // A record is passed on as it was stored, so that the caller can verify its hash.
+        const record = (parseRecord(stored) as AuditRecord | undefined) ?? unreadable(offset)
+        if (matches(record, wanted) && records.push(record) >= wanted.limit)
+          return ok({ ...page, records, nextOffset: offset + 1 })
+      }
+      fromOffset = page.nextOffset
+      if (fromOffset >= page.endOffset || reads >= readsMax) return ok({ ...page, records })
+    }
+  })
+]
 
-export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, router)
+export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, handlers)

@@ -1,7 +1,6 @@
 /**
  * What the caller of the admin API may read and publish. A role opens routes; payloads also need the rights that the user's client would need.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { mayReadTopic } from "@effectmq/messaging/publisher/TopicRights"
 import { userOf } from "@effectmq/metadata/core/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -59,7 +58,7 @@ export const callerPermissions = (tenant: string): Effect.Effect<Permissions | u
     const principal = yield* principalIn(tenant)
     if (principal === undefined)
       return yield* forbidden(`only administrators and users of tenant ${tenant} may access its messages`)
-    const authorizer = yield* Effect.mapError(Removed.serviceOptional(Authorizer), () =>
+    const authorizer = yield* Effect.fromOption(yield* Effect.serviceOption(Authorizer), () =>
       forbidden("the admin API has no Authorizer, so only administrators may access messages")
     )
     return authorizer.permissions({ principal, clientId: callerClientId, address: caller.address ?? "" })

@@ -4,7 +4,6 @@
 import type { Caller, SignedIn, SignOnAnswer } from "@effectmq/schemas/admin/SignIn"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as HttpRouter from "../http/Router.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
@@ -123,10 +122,4 @@ const signOut = handle(coreRoutes, "DELETE /sign-in", function* () {
   return done
 })
 
-export const router = HttpRouter.concatAll(
-  whoAsks,
-  signIn,
-  signOut,
-  handle(coreRoutes, "GET /sign-in/oidc", () => isSignOnOffered),
-  beginSignOn
-)
+export const handlers = [whoAsks, signIn, signOut, handle(coreRoutes, "GET /sign-in/oidc", () => isSignOnOffered), beginSignOn]

@@ -61,7 +61,9 @@ export class WrongGuesses {
     )
     // A check that has begun runs to its end and keeps its turn, so a client that disconnects is counted by the true result.
     // The check has a fiber of its own, because its timeouts must still be able to interrupt it.
-    const completed = Effect.uninterruptible(Effect.flatMap(Effect.forkDetach(Effect.interruptible(counted)), Fiber.join))
+    const completed = Effect.uninterruptible(
+      Effect.flatMap(Effect.forkDetach(Effect.interruptible(counted), { startImmediately: true }), Fiber.join)
+    )
     const unlessWaiting = Effect.suspend((): Effect.Effect<A, E | Refusal, R> => {
       const waitMs = this.waitMs(address, Date.now())
       return waitMs > 0 ? Effect.fail(refusal(waitMs)) : completed

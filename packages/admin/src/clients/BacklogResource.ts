@@ -32,12 +32,14 @@ class Largest {
   }
 }
 
-export const router = handle(coreRoutes, "GET /backlog", function* (request) {
-  const { limit, tenant } = yield* request.query()
-  yield* knownTenant(tenant)
-  const largest = new Largest(limit)
-  for (const protocol of (yield* ServedProtocols).values()) {
-    yield* protocol.backlog?.(tenant, (kind, name, messages) => largest.add(kind, name, messages)) ?? Effect.void
-  }
-  return ok(largest.inOrder())
-})
+export const handlers = [
+  handle(coreRoutes, "GET /backlog", function* (request) {
+    const { limit, tenant } = yield* request.query()
+    yield* knownTenant(tenant)
+    const largest = new Largest(limit)
+    for (const protocol of (yield* ServedProtocols).values()) {
+      yield* protocol.backlog?.(tenant, (kind, name, messages) => largest.add(kind, name, messages)) ?? Effect.void
+    }
+    return ok(largest.inOrder())
+  })
+]

@@ -10,7 +10,6 @@ import {
 } from "@effectmq/schemas/admin/Connections"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { listenerProtocols } from "@effectmq/schemas/config/ListenerKeys"
-import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "../ServerSettings.js"
 import { audited, badRequest, body, done, knownTenant, notFound, ok, tenant } from "../http/AdminRequest.js"
@@ -86,4 +85,4 @@ const endConnection = handle(coreRoutes, "DELETE /connections/:id", function* (r
   return yield* Effect.fail(notFound(`there is no connection ${id}`))
 })
 
-export const router = HttpRouter.concatAll(listConnections, endConnection)
+export const handlers = [listConnections, endConnection]

@@ -15,7 +15,6 @@ import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
 import { deviceRandomBytes, deviceSecretOf, isDeviceHash } from "@effectmq/security/core/DeviceSecret"
 import { passwordPolicyOf } from "@effectmq/security/TenantPasswords"
-import * as HttpRouter from "../http/Router.js"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import { AdminError, audited, badRequest, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
@@ -99,4 +98,4 @@ const putPolicy = handle(coreRoutes, "PUT /password-policy", function* (request)
   return ok(policy)
 })
 
-export const router = HttpRouter.concatAll(addDevices, showPolicy, putPolicy)
+export const handlers = [addDevices, showPolicy, putPolicy]

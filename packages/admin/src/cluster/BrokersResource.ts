@@ -10,14 +10,16 @@ import { NodeState } from "../NodeState.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { handle } from "../http/handle.js"
 
-export const router = handle(coreRoutes, "GET /brokers", function* () {
-  const { settings } = (yield* ServerSettings).atStart
-  const summary: BrokerSummary = {
-    nodeId: settings["node.id"],
-    name: settings["node.name"],
-    uptimeMs: Math.floor((yield* NodeState).uptimeMs()),
-    residentMemoryBytes: memoryUsage.rss(),
-    alarms: (yield* Alarms).active().map(({ name }) => name)
-  }
-  return ok([summary])
-})
+export const handlers = [
+  handle(coreRoutes, "GET /brokers", function* () {
+    const { settings } = (yield* ServerSettings).atStart
+    const summary: BrokerSummary = {
+      nodeId: settings["node.id"],
+      name: settings["node.name"],
+      uptimeMs: Math.floor((yield* NodeState).uptimeMs()),
+      residentMemoryBytes: memoryUsage.rss(),
+      alarms: (yield* Alarms).active().map(({ name }) => name)
+    }
+    return ok([summary])
+  })
+]

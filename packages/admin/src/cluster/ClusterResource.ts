@@ -13,7 +13,6 @@ import { NodeRole } from "@effectmq/schemas/metadata/Node"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata, msWithoutQuorum } from "@effectmq/metadata/Metadata"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
-import * as HttpRouter from "../http/Router.js"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -125,7 +124,7 @@ const exportSnapshot = handle(coreRoutes, "GET /cluster/export", function* () {
   return HttpServerResponse.uint8Array(Buffer.concat([...pieces]), { contentType: "application/octet-stream" })
 })
 
-export const router = HttpRouter.concatAll(
+export const handlers = [
   status,
   addNode,
   removeNode,
@@ -137,4 +136,4 @@ export const router = HttpRouter.concatAll(
   transfer,
   takeSnapshot,
   exportSnapshot
-)
+]

@@ -7,7 +7,6 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { NodeEncryption } from "@effectmq/schemas/admin/Encryption"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { KeyRotation } from "@effectmq/storage/KeyRotation"
-import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { AdminError, audited, ok, readThenWrite } from "../http/AdminRequest.js"
@@ -42,6 +41,6 @@ const rotate = handle(coreRoutes, "POST /encryption/rotate", function* () {
   return ok({ generation })
 })
 
-export const router = HttpRouter.concatAll(status, rotate)
+export const handlers = [status, rotate]
 
-export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, router)
+export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, handlers)

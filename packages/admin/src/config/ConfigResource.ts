@@ -11,7 +11,6 @@ import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { handle } from "../http/handle.js"
@@ -83,9 +82,4 @@ const unsetKey = handle(coreRoutes, "DELETE /config/:key", function* (request) {
   return ok((yield* entryOf(name)) ?? null)
 })
 
-export const router = HttpRouter.concatAll(
-  handle(coreRoutes, "GET /config", () => Effect.map(entries, ok)),
-  showKey,
-  setKey,
-  unsetKey
-)
+export const handlers = [handle(coreRoutes, "GET /config", () => Effect.map(entries, ok)), showKey, setKey, unsetKey]

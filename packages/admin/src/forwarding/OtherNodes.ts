@@ -14,7 +14,7 @@
  *
  * The node that receives a request authenticates its caller, and passes the identity on. A node that does not answer is left out of a list: see `untilComplete`.
  */
-import type * as Removed from "@effectmq/runtime/Removed"
+import type { Responder } from "../http/dispatch.js"
 import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import { brokerGroups } from "@effectmq/messaging/BrokerNodes"
@@ -53,7 +53,7 @@ import { loadingReason, restoringReason, untilComplete } from "./internal/untilC
 import type { Resources } from "../Protocol.js"
 import type { Routes } from "../Routes.js"
 
-type App<R> = Removed.HttpApp<AdminError | RouteNotFound, R>
+type App<R> = Responder<AdminError | RouteNotFound, R>
 type Api = App<HttpServerRequest.HttpServerRequest>
 
 const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })

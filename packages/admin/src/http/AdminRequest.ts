@@ -17,7 +17,7 @@ import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJ
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { Audit } from "@effectmq/security/Audit"
 import { currentActor } from "@effectmq/security/AuditActor"
-import * as HttpRouter from "./Router.js"
+import * as HttpRouter from "effect/http/HttpRouter"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Data from "effect/Data"

@@ -1,7 +1,7 @@
 /**
  * Spans of admin calls, by OpenTelemetry's conventions for HTTP servers. They name the route, never the path or the query.
  */
-import type * as Removed from "@effectmq/runtime/Removed"
+import type { Responder } from "./dispatch.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { formatTraceparent, parseTraceparent, traceparentName } from "@effectmq/metrics/core/Traceparent"
 import { CurrentSpan, traced } from "@effectmq/metrics/Spans"
@@ -32,7 +32,7 @@ const outcome = (exit: Exit.Exit<{ readonly status: number }, unknown>) => {
   return { error: status >= 500 ? String(status) : undefined, attributes: { "http.response.status_code": status } }
 }
 
-export const withSpans = <E, R>(app: Removed.HttpApp<E, R>, routes: ReadonlyArray<string>): Removed.HttpApp<E, R> =>
+export const withSpans = <E, R>(app: Responder<E, R>, routes: ReadonlyArray<string>): Responder<E, R> =>
   Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ headers, method, url }) => {
     const route = routeOf(routes, method, url)
     return traced(app, route === undefined ? method : `${method} ${route}`, {

@@ -2,7 +2,7 @@
  * Changes that were begun are done whole, with all they bring along, whether or not their caller still listens: a tenant is not deleted
  * without its sessions, and no change is without its line in the audit.
  */
-import type * as Removed from "@effectmq/runtime/Removed"
+import type { Responder } from "./dispatch.js"
 import type { AdminError } from "./AdminRequest.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type { RouteNotFound } from "effect/http/HttpServerError"
@@ -16,7 +16,7 @@ import type { Scope } from "effect/Scope"
 /** How long the end of the node waits for changes whose callers have gone. */
 const endWait = "2 seconds"
 
-type Whole = <R>(app: Removed.HttpApp<AdminError | RouteNotFound, R>) => Removed.HttpApp<AdminError | RouteNotFound, R>
+type Whole = <R>(app: Responder<AdminError | RouteNotFound, R>) => Responder<AdminError | RouteNotFound, R>
 
 export const make: Effect.Effect<Whole, never, Scope> = Effect.gen(function* () {
   const changes = yield* FiberSet.make<unknown, unknown>()

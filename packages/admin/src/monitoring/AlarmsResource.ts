@@ -16,11 +16,13 @@ interface Answer {
 
 const summaryOf = (alarm: Alarm): AlarmSummary => ({ ...alarm, clearedAtMs: alarm.clearedAtMs ?? null })
 
-export const router = handle(coreRoutes, "GET /alarms", function* () {
-  const alarms = yield* Alarms
-  const { ofProcesses } = yield* NodeState
-  const own: Answer = { active: alarms.active().map(summaryOf), history: alarms.history().map(summaryOf) }
-  const others = ofProcesses === undefined ? [] : yield* ofProcesses("/api/v1/alarms")
-  const all = [own, ...others.map((text) => JSON.parse(text) as Answer)]
-  return ok({ active: all.flatMap(({ active }) => active), history: all.flatMap(({ history }) => history) })
-})
+export const handlers = [
+  handle(coreRoutes, "GET /alarms", function* () {
+    const alarms = yield* Alarms
+    const { ofProcesses } = yield* NodeState
+    const own: Answer = { active: alarms.active().map(summaryOf), history: alarms.history().map(summaryOf) }
+    const others = ofProcesses === undefined ? [] : yield* ofProcesses("/api/v1/alarms")
+    const all = [own, ...others.map((text) => JSON.parse(text) as Answer)]
+    return ok({ active: all.flatMap(({ active }) => active), history: all.flatMap(({ history }) => history) })
+  })
+]

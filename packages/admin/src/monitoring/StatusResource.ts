@@ -41,4 +41,4 @@ export const status = Effect.gen(function* () {
   return sumStatus(answer, others)
 })
 
-export const router = handle(coreRoutes, "GET /status", () => Effect.map(status, ok))
+export const handlers = [handle(coreRoutes, "GET /status", () => Effect.map(status, ok))]

@@ -2,7 +2,7 @@
  * Another product's HTTP API as a view of ours, on ports of its own. A view knows nothing but the admin API: each of its calls passes the
  * guard with the credentials and the address of its client, so logins, roles, audit and the way to other nodes are the same.
  */
-import type * as Removed from "@effectmq/runtime/Removed"
+import type { Responder } from "../http/dispatch.js"
 import type * as HttpServerResponse from "effect/http/HttpServerResponse"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
@@ -15,7 +15,7 @@ export type AdminCall = <A = unknown>(method: string, path: string, body?: unkno
 export type AdminList = <A = unknown>(path: string) => Stream.Stream<A, AdminError>
 
 export interface ViewApp {
-  answer(call: AdminCall, list: AdminList): Removed.HttpApp<AdminError>
+  answer(call: AdminCall, list: AdminList): Responder<AdminError>
   refusal(error: AdminError): HttpServerResponse.HttpServerResponse
 }
 

@@ -1,8 +1,6 @@
 /**
  * `/routing/try`: the route explorer. `/subscribers`: the MQTT subscribers of a topic, by the route tables.
  */
-import * as Removed from "@effectmq/runtime/Removed"
-import * as HttpRouter from "../http/Router.js"
 import type { Destination } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { PublishRules } from "@effectmq/messaging/core/PublishRules"
 import { topicNameError } from "@effectmq/messaging/core/TopicFilter"
@@ -76,8 +74,8 @@ const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
   const { address, clientId, groups, key, protocol, retain, user } = asked
   if (protocol === "mqtt" && key !== undefined) return yield* badRequest("an MQTT message has no key")
   if (protocol !== "mqtt" && retain === true) return yield* badRequest("only an MQTT message can be retained")
-  const authorizer = yield* Effect.mapError(
-    Removed.serviceOptional(Authorizer),
+  const authorizer = yield* Effect.fromOption(
+    yield* Effect.serviceOption(Authorizer),
     () => new AdminError({ status: 501, error: "NotImplemented", message: "the admin API was composed without an Authorizer" })
   )
   const look = yield* ClusterLook
@@ -128,6 +126,6 @@ const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
   return ok(yield* explorer.explore(protocol, destinationOf(asked), message))
 })
 
-export const router = HttpRouter.concatAll(tryRoute, listSubscribers)
+export const handlers = [tryRoute, listSubscribers]
 
-export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, router)
+export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, handlers)

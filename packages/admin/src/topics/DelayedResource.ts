@@ -8,7 +8,6 @@ import type { DelayedSummary, DelayedView } from "@effectmq/schemas/admin/Messag
 import { type DelayedEntry, exchangeTopic } from "@effectmq/messaging/delayed/Delayed"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
-import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import { audited, done, notFound, ok, pathPart, tenant } from "../http/AdminRequest.js"
 import { checkMayRead, checkNotDenied } from "../callers/CallerRights.js"
@@ -86,4 +85,4 @@ const cancelDelayed = handle(coreRoutes, "DELETE /delayed/:id", function* (reque
   return done
 })
 
-export const router = HttpRouter.concatAll(listDelayed, showDelayed, cancelDelayed)
+export const handlers = [listDelayed, showDelayed, cancelDelayed]

@@ -95,10 +95,12 @@ export const layer: Layer.Layer<History, never, Meters | ServedProtocols | Metad
   })
 )
 
-export const router = handle(coreRoutes, "GET /history", function* () {
-  const samples = (yield* History).samples()
-  const { ofProcesses } = yield* NodeState
-  if (ofProcesses === undefined) return ok({ samples })
-  const others = (yield* ofProcesses("/api/v1/history")).map((text) => (JSON.parse(text) as Answer).samples)
-  return ok({ samples: sumHistory(samples, others) })
-})
+export const handlers = [
+  handle(coreRoutes, "GET /history", function* () {
+    const samples = (yield* History).samples()
+    const { ofProcesses } = yield* NodeState
+    if (ofProcesses === undefined) return ok({ samples })
+    const others = (yield* ofProcesses("/api/v1/history")).map((text) => (JSON.parse(text) as Answer).samples)
+    return ok({ samples: sumHistory(samples, others) })
+  })
+]

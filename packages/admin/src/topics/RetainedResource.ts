@@ -11,7 +11,6 @@ import { findRetained, removeFromOwners } from "@effectmq/messaging/retained/fin
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { filterError, hasWildcard, isNodeFigure } from "@effectmq/messaging/core/TopicFilter"
-import * as HttpRouter from "../http/Router.js"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "../ServerSettings.js"
@@ -105,4 +104,4 @@ const deleteRetained = handle(coreRoutes, "DELETE /retained/:topic", function* (
   return done
 })
 
-export const router = HttpRouter.concatAll(listRetained, showRetained, deleteRetained)
+export const handlers = [listRetained, showRetained, deleteRetained]

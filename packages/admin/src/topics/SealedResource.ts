@@ -6,7 +6,6 @@ import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { SealedDestination, sealedDestinations, sealedName } from "@effectmq/schemas/metadata/Sealing"
-import * as HttpRouter from "../http/Router.js"
 import * as Effect from "effect/Effect"
 import { audited, badRequest, decoded, done, notFound, ofMetadata, ok, pathPart, tenant } from "../http/AdminRequest.js"
 import type { Routes } from "../Routes.js"
@@ -43,6 +42,6 @@ const remove = handle(coreRoutes, "DELETE /sealed/:target/:name", function* () {
   return done
 })
 
-export const router = HttpRouter.concatAll(list, put, remove)
+export const handlers = [list, put, remove]
 
-export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, router)
+export const routes: Routes = /* @__PURE__ */ routesOf(coreRoutes, handlers)

@@ -9,7 +9,6 @@ import { streamOfTopic, type Topic, topicSettingName } from "@effectmq/schemas/m
 import { identityOf, topicOf } from "@effectmq/metadata/core/Image"
 import { isInternalTopic } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import * as HttpRouter from "../http/Router.js"
 import { holdsCopies, isReservedTopic } from "@effectmq/schemas/ReservedTopics"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { engineProblemOf } from "@effectmq/storage/topics/TopicShard"
@@ -170,7 +169,7 @@ const deleteTopic = handle(coreRoutes, "DELETE /topics/:name", function* (reques
   return done
 })
 
-export const router = HttpRouter.concatAll(
+export const handlers = [
   listTopics,
   listTopicDetails,
   showTopic,
@@ -179,4 +178,4 @@ export const router = HttpRouter.concatAll(
   createTopic,
   configureTopic,
   deleteTopic
-)
+]

@@ -2,7 +2,6 @@
  * `/amqp/details`: queues and exchanges with the policies that apply, and rates. `/amqp-connections`: connections, channels and consumers.
  */
 import { closeConnection, closeReason } from "@effectmq/admin/clients/ConnectionsResource"
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
 import { knownTenant, notFound, ok, okList, tenant } from "@effectmq/admin/http/AdminRequest"
 import { pageOf } from "@effectmq/admin/http/NamePages"
@@ -245,12 +244,4 @@ const endConnection = handle(amqpRoutes, "DELETE /amqp-connections/:id", functio
   return yield* notFound(`there is no connection ${id}`)
 })
 
-export const router = HttpRouter.concatAll(
-  listQueues,
-  queueRange,
-  showQueue,
-  listExchanges,
-  showExchange,
-  listConnections,
-  endConnection
-)
+export const handlers = [listQueues, queueRange, showQueue, listExchanges, showExchange, listConnections, endConnection]

@@ -1,7 +1,6 @@
 /**
  * `/amqp-labels`: description and tags of a virtual host.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, done, ok, readThenWrite, tenant } from "@effectmq/admin/http/AdminRequest"
 import { handle } from "@effectmq/admin/http/handle"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -37,8 +36,8 @@ const put = (labels: typeof PatchAmqpLabelsBody.Type) =>
     return done
   })
 
-export const router = HttpRouter.concatAll(
+export const handlers = [
   show,
   handle(amqpRoutes, "PUT /amqp-labels", (request) => Effect.flatMap(request.body(), put)),
   handle(amqpRoutes, "PATCH /amqp-labels", (request) => Effect.flatMap(request.body(), put))
-)
+]

@@ -5,7 +5,6 @@ import { handle } from "@effectmq/admin/http/handle"
 import type { Delivery, Publisher, Queue } from "@effectmq/queues/Queue"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
 import { AdminError, audited, badRequest, ok, tenant, publishBytesMax } from "@effectmq/admin/http/AdminRequest"
 import { callerClientId as clientId, principalIn } from "@effectmq/admin/callers/CallerRights"
@@ -196,4 +195,4 @@ const get = handle(amqpRoutes, "POST /amqp/queues/:name/get", function* (request
   return ok(views)
 })
 
-export const router = HttpRouter.concatAll(publish, get)
+export const handlers = [publish, get]

@@ -1,7 +1,6 @@
 /**
  * `/amqp/queues/:name/messages` shows the head of a queue and changes nothing. `/send-back` returns its dead letters.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, knownTenant, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerPermissions, checkMayRead } from "@effectmq/admin/callers/CallerRights"
 import { handle } from "@effectmq/admin/http/handle"
@@ -63,4 +62,4 @@ const sendBackLetters = handle(amqpRoutes, "POST /amqp/queues/:name/send-back", 
   return ok(result)
 })
 
-export const router = HttpRouter.concatAll(peek, sendBackLetters)
+export const handlers = [peek, sendBackLetters]

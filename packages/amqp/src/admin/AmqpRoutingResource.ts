@@ -111,42 +111,46 @@ const stepsOf = (trial: Trial, from: Exchange, route: Route): Pick<AmqpRouting, 
   return { steps, unlisted: queues.size }
 }
 
-export const router = handle(amqpRoutes, "GET /amqp/routing", function* (request) {
-  const { tenant, trial: asked } = yield* request.query()
-  const { operatorAccess } = yield* AmqpServer
-  const host = yield* hostOf(yield* knownTenant(tenant))
-  if (operatorAccess === undefined || isDetached(host)) return yield* unavailable(`vhost '${host.name}' is down: try again later`)
-  const { publisher = { isRule: true }, routingKey, topic } = asked
-  const exchange = host.topology.exchange(asked.exchange)
-  const nowhere = { steps: [], unlisted: 0, exchanges: [], topics: [], isShared: false }
-  if (exchange === undefined)
-    return ok({ ...nowhere, refusal: check("Unknown exchange", `there is no exchange ${asked.exchange}`) })
-  if (topic === undefined && Buffer.byteLength(routingKey) > 255) return yield* badRequest("a routing key has at most 255 bytes")
-  const properties = fromHeaders(Object.entries(asked.headers).map(([name, value]) => ({ name, value })))
-  const routed: Routed = {
-    routingKey,
-    headers: () => properties.headers ?? emptyTable,
-    property: (name) =>
-      name === "correlation_id" ? properties.correlationId : name === "message_id" ? properties.messageId : undefined
-  }
-  const imagined = new TrialRights(operatorAccess.authorizer, (yield* Metadata).image(), tenant, publisher, host.name)
-  const rights = imagined.permissions && nameRights(imagined.permissions, (one) => host.rewritten(one))
-  const trial: Trial = { host, asked, routed, rights, denial: (deed) => imagined.refusal(deed) }
-  const refusal = refusalOf(trial, exchange)
-  // Behind a refusal it shows where the message would go with all rights.
-  const onward = refusal === undefined ? trial : { ...trial, rights: undefined }
-  const route = findRoute(
-    host.topology,
-    exchange,
-    routed,
-    topic === undefined ? { rights: onward.rights } : { counts: countsFor(topic) }
-  )
-  const routing: AmqpRouting = {
-    refusal,
-    ...stepsOf(onward, exchange, route),
-    exchanges: (route.exchanges ?? []).map(({ name }) => name),
-    topics: route.queues.flatMap(({ foreignTopic, ownTopic }) => foreignTopic ?? ownTopic ?? []),
-    isShared: route.isShared
-  }
-  return ok(routing)
-})
+export const handlers = [
+  handle(amqpRoutes, "GET /amqp/routing", function* (request) {
+    const { tenant, trial: asked } = yield* request.query()
+    const { operatorAccess } = yield* AmqpServer
+    const host = yield* hostOf(yield* knownTenant(tenant))
+    if (operatorAccess === undefined || isDetached(host))
+      return yield* unavailable(`vhost '${host.name}' is down: try again later`)
+    const { publisher = { isRule: true }, routingKey, topic } = asked
+    const exchange = host.topology.exchange(asked.exchange)
+    const nowhere = { steps: [], unlisted: 0, exchanges: [], topics: [], isShared: false }
+    if (exchange === undefined)
+      return ok({ ...nowhere, refusal: check("Unknown exchange", `there is no exchange ${asked.exchange}`) })
+    if (topic === undefined && Buffer.byteLength(routingKey) > 255)
+      return yield* badRequest("a routing key has at most 255 bytes")
+    const properties = fromHeaders(Object.entries(asked.headers).map(([name, value]) => ({ name, value })))
+    const routed: Routed = {
+      routingKey,
+      headers: () => properties.headers ?? emptyTable,
+      property: (name) =>
+        name === "correlation_id" ? properties.correlationId : name === "message_id" ? properties.messageId : undefined
+    }
+    const imagined = new TrialRights(operatorAccess.authorizer, (yield* Metadata).image(), tenant, publisher, host.name)
+    const rights = imagined.permissions && nameRights(imagined.permissions, (one) => host.rewritten(one))
+    const trial: Trial = { host, asked, routed, rights, denial: (deed) => imagined.refusal(deed) }
+    const refusal = refusalOf(trial, exchange)
+    // Behind a refusal it shows where the message would go with all rights.
+    const onward = refusal === undefined ? trial : { ...trial, rights: undefined }
+    const route = findRoute(
+      host.topology,
+      exchange,
+      routed,
+      topic === undefined ? { rights: onward.rights } : { counts: countsFor(topic) }
+    )
+    const routing: AmqpRouting = {
+      refusal,
+      ...stepsOf(onward, exchange, route),
+      exchanges: (route.exchanges ?? []).map(({ name }) => name),
+      topics: route.queues.flatMap(({ foreignTopic, ownTopic }) => foreignTopic ?? ownTopic ?? []),
+      isShared: route.isShared
+    }
+    return ok(routing)
+  })
+]

@@ -13,7 +13,6 @@ import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { AccountStep } from "@effectmq/schemas/metadata/MetadataCommand"
 import { sameAccounts, sameUser, sameUserRules } from "@effectmq/metadata/core/preconditions"
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { AdminCaller, mayAs } from "@effectmq/admin/callers/AdminCaller"
 import {
   AdminError,
@@ -281,11 +280,11 @@ const putPermission = Effect.fnUntraced(function* (request: RouteRequest<"PATCH 
 /** The changes of one process take turns, so that only nodes compete with each other. */
 const inTurn = inTurns(1)
 
-export const router = HttpRouter.concatAll(
+export const handlers = [
   listUsers,
   showUser,
   handle(amqpRoutes, "PUT /amqp-users/:name", (request) => inTurn(putUser(request))),
   handle(amqpRoutes, "DELETE /amqp-users/:name", () => inTurn(deleteUser)),
   handle(amqpRoutes, "PATCH /amqp-users/:name/limits", (request) => inTurn(patchLimits(request))),
   handle(amqpRoutes, "PATCH /amqp-users/:name/permissions", (request) => inTurn(putPermission(request)))
-)
+]

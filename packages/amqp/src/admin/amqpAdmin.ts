@@ -1,7 +1,7 @@
 /**
  * AMQP's part in the admin API.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
+import { wrapHandlers } from "@effectmq/admin/http/dispatch"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { Homes, ProtocolAdmin } from "@effectmq/admin/Protocol"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
@@ -24,24 +24,24 @@ import * as AmqpRoutingResource from "./AmqpRoutingResource.js"
 import * as AmqpUsersResource from "./AmqpUsersResource.js"
 import { refreshed } from "./AmqpHost.js"
 
-const ofOneHost = HttpRouter.concatAll(
-  AmqpResource.router,
-  AmqpDetailsResource.router,
-  AmqpMessagesResource.router,
-  AmqpQueueContents.router,
-  AmqpRoutingResource.router,
-  AmqpLabelsResource.router
-)
+const ofOneHost = [
+  ...AmqpResource.handlers,
+  ...AmqpDetailsResource.handlers,
+  ...AmqpMessagesResource.handlers,
+  ...AmqpQueueContents.handlers,
+  ...AmqpRoutingResource.handlers,
+  ...AmqpLabelsResource.handlers
+]
 
-const router = HttpRouter.concatAll(
-  HttpRouter.use(ofOneHost, (handler) => Effect.andThen(checkHostOfRequest, handler)),
-  AmqpUsersResource.router,
-  HostsResource.router,
-  NodesResource.router,
-  ParametersResource.router,
-  ShovelsResource.router,
-  UnroutableResource.router
-)
+const handlers = [
+  ...wrapHandlers(ofOneHost, (handler) => Effect.andThen(checkHostOfRequest, handler)),
+  ...AmqpUsersResource.handlers,
+  ...HostsResource.handlers,
+  ...NodesResource.handlers,
+  ...ParametersResource.handlers,
+  ...ShovelsResource.handlers,
+  ...UnroutableResource.handlers
+]
 
 /** Queues looked at in one turn. */
 const turnMax = 10_000
@@ -58,7 +58,7 @@ const homesOf = (server: AmqpServerService): Homes => ({
 const adminWith = (server: AmqpServerService, history: QueueHistory): ProtocolAdmin => ({
   resources: {
     routes: amqpRoutes,
-    router: HttpRouter.provideService(HttpRouter.concat(router, QueueHistoryResource.router(history)), AmqpServer, server),
+    handlers: wrapHandlers([...handlers, ...QueueHistoryResource.handlers(history)], Effect.provideService(AmqpServer, server)),
     lists: { "amqp-connections": {}, "amqp-nodes": {}, "amqp-unroutable": UnroutableResource.list },
     homes: { amqp: homesOf(server) }
   },

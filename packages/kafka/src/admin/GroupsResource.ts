@@ -1,7 +1,6 @@
 /**
  * `/groups`: the consumer groups of Kafka clients, and how far they are.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { handle } from "@effectmq/admin/http/handle"
 import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
 import type { GroupOperations, GroupProgress, GroupRefused, ResetTarget } from "../groups/GroupOperations.js"
@@ -145,4 +144,4 @@ const deleteGroup = handle(kafkaRoutes, "DELETE /groups/:group", function* (requ
   return done
 })
 
-export const router = HttpRouter.concatAll(listGroups, showGroup, resetGroup, previewReset, deleteGroup)
+export const handlers = [listGroups, showGroup, resetGroup, previewReset, deleteGroup]

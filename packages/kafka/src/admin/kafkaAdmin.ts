@@ -1,7 +1,7 @@
 /**
  * Kafka's part in the admin API.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
+import { wrapHandlers } from "@effectmq/admin/http/dispatch"
 import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
 import type * as Groups from "@effectmq/schemas/admin/Groups"
@@ -11,12 +11,12 @@ import { ConsumerGroups, type ConsumerGroupsService } from "./ConsumerGroups.js"
 import * as GroupsResource from "./GroupsResource.js"
 import * as PartitionsResource from "./internal/PartitionsResource.js"
 
-const router = HttpRouter.concat(GroupsResource.router, PartitionsResource.router)
+const handlers = [...GroupsResource.handlers, ...PartitionsResource.handlers]
 
 export const kafkaAdmin = (server: ConsumerGroupsService): ProtocolAdmin => ({
   resources: {
     routes: kafkaRoutes,
-    router: HttpRouter.provideService(router, ConsumerGroups, server),
+    handlers: wrapHandlers(handlers, Effect.provideService(ConsumerGroups, server)),
     lists: {
       groups: { order: () => by<Groups.GroupSummary>(({ group }) => group), limit: Number.POSITIVE_INFINITY, isOfGroups: true },
       partitions: { isOfGroups: true }

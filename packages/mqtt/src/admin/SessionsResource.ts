@@ -6,7 +6,6 @@ import { handle } from "@effectmq/admin/http/handle"
 import type { InflightMessage, SessionSummary, SessionView, SubscriptionSummary } from "@effectmq/schemas/admin/Sessions"
 import { mqttRoutes } from "@effectmq/schemas/admin/routes/mqttRoutes"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import * as Effect from "effect/Effect"
 import { AdminError, audited, done, knownTenant, notFound, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { finds, firstOf, isPaged, pageOf } from "@effectmq/admin/http/NamePages"
@@ -189,7 +188,7 @@ const listSlowSubscribers = handle(mqttRoutes, "GET /slow-subscribers", function
   return ok((yield* Sessions).slowSubscribers(yield* tenant))
 })
 
-export const router = HttpRouter.concatAll(
+export const handlers = [
   listSessions,
   showSession,
   kickSession,
@@ -197,4 +196,4 @@ export const router = HttpRouter.concatAll(
   deleteSession,
   listSubscriptions,
   listSlowSubscribers
-)
+]

@@ -1,7 +1,7 @@
 /**
  * MQTT's part in the admin API.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
+import { wrapHandlers } from "@effectmq/admin/http/dispatch"
 import { by, byClientId } from "@effectmq/admin/forwarding/ListOrder"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
@@ -10,7 +10,7 @@ import type * as SlowSubscribers from "@effectmq/schemas/admin/SlowSubscribers"
 import { mqttRoutes } from "@effectmq/schemas/admin/routes/mqttRoutes"
 import * as Effect from "effect/Effect"
 import { deleteAllOf, type SessionsService, Sessions as SessionsTag } from "./Sessions.js"
-import { router } from "./SessionsResource.js"
+import { handlers } from "./SessionsResource.js"
 import { shutOutSessions } from "./shutOutSessions.js"
 
 const byTraffic = by<Sessions.SessionSummary>(({ traffic }) => -(traffic?.messagesIn ?? 0) - (traffic?.messagesOut ?? 0))
@@ -28,7 +28,7 @@ export const mqttAdmin = (sessions: SessionsService): ProtocolAdmin => {
   return {
     resources: {
       routes: mqttRoutes,
-      router: HttpRouter.provideService(router, SessionsTag, sessions),
+      handlers: wrapHandlers(handlers, Effect.provideService(SessionsTag, sessions)),
       lists: {
         sessions: {
           isOfGroups: true,

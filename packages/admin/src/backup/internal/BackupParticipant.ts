@@ -40,7 +40,7 @@ interface Request {
 export const unavailable = (message: string) => BackupRefused.make({ status: 503, message })
 const refused = ({ message, reason }: StorageError) => BackupRefused.make({ status: reason === "locked" ? 409 : 507, message })
 const notRequested = unavailable("it has no request for this backup")
-const childOf = (scope: Scope.Scope) => Scope.fork(scope, "sequential")
+const childOf = (scope: Scope.Scope) => Scope.fork(scope)
 
 const make = Effect.gen(function* () {
   const services = yield* Effect.context<ShardEngines>()

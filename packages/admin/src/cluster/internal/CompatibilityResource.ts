@@ -1,7 +1,6 @@
 /**
  * `/cluster/compatibility`: shows the cluster's compatibility level with the changes that it holds back, and raises it.
  */
-import * as HttpRouter from "../../http/Router.js"
 import { levelOf, upgradeNeededFor } from "@effectmq/metadata/core/compatibility"
 import type { Image } from "@effectmq/metadata/core/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -70,7 +69,4 @@ const raise = handle(coreRoutes, "PUT /cluster/compatibility", function* (reques
   return yield* status
 })
 
-export const router = HttpRouter.concatAll(
-  handle(coreRoutes, "GET /cluster/compatibility", () => status),
-  raise
-)
+export const handlers = [handle(coreRoutes, "GET /cluster/compatibility", () => status), raise]

@@ -16,7 +16,6 @@ import { guaranteedBytes } from "@effectmq/network/MemoryBudget"
 import { type MemoryConsumer, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import { addNewcomer, countHandshakes, systemBufferBytes } from "./newcomers.js"
-import { settleOnClose } from "./settleOnClose.js"
 
 /** A sign-in is never longer, so only authenticated clients take turns. Node buffers about as much of a body that waits. */
 export const shortBodyBytesMax = 128 * 1024
@@ -130,7 +129,6 @@ export class HttpConnection implements MemoryConsumer {
       connectionsBySocket.set(socket, new HttpConnection(server, socket, onEvicted))
     })
     server.on("request", (request, response) => {
-      settleOnClose(response)
       const connection = HttpConnection.of(request.socket)
       if (connection === undefined) handler(request, response)
       else connection.accept(request, response, () => handler(request, response))

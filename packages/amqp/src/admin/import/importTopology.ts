@@ -1,7 +1,6 @@
 /**
  * Policies, exchanges, queues and bindings, in the order in which they need each other.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { slicesOf, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { limits } from "@effectmq/metadata/core/limits"
@@ -105,7 +104,12 @@ const knownBinders = (known: Binding | undefined) => known?.binders
 
 export const importTopology = (given: RabbitDefinitions, report: Report, tenantOf: TenantOf) =>
   Effect.gen(function* () {
-    const hostOfTenant = yield* Removed.cachedFunction((tenant: string) => Effect.flatMap(knownTenant(tenant), hostOf))
+    const hostsByTenant = new Map<string, VirtualHost>()
+    const hostOfTenant = Effect.fnUntraced(function* (tenant: string) {
+      const host = hostsByTenant.get(tenant) ?? (yield* hostOf(yield* knownTenant(tenant)))
+      hostsByTenant.set(tenant, host)
+      return host
+    })
     const make = <R>(
       kind: string,
       name: string,

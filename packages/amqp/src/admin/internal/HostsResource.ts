@@ -1,7 +1,6 @@
 /**
  * `/amqp-hosts`: the virtual hosts that the caller may see. `/amqp-limits`: the limits of a virtual host that its tenant's quota does not have.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, done, knownTenant, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { forbidden } from "@effectmq/admin/callers/CallerRights"
 import { handle } from "@effectmq/admin/http/handle"
@@ -59,4 +58,4 @@ const patchLimits = handle(amqpRoutes, "PATCH /amqp-limits", function* (request)
   return done
 })
 
-export const router = HttpRouter.concatAll(listHosts, showHost, patchLimits)
+export const handlers = [listHosts, showHost, patchLimits]

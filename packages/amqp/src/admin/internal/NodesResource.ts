@@ -2,7 +2,6 @@
  * `/amqp-overview`: the names of the cluster and of this node. `/amqp-nodes`: each broker's limits and churn. `/amqp-certificates`: when this
  * node's certificates expire. `/amqp-metrics`: this process's metrics under RabbitMQ's names.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { AdminCaller } from "@effectmq/admin/callers/AdminCaller"
 import { notFound, ok } from "@effectmq/admin/http/AdminRequest"
@@ -86,9 +85,9 @@ const metrics = handle(amqpRoutes, "GET /amqp-metrics", function* (request) {
   return HttpServerResponse.text(text, { contentType: "text/plain; version=0.0.4; charset=utf-8" })
 })
 
-export const router = HttpRouter.concatAll(
+export const handlers = [
   overview,
   handle(amqpRoutes, "GET /amqp-nodes", () => Effect.map(ownNode, ({ node }) => ok([node]))),
   certificates,
   metrics
-)
+]

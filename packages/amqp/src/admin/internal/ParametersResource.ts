@@ -1,7 +1,6 @@
 /**
  * `/amqp-parameters`: RabbitMQ's global parameters. The broker reads `cluster_name`, and stores the others for tools.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, badRequest, done, notFound, ofMetadata, ok } from "@effectmq/admin/http/AdminRequest"
 import { handle } from "@effectmq/admin/http/handle"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -61,8 +60,4 @@ const remove = handle(amqpRoutes, "DELETE /amqp-parameters/:name", function* (re
   return done
 })
 
-export const router = HttpRouter.concatAll(
-  handle(amqpRoutes, "GET /amqp-parameters", () => list),
-  put,
-  remove
-)
+export const handlers = [handle(amqpRoutes, "GET /amqp-parameters", () => list), put, remove]

@@ -35,8 +35,9 @@ export const sampleQueues = (server: AmqpServerService, history: QueueHistory, t
     history.endRound(yield* Clock.currentTimeMillis)
   })
 
-export const router = (history: QueueHistory) =>
+export const handlers = (history: QueueHistory) => [
   handle(amqpRoutes, "GET /amqp/details/queues/:name/history", function* (request) {
     const { queue } = yield* queueNamed(yield* hostOf(yield* tenant), request.params.name)
     return ok({ samples: history.samplesOf(queue) })
   })
+]

@@ -3,7 +3,6 @@
  *
  * The connector is the only record. One that was defined here or imported also holds RabbitMQ's definition, and others are translated.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { AdminCaller, mayAs } from "@effectmq/admin/callers/AdminCaller"
 import { audited, badRequest, done, notFound, ofMetadata, ok, pathPart, tenant } from "@effectmq/admin/http/AdminRequest"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
@@ -114,4 +113,4 @@ const restart = handle(amqpRoutes, "POST /amqp-shovels/:name/restart", function*
   return done
 })
 
-export const router = HttpRouter.concatAll(list, put, remove, restart)
+export const handlers = [list, put, remove, restart]

@@ -2,7 +2,6 @@
  * A detached virtual host knows only the durable queues and exchanges. An import through it asks the home for the others, so that it refuses
  * a durable object with one of their names, as the home would.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { ClusterLook, type Look } from "@effectmq/admin/watches/Watches"
 import type { AmqpExchangeSummary, AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
@@ -72,12 +71,18 @@ const makeCheck =
         const tenant = tenantOf(entry)
         if (entry.durable && namesByTenant.get(tenant)?.push(entry.name) === undefined) namesByTenant.set(tenant, [entry.name])
       })
-      const transientOf = yield* Removed.cachedFunction((tenant: string) =>
+      const read = (tenant: string) =>
         // While the virtual host has no home, this node would answer itself, and restore the virtual host for each page.
         look._tag === "Some" && server.home?.(tenant).is === "there"
           ? readTransient<A>(look.value, path, tenant, namesByTenant.get(tenant) ?? [])
           : Effect.succeed(new Map<string, A>())
-      )
+      // A failure is kept too, so a home that does not answer is asked only once.
+      const readsByTenant = new Map<string, ReturnType<typeof read>>()
+      const transientOf = Effect.fnUntraced(function* (tenant: string) {
+        const once = readsByTenant.get(tenant) ?? (yield* Effect.cached(read(tenant)))
+        readsByTenant.set(tenant, once)
+        return yield* once
+      })
       return (host: VirtualHost, tenant: string, asked: Asked) =>
         Effect.gen(function* () {
           const known = isDetached(host) && asked.durable ? (yield* transientOf(tenant)).get(asked.name) : undefined

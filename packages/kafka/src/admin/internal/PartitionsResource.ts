@@ -20,34 +20,36 @@ const storageFailure = (error: StorageError | OffsetOutOfRange): AdminError => {
   return new AdminError({ ...kind, message: error.message })
 }
 
-export const router = handle(kafkaRoutes, "POST /partitions/:name/trim", function* (request) {
-  const tenantId = yield* tenant
-  const { name } = request.params
-  const { beforeOffset, partition: index } = yield* request.body()
-  const topicsOfTenant = (yield* ConsumerGroups).topics?.(tenantId)
-  if (topicsOfTenant === undefined)
-    return yield* new AdminError({ status: 501, error: "NotImplemented", message: "this broker cannot delete records" })
-  const topics = yield* Effect.mapError(topicsOfTenant, storageFailure)
-  const topic = topics.get(name)
-  if (topic === undefined)
-    return yield* new AdminError({ status: 404, error: "UnknownTopic", message: `there is no topic ${name} of clients` })
-  yield* checkNotDenied(tenantId, `delete records of the topic ${name}`, (permissions) => deniesWriting(permissions, topic))
-  if (index >= topic.partitions) return yield* badRequest(`the topic ${name} has no partition ${index}`)
-  const problem = topics.trimProblem(topic)
-  if (problem !== undefined) return yield* conflict(problem)
+export const handlers = [
+  handle(kafkaRoutes, "POST /partitions/:name/trim", function* (request) {
+    const tenantId = yield* tenant
+    const { name } = request.params
+    const { beforeOffset, partition: index } = yield* request.body()
+    const topicsOfTenant = (yield* ConsumerGroups).topics?.(tenantId)
+    if (topicsOfTenant === undefined)
+      return yield* new AdminError({ status: 501, error: "NotImplemented", message: "this broker cannot delete records" })
+    const topics = yield* Effect.mapError(topicsOfTenant, storageFailure)
+    const topic = topics.get(name)
+    if (topic === undefined)
+      return yield* new AdminError({ status: 404, error: "UnknownTopic", message: `there is no topic ${name} of clients` })
+    yield* checkNotDenied(tenantId, `delete records of the topic ${name}`, (permissions) => deniesWriting(permissions, topic))
+    if (index >= topic.partitions) return yield* badRequest(`the topic ${name} has no partition ${index}`)
+    const problem = topics.trimProblem(topic)
+    if (problem !== undefined) return yield* conflict(problem)
 
-  const elsewhere = notFound(`partition ${index} of ${name} has no leader at the moment: try again`)
-  if (!topics.leads(topic, index)) return yield* elsewhere
-  const partition = yield* Effect.mapError(topics.open(topic, index), storageFailure)
-  yield* Effect.callback<void, AdminError>((resume) =>
-    partition.confirmLeader((error) => resume(error === undefined ? Effect.void : Effect.fail(elsewhere)))
-  )
-  const { producers, shard } = partition
-  if (beforeOffset > shard.committedOffset())
-    return yield* conflict(`partition ${index} of ${name} ends at offset ${shard.committedOffset()}`)
-  if (beforeOffset <= shard.startOffset()) return done
-  yield* audited(tenantId, "records-delete", name, `partition ${index} before offset ${beforeOffset}`)
-  producers.beforeTrim(beforeOffset)
-  yield* Effect.mapError(shard.trim(beforeOffset), storageFailure)
-  return done
-})
+    const elsewhere = notFound(`partition ${index} of ${name} has no leader at the moment: try again`)
+    if (!topics.leads(topic, index)) return yield* elsewhere
+    const partition = yield* Effect.mapError(topics.open(topic, index), storageFailure)
+    yield* Effect.callback<void, AdminError>((resume) =>
+      partition.confirmLeader((error) => resume(error === undefined ? Effect.void : Effect.fail(elsewhere)))
+    )
+    const { producers, shard } = partition
+    if (beforeOffset > shard.committedOffset())
+      return yield* conflict(`partition ${index} of ${name} ends at offset ${shard.committedOffset()}`)
+    if (beforeOffset <= shard.startOffset()) return done
+    yield* audited(tenantId, "records-delete", name, `partition ${index} before offset ${beforeOffset}`)
+    producers.beforeTrim(beforeOffset)
+    yield* Effect.mapError(shard.trim(beforeOffset), storageFailure)
+    return done
+  })
+]

@@ -1,7 +1,6 @@
 /**
  * `/rocketmq-groups`.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import {
   AdminError,
   audited,
@@ -107,12 +106,12 @@ export const groupsResource = (broker: Broker) => {
     return done
   })
 
-  return HttpRouter.concatAll(
+  return [
     list,
     handle(rocketMqRoutes, "GET /rocketmq-groups/:group", () => Effect.map(existing, ok)),
     put,
     resetGroup,
     previewReset,
     remove
-  )
+  ]
 }

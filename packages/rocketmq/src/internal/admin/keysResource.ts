@@ -1,7 +1,6 @@
 /**
  * `/access-keys`. A secret is shown once, when its key is created.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { audited, created, done, notFound, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { handle } from "@effectmq/admin/http/handle"
 import { userOf } from "@effectmq/metadata/core/Image"
@@ -48,4 +47,4 @@ const remove = handle(rocketMqRoutes, "DELETE /access-keys/:id", function* (requ
   return done
 })
 
-export const keysResource = HttpRouter.concatAll(list, create, remove)
+export const keysResource = [list, create, remove]

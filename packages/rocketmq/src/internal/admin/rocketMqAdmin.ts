@@ -2,7 +2,6 @@
  * RocketMQ's part in the admin API, and its gauges.
  */
 import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -45,7 +44,7 @@ export const rocketMqAdmin = (broker: Broker) =>
     const admin: ProtocolAdmin = {
       resources: {
         routes: rocketMqRoutes,
-        router: HttpRouter.concat(groupsResource(broker), keysResource),
+        handlers: [...groupsResource(broker), ...keysResource],
         lists: {
           "rocketmq-groups": {
             isOfGroups: true,

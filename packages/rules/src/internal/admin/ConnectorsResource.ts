@@ -2,7 +2,6 @@
  * `/connectors`. A connector that names no topic gets `connector.<name>`, which is deleted with it.
  */
 import { issuesOf } from "@effectmq/schemas/internal/issuesOf"
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { callerMay } from "@effectmq/admin/callers/CallerRights"
 import { handle } from "@effectmq/admin/http/handle"
@@ -154,7 +153,7 @@ const showHistory = Effect.zipWith(NodeRules, named(anyConnectors), ({ tallies }
   ok(tallies.connectorHistories.of(connector.tenant, connector.name, agreedNowMs()))
 )
 
-export const router = HttpRouter.concatAll(
+export const handlers = [
   listConnectors,
   handle(ruleRoutes, "GET /connectors/:name", () => Effect.map(Effect.flatMap(named(anyConnectors), viewOf), ok)),
   handle(ruleRoutes, "GET /connectors/:name/history", () => showHistory),
@@ -162,4 +161,4 @@ export const router = HttpRouter.concatAll(
   deleteConnector,
   handle(ruleRoutes, "POST /connectors/:name/pause", () => pause(true)),
   handle(ruleRoutes, "POST /connectors/:name/resume", () => pause(false))
-)
+]

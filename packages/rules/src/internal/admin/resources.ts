@@ -1,7 +1,7 @@
 /**
  * Rules and connectors in the admin API. Only administrators say where messages go.
  */
-import * as HttpRouter from "@effectmq/admin/http/Router"
+import { wrapHandlers } from "@effectmq/admin/http/dispatch"
 import { summedWithHistories } from "@effectmq/admin/monitoring/LagHistories"
 import type { Resources } from "@effectmq/admin/Protocol"
 import type * as Rules from "@effectmq/schemas/admin/Rules"
@@ -31,7 +31,7 @@ const sum = (answers: ReadonlyArray<unknown>, isPartial?: boolean) => {
 
 export const resourcesOf = (context: Context.Context<NodeRules | ShardEngines | Authenticator>): Resources => ({
   routes: ruleRoutes,
-  router: HttpRouter.use(HttpRouter.concat(RulesResource.router, ConnectorsResource.router), (handler) =>
+  handlers: wrapHandlers([...RulesResource.handlers, ...ConnectorsResource.handlers], (handler) =>
     Effect.updateContext(
       handler,
       (request: Context.Context<Exclude<Effect.Services<typeof handler>, NodeRules | ShardEngines | Authenticator>>) =>

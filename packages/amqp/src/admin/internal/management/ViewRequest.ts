@@ -15,7 +15,6 @@ import type { Caller } from "@effectmq/schemas/admin/SignIn"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import * as Effect from "effect/Effect"
-import { hasProperty } from "effect/Predicate"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
 
@@ -49,9 +48,9 @@ export const converted = <A, B>(items: ReadonlyArray<A>, convert: (item: A) => B
     return Effect.as(visitInSteps("amqp.view-request", items, add), results)
   })
 
-export const isItems = (value: unknown): value is Items<unknown> => hasProperty(value, Stream.TypeId)
+export const isItems = (value: unknown): value is Items<unknown> => Stream.isStream(value)
 
-export const collected = <A>(items: Items<A>): Answer<ReadonlyArray<A>> => Effect.map(Stream.runCollect(items), (all) => all)
+export const collected = <A>(items: Items<A>): Answer<ReadonlyArray<A>> => Stream.runCollect(items)
 
 /** The admin API, about one virtual host. */
 export class Host {

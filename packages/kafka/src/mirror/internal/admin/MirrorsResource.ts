@@ -4,7 +4,6 @@
 import { issuesOf } from "@effectmq/schemas/internal/issuesOf"
 import { handle } from "@effectmq/admin/http/handle"
 import { clusterHas, versionOf } from "@effectmq/schemas/Features"
-import * as HttpRouter from "@effectmq/admin/http/Router"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import {
   AdminError,
@@ -171,7 +170,7 @@ export const mirrorResources = (
 
   const history = Effect.map(named, (mirror) => ok(histories.of(mirror.tenant, mirror.name, agreedNowMs())))
 
-  const router = HttpRouter.concatAll(
+  const handlers = [
     list,
     handle(mirrorRoutes, "GET /mirrors/:name", () => Effect.map(Effect.flatMap(named, viewOf), ok)),
     handle(mirrorRoutes, "GET /mirrors/:name/history", () => history),
@@ -180,6 +179,6 @@ export const mirrorResources = (
     failover,
     resume,
     remove
-  )
-  return { routes: mirrorRoutes, router, lists: { mirrors: summedWithHistories(sumViews) } }
+  ]
+  return { routes: mirrorRoutes, handlers, lists: { mirrors: summedWithHistories(sumViews) } }
 }
