@@ -32,6 +32,28 @@ describe("calls", () => {
     expect(importsOf(/^(node:)?(net|tls|https?|http2|dgram)$|^ws$/, allowed, "use the listeners of network")).toEqual([])
   })
 
+  it("outgoing HTTP only through OutgoingHttp", () => {
+    const instead = "use OutgoingHttp of @effectmq/runtime/http"
+    // The dashboard runs in a browser. Elsewhere, a file may call a function of its own that has the same name.
+    const declaresFetch = /\b(const|function) fetch\b|[(,]\s*fetch: |import \{[^}]*\bfetch\b/
+    const among = product.filter(({ path }) => !path.startsWith("services/dashboard/"))
+    const call = /(?<![.\w$#]|async )fetch\((?!\w+: |\s*$)/gm
+    // These say why they need `node:http`.
+    const ownClients = /^(packages\/testing|services\/operator)\/|\/(hdfs\/httpClient|internal\/sendRequest)\.ts$/
+    const others = product.filter(({ path }) => !ownClients.test(path))
+    expect([
+      ...callsOf(
+        among.filter(({ code }) => !declaresFetch.test(code)),
+        call,
+        instead
+      ),
+      ...callsOf(among, /\b(globalThis|global)\.fetch\b/g, instead),
+      ...callsOf(others, /\bhttps?\.(request|get)\(/g, instead),
+      ...importsOf(/^undici(\/|$)/, /^packages\/runtime\/src\/http\//, instead),
+      ...importsOf(/\/(Fetch|Node)HttpClient$/, ownClients, instead)
+    ]).toEqual([])
+  })
+
   it("Node's modules by their node: names", () => {
     const bare = /^(fs|net|tls|https?|path|os|crypto|events|stream|util|url|zlib|child_process|worker_threads|buffer|assert)$/
     expect(importsOf(bare, /^$/, "write node:<name>")).toEqual([])

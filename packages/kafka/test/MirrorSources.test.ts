@@ -3,6 +3,7 @@
  */
 import { expect, it, onTestFinished, vi } from "vitest"
 import { copiedConfigs } from "../src/mirror/internal/core/copiedConfigs.js"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { requestJson } from "../src/client/internal/http.js"
 import { PacedReads } from "../src/mirror/internal/source/PacedReads.js"
 import { defaultKafkaOptions } from "../src/KafkaOptions.js"
@@ -26,15 +27,12 @@ it("takes the highest message limit that it can, sets no default that both sides
 
 it("spaces the reads of a registry, and sends none before Retry-After is over", async () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "performance"] })
-  onTestFinished(() => void vi.useRealTimers().unstubAllGlobals())
+  onTestFinished(() => void vi.useRealTimers().restoreAllMocks())
   const timesMs: Array<number> = []
-  vi.stubGlobal(
-    "fetch",
-    async () =>
-      new Response(
-        null,
-        timesMs.push(performance.now()) === 2 ? { status: 429, headers: { "retry-after": "3" } } : { status: 404 }
-      )
+  vi.spyOn(OutgoingHttp.shared, "send").mockImplementation(async () =>
+    timesMs.push(performance.now()) === 2
+      ? { status: 429, headers: new Map([["retry-after", "3"]]), body: Buffer.alloc(0) }
+      : { status: 404, headers: new Map(), body: Buffer.alloc(0) }
   )
   const reads = new PacedReads()
   const read = () =>

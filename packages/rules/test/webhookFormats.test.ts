@@ -90,12 +90,12 @@ it.each([
   [503, "", undefined, { mayBeAboutRecord: false }],
   [413, "", "3", { pauseMs: 3000 }]
 ])("the response %d %s is classified", (status, text, retryAfter, expected) => {
-  const headers = new Headers(retryAfter === undefined ? {} : { "retry-after": retryAfter })
+  const headers = new Map(retryAfter === undefined ? [] : [["retry-after", retryAfter]])
   expect(httpObjection({ status, headers }, text, String)).toMatchObject(expected)
 })
 
 it("a 413 with Retry-After is a refusal for a cluster that keeps the earlier pauses", () => {
-  const response = { status: 413, headers: new Headers({ "retry-after": "3" }) }
+  const response = { status: 413, headers: new Map([["retry-after", "3"]]) }
   expect(httpObjection(response, "", String, true)).toMatchObject({ summary: "the server answered 413" })
 })
 

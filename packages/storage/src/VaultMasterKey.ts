@@ -4,11 +4,12 @@
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { readFile } from "node:fs/promises"
 import { setTimeout as delay } from "node:timers/promises"
+import type { HttpAnswer } from "@effectmq/runtime/http/HttpMessages"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { Agent, type Dispatcher, request } from "undici"
 import { MasterKey, type MasterKeyService } from "./encryption/MasterKey.js"
 import { definiteError } from "./shards/WriteOutcome.js"
 
@@ -63,39 +64,39 @@ export const make = (options: VaultMasterKeyOptions): MasterKeyService => {
 
   const post = async (action: string, body: object, field: string, signal: AbortSignal): Promise<string> => {
     const token = tokenFile === undefined ? options.token : (await readFile(tokenFile, "utf8")).trim()
-    const connect = caFile === undefined ? {} : { ca: await readFile(caFile) }
-    const dispatcher = new Agent({ connect, maxResponseSize: answerBytesMax })
+    const http = OutgoingHttp.direct({ tls: caFile === undefined ? {} : { ca: await readFile(caFile) } })
     const untilMs = performance.now() + timeoutMs
-    const send = async (to: URL, redirects: number): Promise<Dispatcher.ResponseData> => {
-      const response = await request(to, {
+    const send = async (to: URL, redirects: number): Promise<HttpAnswer> => {
+      const response = await http.send({
+        url: to,
         method: "POST",
         headers: { "content-type": "application/json", "x-vault-token": token, "x-vault-namespace": namespace },
         body: JSON.stringify(body),
-        dispatcher,
+        answerBytesMax,
+        isRepeatable: true,
         signal
       })
-      const { location } = response.headers
-      if (![301, 302, 307, 308].includes(response.statusCode) || typeof location !== "string") return response
-      await response.body.dump()
+      const location = response.headers.get("location")
+      if (![301, 302, 307, 308].includes(response.status) || location === undefined) return response
       if (redirects === redirectsMax) throw new Error(`more than ${redirectsMax} redirects`)
       return send(redirected(to, location), redirects + 1)
     }
     try {
       for (let retries = 0; ; retries++) {
         const response = await send(new URL(`${url}/v1/${mount}/${action}/${encodeURIComponent(key)}`), 0)
-        const { data, errors } = parse(await response.body.text())
+        const { data, errors } = parse(response.body.toString())
         const value = data?.[field]
-        if (response.statusCode === 200 && typeof value === "string") return value
-        const askedMs = retryAfterMs({ get: (name) => response.headers[name]?.toString() }, Date.now())
+        if (response.status === 200 && typeof value === "string") return value
+        const askedMs = retryAfterMs(response.headers, Date.now())
         const pauseMs = Math.max(askedMs, backoffMs({ firstMs: firstPauseMs }, retries))
-        if (!isTransient(response.statusCode) || retries === retriesMax || performance.now() + pauseMs >= untilMs) {
+        if (!isTransient(response.status) || retries === retriesMax || performance.now() + pauseMs >= untilMs) {
           const said = Array.isArray(errors) ? `: ${errors.join("; ").replace(/\s+/g, " ").trim()}` : ""
-          throw new Error(`status ${response.statusCode}${said}`)
+          throw new Error(`status ${response.status}${said}`)
         }
         await delay(pauseMs, undefined, { signal })
       }
     } finally {
-      await dispatcher.destroy()
+      await http.close()
     }
   }
 

@@ -3,6 +3,8 @@
  * loopback, and passes the bytes on.
  */
 import { TarReader } from "@effectmq/bytes/Tar"
+import { isSuccess } from "@effectmq/runtime/http/HttpMessages"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { backupNames } from "@effectmq/schemas/admin/Backup"
 import type { Status } from "@effectmq/schemas/admin/Status"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
@@ -15,13 +17,19 @@ import { ServerSettings } from "../ServerSettings.js"
 import { AdminError } from "../http/AdminRequest.js"
 import { problemsInContents } from "./internal/contentsFile.js"
 
+const silenceMsMax = 300_000
+const errorBytesMax = 64 * 1024
+
+/** The requests stay on this machine, so they must not go through a proxy. */
+const http = OutgoingHttp.direct({ keepsAlive: false })
+
 const silent = (index: number) =>
   new AdminError({ status: 503, error: "NoBackup", message: `process ${index} of this node does not answer: try again later` })
 
 /** Fails unless the part ends with its list of files. At its end, `onSound` is called if that list names no problem. */
 const completePart = (
   index: number,
-  body: ReadableStream<Uint8Array>,
+  body: AsyncIterable<Uint8Array>,
   onSound: () => void
 ): Stream.Stream<Uint8Array, AdminError> => {
   const reader = new TarReader()
@@ -42,8 +50,7 @@ const completePart = (
     catch: () => silent(index)
   })
   const end = Stream.suspend(() => (last === contentsPath ? Stream.fromEffectDrain(readContents) : Stream.fail(silent(index))))
-  // The scope ends the request: a body that has failed cannot be cancelled.
-  const chunks = Stream.fromReadableStream({ evaluate: () => body, onError: () => silent(index), releaseLockOnEnd: true })
+  const chunks = Stream.fromAsyncIterable(body, () => silent(index))
   return Stream.concat(Stream.map(chunks, note), end)
 }
 
@@ -55,10 +62,9 @@ const fetchPart = (index: number, url: string, token: string | undefined, onSoun
     )
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` }
     const answered = <A>(call: () => Promise<A>) => Effect.tryPromise({ try: call, catch: () => silent(index) })
-    const response = yield* answered(() => fetch(url, { headers, signal }))
-    // The stream holds on to the response: the body of a collected one is cancelled.
-    if (response.ok) return Stream.suspend(() => completePart(index, response.body as ReadableStream<Uint8Array>, onSound))
-    const { message } = (yield* answered(() => response.json())) as { readonly message: string }
+    const response = yield* answered(() => http.open({ url, headers, signal, silenceMsMax, isRepeatable: false }))
+    if (isSuccess(response)) return Stream.suspend(() => completePart(index, response.stream, onSound))
+    const message = yield* answered(async () => String(JSON.parse(String(await response.read(errorBytesMax))).message))
     return yield* Effect.fail(new AdminError({ status: response.status, error: "NoBackup", message }))
   })
 

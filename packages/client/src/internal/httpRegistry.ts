@@ -1,14 +1,15 @@
 /**
- * Registers schemas through Confluent's Schema Registry API. It does not use `fetch`, which cannot be given a certificate.
+ * Registers schemas through Confluent's Schema Registry API.
  */
-import http from "node:http"
-import https from "node:https"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import * as Effect from "effect/Effect"
 import { AccessDenied, Refused, SchemaRejected, Unavailable } from "../ClientError.js"
 import type { RegisterSchema } from "../ClientOptions.js"
 import { type ClientRuntime, classifyTransport, listOf, passwordOf } from "./ClientRuntime.js"
 
-const answerCharactersMax = 65_536
+// The answer to a registration can repeat the schema.
+const answerBytesMax = 16 * 1024 * 1024
+const messageLengthMax = 65_536
 const requestTimeoutMs = 10_000
 
 interface Answer {
@@ -18,39 +19,39 @@ interface Answer {
 
 const messageOf = (body: string): string => {
   try {
-    return String(JSON.parse(body).message ?? body)
+    return String(JSON.parse(body).message ?? body).slice(0, messageLengthMax)
   } catch {
     return body.slice(0, 200)
   }
 }
 
-const post = ({ options: { login }, tls }: ClientRuntime, address: string, subject: string, schema: string) =>
-  new Promise<Answer>((resolve, reject) => {
-    if (!/^https?:\/\//.test(address)) throw new Refused({ message: "the option registry must be an http or https URL" })
-    if (tls !== undefined && address.startsWith("http:") && (login !== undefined || new URL(address).password !== "")) {
-      throw new Refused({ message: "with the option tls, the registry needs an https URL: http would expose the password" })
-    }
-    const tenant = login?.tenant === undefined ? "" : `/tenants/${encodeURIComponent(login.tenant)}`
-    const url = new URL(`${address.replace(/\/$/, "")}${tenant}/subjects/${encodeURIComponent(subject)}/versions`)
-    const options = {
-      method: "POST",
-      agent: false,
-      timeout: requestTimeoutMs,
-      headers: { "content-type": "application/vnd.schemaregistry.v1+json" },
-      ...(login && { auth: `${login.username}:${passwordOf(login)}` }),
-      ...tls
-    }
-    const request = (url.protocol === "https:" ? https : http).request(url, options, (response) => {
-      let body = ""
-      response.setEncoding("utf8").on("error", reject)
-      response.on("data", (text: string) => {
-        body = (body + text).slice(0, answerCharactersMax)
-      })
-      response.on("end", () => resolve({ status: response.statusCode ?? 0, message: messageOf(body) }))
-    })
-    request.on("timeout", () => request.destroy(new Error("the schema registry does not answer"))).on("error", reject)
-    request.end(JSON.stringify({ schemaType: "JSON", schema }))
+const post = async (
+  { options: { login }, tls }: ClientRuntime,
+  address: string,
+  subject: string,
+  schema: string
+): Promise<Answer> => {
+  if (!/^https?:\/\//.test(address)) throw new Refused({ message: "the option registry must be an http or https URL" })
+  if (tls !== undefined && address.startsWith("http:") && (login !== undefined || new URL(address).password !== "")) {
+    throw new Refused({ message: "with the option tls, the registry needs an https URL: http would expose the password" })
+  }
+  const tenant = login?.tenant === undefined ? "" : `/tenants/${encodeURIComponent(login.tenant)}`
+  const url = new URL(`${address.replace(/\/$/, "")}${tenant}/subjects/${encodeURIComponent(subject)}/versions`)
+  const http = tls === undefined ? OutgoingHttp.shared : OutgoingHttp.direct({ tls, keepsAlive: false })
+  const { body, status } = await http.send({
+    url,
+    method: "POST",
+    headers: {
+      "content-type": "application/vnd.schemaregistry.v1+json",
+      authorization: login && `Basic ${Buffer.from(`${login.username}:${passwordOf(login)}`).toString("base64")}`
+    },
+    body: JSON.stringify({ schemaType: "JSON", schema }),
+    timeoutMs: requestTimeoutMs,
+    answerBytesMax,
+    isRepeatable: true
   })
+  return { status, message: messageOf(body.toString()) }
+}
 
 export const httpRegistry = (runtime: ClientRuntime, urls: string | ReadonlyArray<string>): RegisterSchema => {
   const addresses = listOf(urls)

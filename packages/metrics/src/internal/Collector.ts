@@ -9,7 +9,9 @@
  */
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { setTimeout as delay } from "node:timers/promises"
-import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
+import { isSuccess, type OpenAnswer } from "@effectmq/runtime/http/HttpMessages"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
+import { retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
 import type { Counter } from "../Meters.js"
 
 const requestsMax = 8
@@ -34,8 +36,7 @@ export interface CollectorOptions {
   readonly warn: (problem: string) => void
 }
 
-const problemOf = (error: unknown): string =>
-  error instanceof Error ? (error.cause instanceof Error ? error.cause.message : error.message) : String(error)
+const problemOf = (error: unknown): string => (error instanceof Error ? error.message : String(error))
 
 interface Failure {
   readonly problem: string
@@ -44,9 +45,9 @@ interface Failure {
 }
 
 /** The `partialSuccess` of an `ExportTraceServiceResponse`. JSON has its 64-bit count as text or as a number. */
-const rejectionOf = async ({ body }: Response): Promise<{ readonly count: number; readonly reason: string }> => {
+const rejectionOf = async (answer: OpenAnswer): Promise<{ readonly count: number; readonly reason: string }> => {
   try {
-    const { errorMessage = "", rejectedSpans } = JSON.parse(String(await readBody(body, answerBytesMax))).partialSuccess
+    const { errorMessage = "", rejectedSpans } = JSON.parse(String(await answer.read(answerBytesMax))).partialSuccess
     return { count: Math.max(0, Math.trunc(Number(rejectedSpans)) || 0), reason: String(errorMessage).slice(0, 300) }
   } catch {
     return { count: 0, reason: "" }
@@ -108,10 +109,9 @@ export class Collector {
   private async post(url: string, body: Uint8Array, spanCount: number, signal: AbortSignal): Promise<Failure | undefined> {
     try {
       const headers = { ...this.options.headers(url), "content-type": "application/json" }
-      // A redirect would take the headers, which hold secrets, elsewhere.
-      const response = await fetch(url, { method: "POST", headers, body, redirect: "manual", signal })
+      const response = await OutgoingHttp.shared.open({ url, method: "POST", headers, body, signal, isRepeatable: false })
       const { count, reason } = await rejectionOf(response)
-      if (!response.ok) {
+      if (!isSuccess(response)) {
         const pauseMs = retryable.has(response.status) ? retryAfterMs(response.headers, Date.now()) : undefined
         return { problem: `it answered ${response.status}`, pauseMs }
       }

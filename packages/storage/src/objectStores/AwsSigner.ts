@@ -1,7 +1,7 @@
 /**
  * Signs requests to services of AWS other than S3, such as Glue or MSK, and renews temporary keys as the S3 client does.
  */
-import { Agent } from "undici"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { plainFetch } from "./internal/StoreClient.js"
 import { encodePath, type PlainRequest, signed, signedQuery } from "./internal/s3/Signature.js"
 import * as NodeDisk from "../NodeDisk.js"
@@ -37,8 +37,8 @@ export class AwsSigner {
     const problem = credentialsProblem(options.credentials)
     if (problem !== undefined) throw new Error(problem)
     this.now = options.now ?? Date.now
-    // This agent keeps no idle connections, so a signer does not have to be closed.
-    const fetch = plainFetch(new Agent({ pipelining: 0 }), timeoutMs)
+    // This client keeps no idle connections, so a signer does not have to be closed.
+    const fetch = plainFetch(OutgoingHttp.direct({ keepsAlive: false }), timeoutMs)
     this.ring = new KeyRing(options.credentials, NodeDisk.make, fetch, this.now, options.onFailure)
   }
 

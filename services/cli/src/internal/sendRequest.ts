@@ -1,5 +1,6 @@
 /**
- * Sends one HTTP request. A command does not use `fetch`, because loading and compiling its parser would take a third of the command's time.
+ * Sends one HTTP request. A command does not use `OutgoingHttp`, because loading undici takes about 60 ms of processor time, before its
+ * parser is compiled. `node:http` takes 5 ms.
  */
 import * as http from "node:http"
 
@@ -34,7 +35,7 @@ const sendOnce = async (url: URL, { body, headers, method, signal }: HttpRequest
   })
 }
 
-/** Follows the redirects of a proxy. As with `fetch`, another origin does not get the credentials. */
+/** Follows the redirects of a proxy. Another origin does not get the credentials. */
 export const sendRequest = async (url: URL, request: HttpRequest, redirects = 0): Promise<http.IncomingMessage> => {
   const answer = await sendOnce(url, request)
   const { headers, statusCode = 0 } = answer

@@ -58,9 +58,5 @@ export interface MirrorHost extends KafkaParts {
 export const messageOf = (error: unknown): string => {
   if (!(error instanceof Error)) return String(error)
   if (error instanceof AggregateError) return messageOf(error.errors[0])
-  const message = error.message || error.name
-  return (error.name === "TypeError" && error.cause !== undefined ? `${message}: ${messageOf(error.cause)}` : message).slice(
-    0,
-    500
-  )
+  return (error.message || error.name).slice(0, 500)
 }

@@ -1,4 +1,5 @@
 /** Classifies the error responses that a webhook receives. */
+import type { HttpHead } from "@effectmq/runtime/http/HttpMessages"
 import { retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { hidden } from "../../core/secrets.js"
@@ -49,7 +50,7 @@ export const quoterOf = ({ body = "", headers = {}, url }: OptionsOf<"webhook">)
 }
 
 export const httpObjection = (
-  { headers, status }: Pick<Response, "headers" | "status">,
+  { headers, status }: HttpHead,
   answer: string,
   quoted: (text: string) => string,
   refusesEvery413 = false

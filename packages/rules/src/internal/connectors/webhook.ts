@@ -2,7 +2,8 @@
  * Sends records in HTTP requests, singly or in batches, one request after the other within a partition. Redirects are not followed.
  */
 import { hasChange } from "@effectmq/metadata/core/compatibility"
-import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
+import { isSuccess } from "@effectmq/runtime/http/HttpMessages"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import { type BatchFormat, type BulkAction, bulkLine, compileLines, contentTypeByFormat } from "../../core/batchLines.js"
@@ -50,7 +51,7 @@ const alreadyDeleted: ReadonlySet<number> = new Set([404, 410])
 
 interface Request {
   readonly url: URL
-  readonly headers: Headers
+  readonly headers: Readonly<Record<string, string>>
   /** Undefined for a deletion. */
   readonly body: Buffer | undefined
 }
@@ -87,16 +88,9 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
 
   const requestOf = (frame: Frame, body: Buffer | undefined, contentType: string, idempotencyKey: string): Request => {
     const url = new URL(urlTemplate.text(frame, inUrl))
-    const headers = new Headers({ "content-type": contentType, "idempotency-key": idempotencyKey })
-    if (url.username !== "" || url.password !== "") {
-      headers.set(
-        "authorization",
-        `Basic ${Buffer.from(decodeURIComponent(`${url.username}:${url.password}`)).toString("base64")}`
-      )
-      url.username = url.password = ""
-    }
+    const headers: Record<string, string> = { "content-type": contentType, "idempotency-key": idempotencyKey }
     if (options.batch === "elasticsearch" && url.searchParams.has("filter_path")) url.searchParams.set("filter_path", bulkFilter)
-    for (const [name, template] of headerTemplates) headers.set(name, template.text(frame, inHeader))
+    for (const [name, template] of headerTemplates) headers[name.toLowerCase()] = template.text(frame, inHeader)
     return { url, headers, body }
   }
 
@@ -106,28 +100,22 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
     stopped: AbortSignal,
     outageOf?: (answer: Buffer) => Outage | undefined
   ) => {
-    const abort = new AbortController()
-    const timer = setTimeout(() => abort.abort(new Outage(`no answer within ${timeoutSeconds} s`)), timeoutSeconds * 1000)
-    const stop = () => abort.abort()
-    stopped.throwIfAborted()
-    stopped.addEventListener("abort", stop)
-    try {
-      const response = await fetch(url, {
-        ...(body === undefined ? { method: "DELETE" } : { method, body }),
-        headers,
-        redirect: "manual",
-        signal: abort.signal
-      })
-      // Read to its end, a short answer leaves the connection open for the next request.
-      const bytesMax = options.batch === "elasticsearch" ? bulkAnswerBytesMax : answerBytesMax
-      const answer = await readBody(response.body, bytesMax).catch(() => Buffer.alloc(0))
-      if (response.ok || (body === undefined && alreadyDeleted.has(response.status))) return answer
-      const outage = response.status === 400 ? outageOf?.(answer) : undefined
-      return outage ?? httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted, hasEarlierPauses())
-    } finally {
-      clearTimeout(timer)
-      stopped.removeEventListener("abort", stop)
-    }
+    const response = await OutgoingHttp.shared.open({
+      url,
+      method: body === undefined ? "DELETE" : method,
+      headers,
+      body,
+      timeoutMs: timeoutSeconds * 1000,
+      signal: stopped,
+      // Delivery is at least once, and both requests have the same idempotency key.
+      isRepeatable: true
+    })
+    // The status counts even if the body is too long or does not arrive.
+    const bytesMax = options.batch === "elasticsearch" ? bulkAnswerBytesMax : answerBytesMax
+    const answer = await response.read(bytesMax).catch(() => Buffer.alloc(0))
+    if (isSuccess(response) || (body === undefined && alreadyDeleted.has(response.status))) return answer
+    const outage = response.status === 400 ? outageOf?.(answer) : undefined
+    return outage ?? httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted, hasEarlierPauses())
   }
 
   const singly = (): Sink => {

@@ -1,7 +1,7 @@
 /**
  * Sends requests to a team's own service for logins and rights. Redirects are not followed, because the requests carry passwords.
  */
-import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import type { HttpRequest } from "../../core/internal/RequestTemplate.js"
 import { CircuitBreaker } from "../CircuitBreaker.js"
 
@@ -25,16 +25,15 @@ export class ServiceDown extends Error {}
 
 export const httpService = (timeoutMs: number, nowMs: () => number): Send => {
   const breaker = new CircuitBreaker(nowMs)
-  const exchange = async ({ body, headers, method, url }: HttpRequest): Promise<HttpAnswer> => {
-    const signal = AbortSignal.timeout(timeoutMs)
-    const send = () => fetch(url, { method, headers, body: body ?? null, redirect: "manual", signal })
-    // The service may have closed an idle connection just now.
-    const response = await send().catch((error) =>
-      ["UND_ERR_SOCKET", "ECONNRESET"].includes(error?.cause?.code) ? send() : Promise.reject(error)
-    )
-    const text = (await readBody(response.body, answerBytesMax)).toString()
-    if (outageStatuses.includes(response.status)) throw unexpectedStatus(response.status)
-    return { status: response.status, contentType: response.headers.get("content-type") ?? "", text }
+  const exchange = async (request: HttpRequest): Promise<HttpAnswer> => {
+    const { body, headers, status } = await OutgoingHttp.shared.send({
+      ...request,
+      timeoutMs,
+      answerBytesMax,
+      isRepeatable: true
+    })
+    if (outageStatuses.includes(status)) throw unexpectedStatus(status)
+    return { status, contentType: headers.get("content-type") ?? "", text: body.toString() }
   }
   return (request) =>
     breaker

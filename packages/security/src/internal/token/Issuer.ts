@@ -4,7 +4,8 @@
  * Only configured addresses are called, and those that the issuer's own document names; none that a token names. Redirects are not followed.
  */
 import { isPrivateUrl } from "@effectmq/schemas/config/AuthContradictions"
-import { readBody } from "@effectmq/schemas/limits/HttpAnswers"
+import type { HttpRequest } from "@effectmq/runtime/http/HttpMessages"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import type { Claims } from "../../core/Claims.js"
 import { CircuitBreaker } from "../CircuitBreaker.js"
 
@@ -64,13 +65,14 @@ export class Issuer {
     return this.request(url, { method: "POST", headers, body })
   }
 
-  private async request(url: string, init: RequestInit): Promise<Claims> {
+  private async request(url: string, parts: Pick<HttpRequest, "method" | "headers" | "body">): Promise<Claims> {
     const breaker = this.breakersByUrl.get(url) ?? new CircuitBreaker(this.nowMs)
     this.breakersByUrl.set(url, breaker)
     const send = async () => {
       if (!isPrivateUrl(url)) throw new Error("not an https address")
-      const response = await fetch(url, { ...init, redirect: "error", signal: AbortSignal.timeout(this.timeoutMs) })
-      return { status: response.status, answer: jsonOf(await readBody(response.body, answerBytesMax)) }
+      const { timeoutMs } = this
+      const { body, status } = await OutgoingHttp.shared.send({ ...parts, url, timeoutMs, answerBytesMax, isRepeatable: true })
+      return { status, answer: jsonOf(body) }
     }
     // An error status does not open the breaker: it may be about this one token, which any client can choose.
     const { answer, status } = await breaker.call(

@@ -29,7 +29,7 @@ import { type AzureCredentials, azureProblem } from "./AzureCredentials.js"
 import { AzureClient } from "./azure/AzureClient.js"
 import { EntraToken } from "./azure/EntraToken.js"
 import { type Answer, element, elements } from "./s3/Answer.js"
-import { afterConditionalPut, makeAgent, plainFetch, type StoreRequest } from "./StoreClient.js"
+import { afterConditionalPut, openConnections, plainFetch, type StoreRequest } from "./StoreClient.js"
 
 export interface AzureObjectStoreOptions {
   /** For instance `https://account.blob.core.windows.net`, or `http://127.0.0.1:10000/account` for an emulator. */
@@ -190,15 +190,15 @@ const make = (options: AzureObjectStoreOptions) =>
     const problem = azureProblem(endpoint, credentials) ?? keyProblem([container, ...parts].join("/"))
     if (problem !== undefined) return yield* refused(problem)
     const [disk, clock, run] = [yield* Disk, yield* Clock.Clock, Effect.runForkWith(yield* Effect.context<never>())]
-    const agent = yield* makeAgent(timeoutMs, connectionsMax, options.certificateAuthorityPath)
+    const http = yield* openConnections(timeoutMs, connectionsMax, options.certificateAuthorityPath)
     const now = () => clock.currentTimeMillisUnsafe()
     const onFailure = (error: unknown) =>
       run(Effect.logWarning(`the Azure token cannot be renewed, so the present one stays in use: ${String(error)}`))
     const login =
       credentials.source === "workload-identity"
-        ? { token: new EntraToken(credentials, { disk, fetch: plainFetch(agent, timeoutMs), now, onFailure }) }
+        ? { token: new EntraToken(credentials, { disk, fetch: plainFetch(http, timeoutMs), now, onFailure }) }
         : credentials
-    const client = new AzureClient({ endpoint, container, login, timeoutMs, attemptsMax, retryMs }, agent, {
+    const client = new AzureClient({ endpoint, container, login, timeoutMs, attemptsMax, retryMs }, http, {
       now,
       random: Math.random
     })

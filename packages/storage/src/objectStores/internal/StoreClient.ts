@@ -4,10 +4,10 @@
  * Invariant: a body that ends early is no answer. Its length is compared with what the server said.
  */
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
-import { readBody, retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
+import { retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
 import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
-import { Agent, type Dispatcher } from "undici"
 import { Disk, readWhole } from "../../disk/Disk.js"
 import { ObjectStoreError, type ObjectStoreService, type ObjectVersion } from "../../ObjectStore.js"
 import type { PlainFetch } from "../S3Credentials.js"
@@ -64,41 +64,31 @@ const retryAfterMsMax = 30_000
 const objectBytesMax = 1024 ** 3
 const answerBytesMax = 32 * 1024 * 1024
 
-const flat = (headers: Dispatcher.ResponseData["headers"]): Record<string, string | undefined> =>
-  Object.fromEntries(Object.entries(headers).map(([name, value]) => [name, Array.isArray(value) ? value.join(", ") : value]))
-
 /** Requests that need no signature, for whoever gives keys. */
 export const plainFetch =
-  (agent: Agent, timeoutMs: number): PlainFetch =>
+  (http: OutgoingHttp, timeoutMs: number): PlainFetch =>
   async (method, url, headers, body) => {
-    const { origin, pathname, search } = new URL(url)
-    const answer = await agent.request({
-      origin,
-      path: pathname + search,
-      method,
-      headers,
-      body: body ?? null,
-      signal: AbortSignal.timeout(timeoutMs)
-    })
-    const text = (await readBody(answer.body, answerBytesMax)).toString()
-    if (answer.statusCode === 200) return text
+    const answer = await http.send({ url, method, headers, body, timeoutMs, answerBytesMax, isRepeatable: true })
+    const text = answer.body.toString()
+    if (answer.status === 200) return text
     // The path of a container's credentials is a secret, and the rest of the answer could repeat a token.
     const code = /<Code>(\w{1,64})<\/Code>/.exec(text)?.[1] ?? /AADSTS\d{1,10}/.exec(text)?.[0]
-    throw new Error(`${method} ${origin} answered with status ${answer.statusCode}${code === undefined ? "" : `, ${code}`}`)
+    throw new Error(
+      `${method} ${new URL(url).origin} answered with status ${answer.status}${code === undefined ? "" : `, ${code}`}`
+    )
   }
 
 /** The connections to a store, which end with the scope. `authorityPath` names a PEM file with the authority of the server's certificate. */
-export const makeAgent = (timeoutMs: number, connectionsMax: number, authorityPath: string | undefined) =>
+export const openConnections = (timeoutMs: number, connectionsMax: number, authorityPath: string | undefined) =>
   Effect.gen(function* () {
     const disk = yield* Disk
     const authority = authorityPath === undefined ? undefined : yield* Effect.promise(() => readWhole(disk, authorityPath))
     if (authorityPath !== undefined && authority === undefined)
       return yield* new ObjectStoreError({ reason: "refused", message: `there is no file ${authorityPath}` })
-    const connect = { timeout: timeoutMs, ...(authority === undefined ? {} : { ca: authority.toString() }) }
+    const tls = authority === undefined ? {} : { ca: authority.toString() }
     return yield* Effect.acquireRelease(
-      // Each attempt has a limit of its own.
-      Effect.sync(() => new Agent({ connections: connectionsMax, connect, headersTimeout: 0, bodyTimeout: 0 })),
-      (agent) => Effect.promise(() => agent.destroy())
+      Effect.sync(() => OutgoingHttp.direct({ tls, connectionsMax, connectMsMax: timeoutMs, decompresses: false })),
+      (http) => Effect.promise(() => http.close())
     )
   })
 
@@ -123,7 +113,7 @@ export abstract class StoreClient<Options extends RetryOptions> {
 
   constructor(
     protected readonly options: Options,
-    private readonly agent: Agent,
+    private readonly http: OutgoingHttp,
     protected readonly clock: StoreClock
   ) {}
 
@@ -135,17 +125,23 @@ export abstract class StoreClient<Options extends RetryOptions> {
 
   protected async exchange(
     { body, expectedBytes, method }: StoreRequest,
-    target: { readonly origin: string; readonly path: string; readonly headers: Readonly<Record<string, string>> },
+    { headers, ...url }: { readonly origin: string; readonly path: string; readonly headers: Readonly<Record<string, string>> },
     signal: AbortSignal
   ): Promise<Answer> {
-    const headers = body === undefined ? target.headers : { ...target.headers, "content-length": String(body.length) }
-    const answer = await this.agent.request({ ...target, method, headers, body: body ?? null, signal })
-    const bytes = await readBody(answer.body, expectedBytes === undefined ? answerBytesMax : objectBytesMax)
-    const given = flat(answer.headers)
-    const length = given["content-length"]
-    if (method !== "HEAD" && length !== undefined && Number(length) !== bytes.length)
-      throw new Error(`the answer ended after ${bytes.length} of ${length} bytes`)
-    return { status: answer.statusCode, headers: given, body: bytes }
+    const answer = await this.http.send({
+      url,
+      method,
+      headers,
+      body,
+      signal,
+      answerBytesMax: expectedBytes === undefined ? answerBytesMax : objectBytesMax,
+      // `request` repeats it, and counts the attempts for `afterConditionalPut`.
+      isRepeatable: false
+    })
+    const length = answer.headers.get("content-length")
+    if (method !== "HEAD" && length !== undefined && Number(length) !== answer.body.length)
+      throw new Error(`the answer ended after ${answer.body.length} of ${length} bytes`)
+    return { ...answer, headers: Object.fromEntries(answer.headers) }
   }
 
   private adjust(answer: Answer): void {

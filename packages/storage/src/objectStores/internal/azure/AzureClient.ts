@@ -2,7 +2,7 @@
  * Requests to one container of Azure Blob Storage, with a shared key's signature, a SAS token or an access token.
  */
 import { createHmac } from "node:crypto"
-import type { Agent } from "undici"
+import type { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { type Answer, element, type Refusal } from "../s3/Answer.js"
 import { bodyHash, encodePath, encodeQuery } from "../s3/Signature.js"
 import { type RetryOptions, StoreClient, type StoreClock, type StoreRequest } from "../StoreClient.js"
@@ -36,8 +36,8 @@ export class AzureClient extends StoreClient<AzureClientOptions> {
   private readonly root: string
   private readonly account: string
 
-  constructor(options: AzureClientOptions, agent: Agent, clock: StoreClock) {
-    super(options, agent, clock)
+  constructor(options: AzureClientOptions, http: OutgoingHttp, clock: StoreClock) {
+    super(options, http, clock)
     const { hostname, origin, pathname } = new URL(options.endpoint)
     this.origin = origin
     this.root = `${pathname.replace(/\/+$/, "")}/${options.container}`

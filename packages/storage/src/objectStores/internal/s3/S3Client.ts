@@ -1,7 +1,7 @@
 /**
  * Signed requests to one bucket.
  */
-import type { Agent } from "undici"
+import type { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import type { KeyRing } from "../../S3Credentials.js"
 import { type RetryOptions, StoreClient, type StoreClock, type StoreRequest } from "../StoreClient.js"
 import { type Answer, refusalOf } from "./Answer.js"
@@ -34,11 +34,11 @@ export class S3Client extends StoreClient<S3ClientOptions> {
 
   constructor(
     options: S3ClientOptions,
-    agent: Agent,
+    http: OutgoingHttp,
     private readonly ring: KeyRing,
     clock: StoreClock
   ) {
-    super(options, agent, clock)
+    super(options, http, clock)
     const { protocol, host, pathname } = new URL(options.endpoint)
     this.host = options.isPathStyle ? host : `${options.bucket}.${host}`
     this.origin = `${protocol}//${this.host}`
