@@ -118,7 +118,7 @@ it("a bridge ends with the last value of a topic whose earlier value was refused
       if (!isRefused) accepted.push(String(packet.payload))
       socket.write(generate({ cmd: "puback", messageId: packet.messageId ?? 0, reasonCode: isRefused ? 0x97 : 0 }, version))
     })
-    socket.on("data", (bytes) => packets.parse(bytes)).on("error", () => undefined)
+    socket.on("data", (bytes: Buffer) => packets.parse(bytes)).on("error", () => undefined)
   })
   await once(server.listen(0, "127.0.0.1"), "listening")
   onTestFinished(() => void server.close())

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import { LiveCell } from "@effectmq/schemas/config/Live"
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
-import * as FiberRef from "effect/FiberRef"
 import * as Logger from "effect/Logger"
 import * as Redacted from "effect/Redacted"
 import * as fc from "fast-check"
@@ -24,11 +24,28 @@ const written = (program: Effect.Effect<unknown>, options: Log.LogOptions) => {
 }
 
 describe("Log", () => {
-  it("also replaces the logger of runMain", () => {
-    const ofRunMain = Logger.layer([Logger.prettyLoggerDefault])
-    const loggers = FiberRef.currentLoggers.pipe(Effect.provide(Log.layer()), Effect.provide(ofRunMain), Effect.runSync)
-    expect([...loggers].filter((one) => one !== Logger.tracerLogger)).toHaveLength(1)
+  it("replaces the default logger and an outer log, and keeps the program's own loggers", () => {
+    const own = Logger.make(() => {})
+    const loggers = Effect.service(Logger.CurrentLoggers).pipe(
+      Effect.provide(Log.layer()),
+      Effect.provide(Log.layer()),
+      Effect.provide(Logger.layer([own], { mergeWithExisting: true })),
+      Effect.runSync
+    )
+    expect([...loggers]).toEqual([Logger.tracerLogger, own, expect.anything()])
+    expect(loggers.has(Logger.defaultLogger)).toBe(false)
   })
+
+  it.effect("prints nested causes, and an interruption in one line", () =>
+    Effect.gen(function* () {
+      const nested = Cause.fail(new Error("outer", { cause: new Error("inner") }))
+      const lines = yield* written(Effect.all([Effect.logError(nested), Effect.logError(Cause.interrupt(1))]), { format: "json" })
+      expect(lines.map((line) => JSON.parse(line).cause)).toEqual([
+        expect.stringMatching(/^Error: outer\n.*\[cause\]: Error: inner/s),
+        "All fibers interrupted without errors."
+      ])
+    })
+  )
 
   it.effect("writes one JSON object per event", () =>
     Effect.gen(function* () {

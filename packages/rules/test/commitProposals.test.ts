@@ -1,4 +1,3 @@
-import * as Removed from "@effectmq/runtime/Removed"
 import type { Proposal } from "@effectmq/schemas/rpc/IcebergRpcs"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
@@ -26,7 +25,8 @@ const setUp = () => {
     ...rest
   })
   const table = () => catalog.table as Table
-  const commit = (...proposals: ReadonlyArray<Proposal>) => Effect.runPromise(Removed.merge(commitProposals(access, proposals)))
+  const commit = (...proposals: ReadonlyArray<Proposal>) =>
+    Effect.runPromise(Effect.catch(commitProposals(access, proposals), Effect.succeed))
   const paths = async () => (await contentOf(warehouse, table())).paths
   return { access, catalog, commit, files, paths, proposal, table, warehouse }
 }

@@ -1,4 +1,3 @@
-import * as Removed from "@effectmq/runtime/Removed"
 import { expect, it } from "@effect/vitest"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
@@ -16,7 +15,7 @@ it.live("a connector that takes over a topic keeps a setting that is changed at 
     const name = { tenant: "default", name: "t" }
     const setting = { key: "max.message.bytes", value: "1000" }
     yield* controller.submit({ _tag: "CreateTopic", ...(yield* stamp), ...name })
-    const change = yield* Removed.once(
+    const change = yield* Effect.cached(
       controller.submit({ _tag: "ConfigureTopic", ...(yield* stamp), ...name, settings: [setting] })
     )
     const submit: typeof controller.submit = (command) => Effect.andThen(change, controller.submit(command))

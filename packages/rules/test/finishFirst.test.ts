@@ -1,4 +1,4 @@
-import * as Removed from "@effectmq/runtime/Removed"
+import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
@@ -11,7 +11,7 @@ it.each([
   { answerMs: 1500, isPointless: true, events: ["aborted at 0", "stopped at 0"] }
 ])("a reader that is stopped during a send of $answerMs ms: $events", async ({ answerMs, events, isPointless }) => {
   const seen: Array<string> = []
-  const note = (what: string) => Effect.map(TestClock.currentTimeMillis, (nowMs) => void seen.push(`${what} at ${nowMs}`))
+  const note = (what: string) => Effect.map(Clock.currentTimeMillis, (nowMs) => void seen.push(`${what} at ${nowMs}`))
   const send = Effect.sleep(answerMs).pipe(
     Effect.andThen(note("answered")),
     Effect.onInterrupt(() => note("aborted"))
@@ -28,7 +28,7 @@ it.each([
     for (let step = 0; step < 6; step++) {
       yield* TestClock.adjust(500)
       // Further interruptions, such as a handover during a pause, do not shorten the wait.
-      yield* Removed.interruptFork(reader)
+      reader.interruptUnsafe()
     }
     yield* Fiber.join(stopping)
   })

@@ -61,14 +61,14 @@ it.live("a reader that has sent nothing asks its sink again after each disconnec
       bytesMax: 1,
       send: () => Effect.succeed(undefined),
       position: () => Effect.sync(() => void (connection.isAsked = true)),
-      disconnection: () => Effect.andThen(watched.offer(undefined), connection.ended.await)
+      disconnection: () => Effect.andThen(Queue.offer(watched, undefined), connection.ended.await)
     }
     yield* followPartition(job, sink, topic, 0, group).pipe(
       Effect.provideService(ShardEngines.ShardEngines, ShardEngines.make([engine])),
       Effect.forkScoped
     )
     for (let count = 0; count < 2; count++) {
-      yield* watched.take
+      yield* Queue.take(watched)
       const { ended, isAsked } = connection
       expect(isAsked).toBe(true)
       connection = { isAsked: false, ended: Latch.makeUnsafe(false) }

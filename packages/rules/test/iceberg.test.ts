@@ -23,7 +23,7 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { Outage } from "../src/internal/Connector.js"
 import { iceberg } from "../src/internal/connectors/iceberg/iceberg.js"
 import { inFolder } from "../src/internal/connectors/iceberg/Warehouse.js"
-import { followPartition } from "../src/internal/followPartition.js"
+import { followPartition, type GroupPositions } from "../src/internal/followPartition.js"
 import { Job, type JobHost } from "../src/internal/Job.js"
 import { Tallies } from "../src/internal/Tallies.js"
 import { contentOf, MemoryCatalog } from "./MemoryCatalog.js"
@@ -48,7 +48,7 @@ const connector = Effect.gen(function* () {
   const shards = yield* Effect.forEach([0, 1, 2], (at) => openPartitionIn(engine, topic, at))
   const table = yield* engine.open({ tenant: "default", topic: "p", partition: 0 }, { durability: "fsync", cleanup: "compact" })
   const positions = yield* StreamPositions.open(table, systemTime)
-  const group = {
+  const group: GroupPositions = {
     positions,
     savers: new Set<() => void>(),
     lives: new WeakMap(),

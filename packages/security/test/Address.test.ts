@@ -62,7 +62,7 @@ describe("Address", () => {
     expect(blockHolds(parseAddressBlock("::ffff:10.0.0.0/104")!, parseAddress("10.1.2.3")!)).toBe(true)
   })
 
-  it("agrees with Node's own block list", () => {
+  it("agrees with Node's own block list", async () => {
     const near = (base: fc.Arbitrary<string>) => fc.tuple(base, base)
     const v4 = fc.tuple(fc.constantFrom(10, 11, 192), fc.nat(3), fc.nat(255), fc.nat(255)).map((parts) => parts.join("."))
     const group = fc.constantFrom("0", "1", "ff", "8000")
@@ -76,7 +76,7 @@ describe("Address", () => {
         }),
         { numRuns: 500 }
       )
-    check("ipv4", 32, near(v4))
-    check("ipv6", 128, near(v6))
+    await check("ipv4", 32, near(v4))
+    await check("ipv6", 128, near(v6))
   })
 })

@@ -5,6 +5,7 @@ import { LiveCell } from "@effectmq/schemas/config/Live"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import { createHash } from "node:crypto"
 import { passwordProof, samePassword, stillProves } from "../src/core/LoginProof.js"
 import { parseMosquittoHash, parsePasswordFile } from "../src/core/MosquittoHash.js"
@@ -84,7 +85,7 @@ describe("a password file of Mosquitto", () => {
           const fiber = yield* Effect.forkChild(passwords.hash(bytes("x")))
           yield* Effect.yieldNow
           const known = yield* Effect.isSuccess(passwords.verify(bytes(text), hash ?? ""))
-          yield* fiber.await
+          yield* Fiber.await(fiber)
           return known
         })
       expect(yield* isKnown("a", hashes[0])).toBe(false)

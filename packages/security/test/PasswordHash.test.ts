@@ -1,4 +1,3 @@
-import * as Removed from "@effectmq/runtime/Removed"
 import { LiveCell } from "@effectmq/schemas/config/Live"
 import { pbkdf2Sync } from "node:crypto"
 import type { PasswordPolicy } from "@effectmq/schemas/metadata/PasswordPolicy"
@@ -124,7 +123,7 @@ describe("PasswordHash", () => {
       for (const fiber of fibers) {
         yield* Effect.yieldNow
         yield* Effect.yieldNow
-        yield* Removed.interruptFork(fiber)
+        fiber.interruptUnsafe()
       }
       yield* Fiber.awaitAll(fibers)
       hook.disable()

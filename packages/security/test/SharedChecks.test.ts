@@ -12,7 +12,7 @@ it.live("a shared check outlives the client that began it, and ends with the las
   Effect.gen(function* () {
     const checks = new SharedChecks<number, never>()
     const [result, interrupted] = [yield* Deferred.make<number>(), yield* Deferred.make<void>()]
-    const first = yield* started(checks.run("a", result))
+    const first = yield* started(checks.run("a", Deferred.await(result)))
     const second = yield* started(checks.run("a", Effect.succeed(2)))
     yield* Fiber.interrupt(first)
     yield* Deferred.succeed(result, 1)
@@ -20,7 +20,7 @@ it.live("a shared check outlives the client that began it, and ends with the las
 
     const endless = Effect.onInterrupt(Effect.never, () => Deferred.succeed(interrupted, undefined))
     yield* Fiber.interrupt(yield* started(checks.run("a", endless)))
-    yield* interrupted
+    yield* Deferred.await(interrupted)
     expect(yield* checks.run("a", Effect.succeed(3))).toBe(3)
   })
 )

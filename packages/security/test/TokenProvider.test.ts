@@ -1,5 +1,4 @@
 /** What a JWT must be, and how its keys are kept. Real providers are in test/clients/logins. */
-import * as Removed from "@effectmq/runtime/Removed"
 import { once } from "node:events"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
@@ -33,9 +32,7 @@ const world = (options: Partial<TokenProvider.TokenProviderOptions> = {}) => {
   const others = { tenant: "default", clientId: "c", address: "", username: undefined, certificateCommonName: undefined }
   const identify = async (token: string | Promise<string>) =>
     Effect.runPromise(
-      Removed.merge(
-        Effect.mapError(provider.identify({ ...others, password: Buffer.from(await token) }), ({ message }) => message)
-      )
+      Effect.catch(provider.identify({ ...others, password: Buffer.from(await token) }), ({ message }) => Effect.succeed(message))
     )
   return { state, identify }
 }
@@ -153,5 +150,7 @@ it("a failed introspection refuses only its own token, and an issuer that stays 
   const tokens = "dropped good odd odd odd odd good dropped dropped dropped good".split(" ")
   const accepted: Array<number> = []
   for (const [at, token] of tokens.entries()) if (typeof (await identify(token)) === "object") accepted.push(at)
-  expect([accepted, asked]).toEqual([[1, 6], tokens.slice(0, -1)])
+  // A request whose connection is lost is sent once more.
+  const expected = tokens.slice(0, -1).flatMap((token) => (token === "dropped" ? [token, token] : [token]))
+  expect([accepted, asked]).toEqual([[1, 6], expected])
 })

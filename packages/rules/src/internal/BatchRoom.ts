@@ -137,6 +137,7 @@ export class BatchRoom {
   enter(): Effect.Effect<void> {
     return Effect.callback<void>((resume) => {
       const { usage } = this
+      let isWaiting = false
       const admit = (pool: Pool) => {
         const nowMs = performance.now()
         if (this.bytes === 0) this.enteredAtMs = nowMs
@@ -147,12 +148,15 @@ export class BatchRoom {
         this.bytesMax = Math.min(this.sink.bytesMax, Math.max(batchBytesMin, shareBytes))
         const readBytes = this.bytesMax + Math.max(storedBatchBytes, usage.latestBufferBytes, this.givenBackBytes)
         this.resize(Math.max(this.bytes, readBytes), readBytes)
-        resume(Effect.void)
+        // `resume` runs a waiting reader at once. It would admit the next one from there, until the stack overflows.
+        if (isWaiting) queueMicrotask(() => resume(Effect.void))
+        else resume(Effect.void)
       }
       if (this.bytes > 0) return admit(this.pool)
       usage.waiting.add(admit)
       waitingJobs.add(usage)
       admitWaiting()
+      isWaiting = true
       return Effect.sync(() => void usage.waiting.delete(admit))
     })
   }

@@ -6,7 +6,6 @@
  * - A refused record is settled only after its dead letter is stored, and no later request is sent before that.
  * - No request of the connector starts on this node before a pause that the target has asked for is over, unless the sink `pausesOnePartition`.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import * as Effect from "effect/Effect"
 import { BadRecordSearch } from "../core/BadRecordSearch.js"
 import {
@@ -112,7 +111,7 @@ export class Delivery<A> {
     return Effect.gen({ self: this }, function* () {
       const offered = this.nextRecords()
       if (offered.length === 0) return yield* Effect.as(this.settleRefused(), undefined)
-      const objection = yield* Removed.merge(this.job.watched(this.options.send(offered, this.outcomes)))
+      const objection = yield* Effect.catch(this.job.watched(this.options.send(offered, this.outcomes)), Effect.succeed)
       const open = offered.filter((record) => !this.classified.has(record))
       this.search.passed(offered.length - open.length, objection === undefined && this.refusals.size > 0)
       if (objection instanceof Outage && this.options.pausesOnePartition?.() !== true) this.job.pauseTarget(objection.pauseMs)

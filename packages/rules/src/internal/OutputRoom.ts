@@ -1,7 +1,6 @@
 /**
  * The memory that the messages and outputs of one rule take while they are under way. The last one to be admitted may exceed the limit.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 
 interface Waiter {
@@ -40,7 +39,7 @@ export class OutputRoom {
 
   /** Callers are admitted in their order. Resolves to false for an abandoned caller, so that a source that restarts does not pile up waiters. */
   takeLater(bytes: number, isAbandoned: () => boolean): Promise<boolean> {
-    const [abandoned, wanted] = Removed.partition(this.waiters, (waiter) => waiter.isAbandoned())
+    const { abandoned = [], wanted = [] } = Object.groupBy(this.waiters, (one) => (one.isAbandoned() ? "abandoned" : "wanted"))
     this.waiters = wanted
     for (const { answer } of abandoned) answer(false)
     return new Promise((answer) => {

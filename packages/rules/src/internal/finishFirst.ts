@@ -10,13 +10,12 @@ import * as Fiber from "effect/Fiber"
 const finishMsMax = 2000
 
 /**
- * An interruption reaches `send` only after a short wait, or at once if `isPointless`. The send and the wait run in daemon fibers, because a
- * fiber passes every interruption to its children before its own finalizers run.
+ * An interruption reaches `send` only after a short wait, or at once if `isPointless`. The send runs in a detached fiber, which only the
+ * finalizer interrupts.
  */
 export const finishFirst = <A, E>(send: Effect.Effect<A, E>, isPointless: () => boolean): Effect.Effect<A, E> =>
-  Effect.acquireUseRelease(Effect.forkDetach(Effect.interruptible(send)), Fiber.join, (sending) => {
+  Effect.acquireUseRelease(Effect.forkDetach(send, { startImmediately: true }), Fiber.join, (sending) => {
     if (sending.pollUnsafe() !== undefined) return Effect.void
     if (isPointless()) return Fiber.interrupt(sending)
-    const wait = Effect.interruptible(Timeouts.timeoutOption(Fiber.await(sending), finishMsMax))
-    return Effect.andThen(Effect.flatMap(Effect.forkDetach(wait), Fiber.await), Fiber.interrupt(sending))
+    return Effect.andThen(Timeouts.timeoutOption(Fiber.await(sending), finishMsMax), Fiber.interrupt(sending))
   })

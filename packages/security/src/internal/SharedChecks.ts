@@ -3,7 +3,6 @@
  *
  * A check keeps its place in the queue for as long as any client waits for it, and is interrupted when the last one has gone.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 
@@ -23,7 +22,7 @@ export class SharedChecks<A, E> {
         running.waiters++
         return Effect.succeed(running)
       }
-      return Effect.map(Effect.forkDetach(Effect.interruptible(effect)), (fiber) => {
+      return Effect.map(Effect.forkDetach(effect, { startImmediately: true }), (fiber) => {
         const check = { fiber, waiters: 1 }
         checksByKey.set(key, check)
         fiber.addObserver(() => this.forget(key, check))
@@ -31,12 +30,12 @@ export class SharedChecks<A, E> {
       })
     })
     const leave = (check: Check<A, E>) =>
-      Effect.suspend(() => {
-        if (--check.waiters > 0) return Effect.void
+      Effect.sync(() => {
+        if (--check.waiters > 0) return
         this.forget(key, check)
-        return Removed.interruptFork(check.fiber)
+        check.fiber.interruptUnsafe()
       })
-    return Effect.acquireUseRelease(join, ({ fiber }) => Effect.flatten(Fiber.await(fiber)), leave)
+    return Effect.acquireUseRelease(join, ({ fiber }) => Fiber.join(fiber), leave)
   }
 
   private forget(key: string, check: Check<A, E>): void {

@@ -8,6 +8,10 @@ import { fail } from "../Values.js"
 const Int = Schema.Int
 const optional = Schema.optional
 
+/** Keeps the members that it does not name. A changed schema or reference must repeat them, and a manifest contains the whole schema. */
+export const openStruct = <const Fields extends Schema.Struct.Fields>(fields: Fields) =>
+  Schema.StructWithRest(Schema.Struct(fields), [Schema.Record(Schema.String, Schema.Unknown)])
+
 export type FieldType =
   | string
   | { readonly type: "struct"; readonly fields: ReadonlyArray<Field> }
@@ -24,13 +28,13 @@ export interface Field {
 const FieldType: Schema.Codec<FieldType> = Schema.suspend(() =>
   Schema.Union([
     Schema.String,
-    Schema.Struct({ type: Schema.Literal("struct"), fields: Schema.Array(Field) }),
-    Schema.Struct({ type: Schema.Literal("list"), "element-id": Int, element: FieldType, "element-required": Schema.Boolean }),
-    Schema.Struct({ type: Schema.Literal("map") })
+    openStruct({ type: Schema.Literal("struct"), fields: Schema.Array(Field) }),
+    openStruct({ type: Schema.Literal("list"), "element-id": Int, element: FieldType, "element-required": Schema.Boolean }),
+    openStruct({ type: Schema.Literal("map") })
   ])
 )
 
-const Field: Schema.Codec<Field> = Schema.Struct({ id: Int, name: Schema.String, required: Schema.Boolean, type: FieldType })
+const Field: Schema.Codec<Field> = openStruct({ id: Int, name: Schema.String, required: Schema.Boolean, type: FieldType })
 
 /** A number if that is exact, and otherwise a bigint. So equal ids are identical. */
 const SnapshotId = Schema.Union([Int, Schema.BigInt])
@@ -47,16 +51,16 @@ const Snapshot = Schema.Struct({
 })
 export type Snapshot = typeof Snapshot.Type
 
-const PartitionSpec = Schema.Struct({
+const PartitionSpec = openStruct({
   "spec-id": Int,
-  fields: Schema.Array(Schema.Struct({ "field-id": Int, "source-id": Int, name: Schema.String, transform: Schema.String }))
+  fields: Schema.Array(openStruct({ "field-id": Int, "source-id": Int, name: Schema.String, transform: Schema.String }))
 })
 export type PartitionSpec = typeof PartitionSpec.Type
 
 const Limit = optional(Schema.NullOr(Schema.Union([Int, Schema.BigInt])))
 
 /** A branch or a tag. */
-const Ref = Schema.Struct({
+const Ref = openStruct({
   "snapshot-id": SnapshotId,
   type: optional(Schema.String),
   "min-snapshots-to-keep": Limit,
@@ -69,7 +73,7 @@ export const Table = Schema.Struct({
   "last-sequence-number": Int,
   "last-column-id": Int,
   "current-schema-id": Int,
-  schemas: Schema.Array(Schema.Struct({ "schema-id": Int, fields: Schema.Array(Field) })),
+  schemas: Schema.Array(openStruct({ "schema-id": Int, fields: Schema.Array(Field) })),
   "default-spec-id": Int,
   "partition-specs": Schema.Array(PartitionSpec),
   properties: nullAsDefault(Texts, {}),

@@ -3,7 +3,6 @@
  *
  * Invariant: a position is used only if the remote log has no other record in the place of the last one that was copied.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import * as Effect from "effect/Effect"
@@ -81,7 +80,7 @@ export class KafkaPositions {
     for (const [partition, position] of positions) {
       // Another connection may be copying by now.
       if (connection.isClosed) throw new Outage("the connection was closed")
-      const outage = target && (await Effect.runPromise(Removed.merge(target.save(source, partition, position))))
+      const outage = target && (await Effect.runPromise(Effect.catch(target.save(source, partition, position), Effect.succeed)))
       if (outage instanceof Outage) throw outage
       const commit = target && commitOf(target.destinationOf(source, partition), position)
       commits.set(partition, commit ?? { offset: position.next, metadata: "" })

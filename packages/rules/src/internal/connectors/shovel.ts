@@ -132,7 +132,7 @@ const deliverTaken = (job: Job, from: ShovelEnd, send: Send, arrived: Queue.Dequ
       }
     }
     const outage = yield* job.retried((_, advanced) =>
-      Effect.flatMap(Queue.takeAll(arrived), (more) => {
+      Effect.flatMap(Queue.clear(arrived), (more) => {
         for (const taken of more) open.add(taken)
         const delivered = new Delivery(job, [...open], options).run(advanced)
         return Effect.catchIf(delivered, (outage) => !(outage instanceof Backpressure), Effect.succeed)

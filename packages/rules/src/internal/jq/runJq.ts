@@ -73,7 +73,5 @@ const ask = async (call: JqCall): Promise<JqResult> => {
 /** Rejects with an `Outage` if the thread cannot be started. */
 export const runJq = async (tenant: string, call: JqCall): Promise<JqResult> => {
   const asked = Effect.tryPromise({ try: () => ask(call), catch: (error) => error })
-  const answer = await Effect.runPromise(Effect.result(turns.run(asked, { tenant })))
-  if (answer._tag === "Failure") throw answer.failure
-  return answer.success
+  return Effect.runPromise(turns.run(asked, { tenant }))
 }
