@@ -115,7 +115,7 @@ export const commonOptions = () => ({
   legalComments: "none",
   logLevel: "warning",
   external: [...Object.keys(machineCode()), ...optional],
-  plugins: [loadsFromOwnFile],
+  plugins: [loadsFromOwnFile, onlyPrometheusRegistry],
   define: { __dirname: "bundleFolder" }
 })
 
@@ -216,7 +216,6 @@ export const bundle = async () => {
   rmSync(inputsPath, { force: true })
   const { build } = createRequire(import.meta.url)("esbuild")
   const options = commonOptions()
-  options.plugins.push(onlyPrometheusRegistry)
   const { metafile } = await build({
     ...options,
     plugins: [...options.plugins, lateModules],

@@ -16,7 +16,7 @@ import { fileOf, movedPaths } from "./releasedPaths.mjs"
 const require = createRequire(import.meta.url)
 
 /** The user's project provides these. */
-const shared = ["effect", "vitest"]
+const shared = ["@opentelemetry/api", "effect", "vitest"]
 
 const write = (path, text) => {
   mkdirSync(dirname(path), { recursive: true })

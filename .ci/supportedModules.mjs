@@ -113,6 +113,7 @@ export const pages = [
       ["network/MemoryNetwork", "Replaces sockets in tests."],
       ["network/ConnectionLimits", "Limits connections."],
       ["metrics/PrometheusMeters", "Collects metrics."],
+      ["metrics/OpenTelemetry", "Gives the broker's spans to your OpenTelemetry SDK."],
       ["metrics/Alarms", "Tracks alarms."],
       ["security/UsersAuthenticator", "Authenticates the users in the metadata."],
       ["security/PasswordHash", "Hashes passwords."],

@@ -1,5 +1,5 @@
 /**
- * The port of tracing. Synchronous, because it stands on the way of a message; off unless `OtlpSpans.layer` is provided.
+ * The port of tracing. Synchronous, because it stands on the way of a message; off unless `OtlpSpans.layer` or `OpenTelemetry.layer` is provided.
  *
  * Sampling is parent-based: what brings a trace context is traced if that says so, and the rest by `sampleRatio`.
  */
