@@ -50,7 +50,7 @@ it.effect("a node has finished forwarding when the batches that it had are store
     }
     forward()
     yield* forwarder.finish([{ topicId: 1, index: 1 }])
-    const finishing = yield* Effect.forkChild(forwarder.finish([{ topicId: 1, index: 0 }]))
+    const finishing = yield* Effect.forkChild(forwarder.finish([{ topicId: 1, index: 0 }]), { startImmediately: true })
     yield* TestClock.adjust("1 second")
     expect(finishing.pollUnsafe()).toBeUndefined()
     forward()

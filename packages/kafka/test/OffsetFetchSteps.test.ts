@@ -11,7 +11,8 @@ const last = "t7999"
 
 /** Returns the offset of the last topic. `onRead` is called before each topic is read. */
 const fetchLast = async (onRead: (topic: string, offsets: GroupOffsets) => void) => {
-  const world = await KafkaWorld.make()
+  // Unless it is paced, the memory network resumes a connection in the turn in which it has yielded.
+  const world = await KafkaWorld.make({ network: { isPaced: true } })
   onTestFinished(async () => {
     vi.restoreAllMocks()
     await world.close()

@@ -13,6 +13,7 @@ import { TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
 import { ManualShard } from "@effectmq/testing/ManualShard"
 import { ManualTime } from "@effectmq/testing/ManualTime"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Logger from "effect/Logger"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { abortedInFetch } from "../src/fetch/internal/abortedInFetch.js"
@@ -158,7 +159,7 @@ it("retention does not wait for a table that a move has replaced", async () => {
   const adopted = Effect.runFork(store.adopt("t", 0, store.snapshotOf("t", 0)))
   await expect.poll(() => snapshots.waiting).toBe(2)
   snapshots.commit()
-  await run(adopted.await)
+  await run(Fiber.await(adopted))
   expect(keptFrom()).toBe(none)
 })
 
@@ -321,7 +322,7 @@ it.each([
   )
   await expect.poll(() => snapshots.waiting).toBe(2)
   await restart()
-  await run(adopted.await)
+  await run(Fiber.await(adopted))
   expect([table.transactions.outcomeOf(2, 2), table.transactions.startOffset]).toEqual([undefined, 4])
   // The next snapshot is trusted, and does not claim to cover the older batches either.
   await append(transactional(3))

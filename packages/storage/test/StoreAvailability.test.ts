@@ -1,7 +1,7 @@
-import * as Latch from "effect/Latch"
 import { expect, it } from "@effect/vitest"
 import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
 import { StoreAvailability } from "../src/internal/objects/StoreAvailability.js"
 
@@ -15,7 +15,8 @@ const reading = (before: (key: string) => Effect.Effect<void>) =>
     return { read: Effect.match(store.get("a"), { onFailure: ({ reason }) => reason, onSuccess: ({ bytes }) => String(bytes) }) }
   })
 
-const aMinuteLater = <A>(effect: Effect.Effect<A>) => Effect.tap(effect, TestClock.adjust("1 minute"), { concurrent: true })
+const aMinuteLater = <A>(effect: Effect.Effect<A>) =>
+  Effect.zipWith(effect, TestClock.adjust("1 minute"), (result) => result, { concurrent: true })
 
 it.effect("gives up on a store that hangs, then fails without waiting, and reads again when it is back", () =>
   Effect.gen(function* () {

@@ -6,6 +6,7 @@ import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import { localPartitions } from "../src/LocalPartitions.js"
 import { recordAt } from "../src/LogRecord.js"
 import { makePartitionWriters } from "../src/PartitionWriters.js"
@@ -23,10 +24,10 @@ it.live("a fetch at the end of a partition waits for the next record", () =>
   Effect.gen(function* () {
     const { local, request, topic } = yield* withTopic
     expect(yield* local.Fetch(request)).toMatchObject({ batches: [], nextOffset: 0, endOffset: 0 })
-    const waiting = yield* Effect.forkChild(local.Fetch({ ...request, waitMs: 3_600_000 }))
+    const waiting = yield* Effect.forkChild(local.Fetch({ ...request, waitMs: 3_600_000 }), { startImmediately: true })
     const record = { timestampMs: Date.now(), key: undefined, value: Buffer.from("first"), headers: [] }
     yield* (yield* makePartitionWriters).appendOne(topic, 0, record)
-    const { batches, nextOffset } = yield* waiting
+    const { batches, nextOffset } = yield* Fiber.join(waiting)
     expect([String(recordAt(batches, 0)?.value), nextOffset]).toEqual(["first", 1])
     expect(yield* local.Fetch({ ...request, from: 7, waitMs: 3_600_000 })).toMatchObject({
       batches: [],
