@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs"
 import * as http from "node:http"
 import * as https from "node:https"
 import * as net from "node:net"
-import { Duplex, PassThrough } from "node:stream"
+import { duplexPair, PassThrough } from "node:stream"
 import * as tls from "node:tls"
 import { inspect } from "node:util"
 import { type BrokerOptions, type LoginAttempt, startBroker } from "@effectmq/server/Broker"
@@ -93,9 +93,9 @@ describe("the program's own server", () => {
   })
 
   const inMemory = ({ handle }: Broker, options: IClientOptions = {}, addresses = {}) => {
-    const [up, down] = [new PassThrough(), new PassThrough()]
-    handle(Object.assign(Duplex.from({ readable: up, writable: down }), addresses))
-    const client = new MqttClient(() => Duplex.from({ readable: down, writable: up }), { reconnectPeriod: 0, ...options })
+    const [near, far] = duplexPair()
+    handle(Object.assign(far, addresses))
+    const client = new MqttClient(() => near, { reconnectPeriod: 0, ...options })
     onTestFinished(() => void client.end(true))
     return client.on("error", () => {})
   }

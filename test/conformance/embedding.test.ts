@@ -365,7 +365,7 @@ it("LocalMessages gives a Stream that can be interrupted while it waits", async 
     const messages = yield* LocalMessages.subscribe("a/+")
     yield* LocalMessages.publish("a/1", "not JSON")
     yield* Fiber.interrupt(waiting)
-    return yield* Effect.flatten(Stream.runHead(messages))
+    return yield* Effect.flatMap(Stream.runHead(messages), Effect.fromOption)
   })
   const { payload } = await Effect.runPromise(Effect.provide(Effect.scoped(program), broker))
   expect(String(payload)).toBe("not JSON")

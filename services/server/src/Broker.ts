@@ -1,8 +1,6 @@
 /**
  * `import { startBroker } from "effectmq/broker"`: the presets for one node behind promises, for any program. See docs/how-to/embedding.md.
  */
-import * as Removed from "@effectmq/runtime/Removed"
-import * as Latch from "effect/Latch"
 import { OpenBeyondLoopback } from "@effectmq/admin/protocols/ProtocolListeners"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Waiting } from "@effectmq/messaging/pipeline/Pipeline"
@@ -13,6 +11,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import type { BrokerOptions, EmbeddedBroker } from "./BrokerTypes.js"
@@ -36,6 +35,9 @@ const storageOf = async (options: BrokerOptions): Promise<Layer.Layer<BaseServic
     ? Presets.inMemory(settingsOf(options))
     : (await import("./internal/onDisk.js")).onDisk(options.directory, settingsOf(options))
 
+const inTermsOfOptions = (error: unknown): unknown =>
+  error instanceof OpenBeyondLoopback ? new Error(`to listen on ${error.host}, pass the option authenticate`) : error
+
 /** Callers get the error itself, without Effect's wrapper. */
 const valueOrThrow = <A, E>(exit: Exit.Exit<A, E>): A => {
   if (Exit.isFailure(exit)) throw Cause.squash(exit.cause)
@@ -57,9 +59,6 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
     Layer.provide([access.layer(started.await), clients.watcher(), interceptor]),
     Layer.provide([Presets.allowAll, Presets.minimal]),
     Layer.provideMerge(await storageOf(options)),
-    Removed.mapLayerError((error) =>
-      error instanceof OpenBeyondLoopback ? new Error(`to listen on ${error.host}, pass the option authenticate`) : error
-    ),
     Layer.provide(logger),
     ManagedRuntime.make
   )
@@ -68,7 +67,7 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
   const publishes = new Set<Promise<unknown>>()
   const disposal = Effect.promise(() => Promise.all(publishes)).pipe(
     Effect.andThen(runtime.disposeEffect),
-    Effect.forkDetach,
+    Effect.forkDetach({ startImmediately: true }),
     Effect.flatMap((fiber) => awaitStop(fiber, { oldestDiskCall }))
   )
   const dispose = () => Effect.runPromise(Effect.provide(disposal, logger))
@@ -76,7 +75,7 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
     Effect.all([Presets.listeners, MqttServer, Effect.flatMap(Messaging, ({ space }) => space(defaultTenant))])
   )
   if (Exit.isFailure(start)) await dispose()
-  const [listeners, mqtt, space] = valueOrThrow(start)
+  const [listeners, mqtt, space] = valueOrThrow(Exit.mapError(start, inTermsOfOptions))
   clients.followMqtt(mqtt, space)
   started.openUnsafe()
 

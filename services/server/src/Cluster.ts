@@ -1,7 +1,6 @@
 /**
  * The metadata of this node as the settings say: of a node alone, of a member of a cluster, or of one that only follows.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { DiskReserve } from "@effectmq/storage/disk/DiskReserve"
 import { join } from "node:path"
 import { RollbackGuard } from "@effectmq/cluster/RollbackGuard"
@@ -187,7 +186,8 @@ const giveUpStore = (settings: Settings, damage: RaftStoreError) =>
       transport(settings, new Belonging(), known, rollbackGuard(settings, waits))
     )
     const asking = awaitMajority(settings["node.id"], otherNodesOf(settings), (what) => waits.set("introduction", what))
-    if (!(yield* Effect.provide(Effect.interruptible(asking), Layer.merge(links, waitsTold(waits))))) return yield* damage
+    if (!(yield* Effect.provide(Effect.interruptible(asking), Layer.merge(links, waitsTold(waits)), { local: true })))
+      return yield* damage
     const disk = yield* Disk
     const folder = damagedRaftFolder(settings)
     const files = { filename: storeFile(settings), outerWitnessPath: witnessPath(settings, "metadata"), folder }
@@ -209,16 +209,17 @@ const member = (settings: Settings, options: ClusterOptions) => {
   const open = () => store(settings, { nodeId: settings["node.id"], address: addressOf(settings) })
   const rebuilt = (damage: RaftStoreError) =>
     Layer.provide(memberOn(settings, [], options), Layer.provide(open(), giveUpStore(settings, damage)))
-  type Failure = Layer.Error<ReturnType<typeof rebuilt>>
-  return Removed.matchLayer(open(), {
-    onSuccess: (opened) => {
-      const initialMembers = settings["cluster.join"] ? [] : membersOf(settings["cluster.nodes"])
-      return Layer.provide(memberOn(settings, initialMembers, options), Layer.succeedContext(opened))
-    },
-    onFailure: (error): ReturnType<typeof rebuilt> =>
-      error._tag === "RaftStoreError" && error.reason === "damaged" && otherNodesOf(settings).length > 0
-        ? rebuilt(error)
-        : Removed.failLayer<Failure>(error)
+  const initialMembers = settings["cluster.join"] ? [] : membersOf(settings["cluster.nodes"])
+  // Only damage that is found while the store opens leads to a rebuild.
+  return Layer.fromBuildMemo((memoMap, scope) => {
+    const build = Layer.buildWithMemoMap(memoMap, scope)
+    return Effect.matchEffect(build(open()), {
+      onSuccess: (opened) => Effect.provide(build(memberOn(settings, initialMembers, options)), opened),
+      onFailure: (error) =>
+        error._tag === "RaftStoreError" && error.reason === "damaged" && otherNodesOf(settings).length > 0
+          ? build(rebuilt(error))
+          : Effect.fail(error)
+    })
   })
 }
 

@@ -1,7 +1,6 @@
 /**
  * HDFS as the settings say: the engine hdfs, and a store for the tier. Its client is loaded only where an address is set.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { join } from "node:path"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { Sharing } from "@effectmq/storage/ObjectEngine"
@@ -26,7 +25,7 @@ export const store = (settings: Settings, folder: string): Layer.Layer<ObjectSto
       Effect.promise(() => import("@effectmq/storage/objectStores/HdfsObjectStore")),
       (adapter) => adapter.layer(options)
     )
-  ).pipe(Removed.mapLayerError(refused))
+  ).pipe(Layer.catch((error) => Layer.effectContext(Effect.fail(refused(error)))))
 }
 
 /** undefined where no address is set. All nodes use one folder. */

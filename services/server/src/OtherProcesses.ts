@@ -3,7 +3,6 @@
  *
  * No process listens for MQTT clients until all have started. Else the first would get all clients, and keep their sessions.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import * as Network from "@effectmq/network/Network"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -23,7 +22,7 @@ export class OtherProcesses extends Context.Reference("@effectmq/server/OtherPro
   defaultValue: (): OtherProcessesService => ({ restored: Effect.void })
 }) {}
 
-/** The network below, whose first listener waits for the other processes. */
+/** The network below, whose listeners wait for the other processes. */
 export const layerNetwork: Layer.Layer<Network.Network, never, Network.Network | NodeState> = Layer.effect(
   Network.Network,
   Effect.gen(function* () {
@@ -35,7 +34,7 @@ export const layerNetwork: Layer.Layer<Network.Network, never, Network.Network |
       state.waitsFor = () => "its other processes"
       yield* Effect.interruptible(restored)
       state.waitsFor = waitsFor
-    }).pipe(Removed.once)
+    }).pipe(Effect.cached)
     return Network.Network.of({
       listen: (options, acceptor) => Effect.andThen(wait, network.listen(options, acceptor)),
       listenQuic: (options, acceptor) => Effect.andThen(wait, Network.listenOn(network, options, acceptor))

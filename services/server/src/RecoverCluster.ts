@@ -1,7 +1,6 @@
 /**
  * `effectmq cluster recover` on the data directory of a stopped node. The directory stays locked until the scope closes.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { join, resolve } from "node:path"
 import * as ClusterRecovery from "@effectmq/metadata/ClusterRecovery"
 import { isObserver } from "@effectmq/schemas/config/ClusterNodes"
@@ -43,7 +42,7 @@ const refuseDamaged = (settings: Settings) =>
     const advice = `Nothing was changed. Recover without this node, restore a backup, or see "Damaged files" in the manual to continue without the damaged data`
     for (const one of yield* ofProcesses(settings)) {
       const hasData = (path: string) => Effect.orElseSucceed(files.exists(path), () => true)
-      if (!(yield* Removed.exists([shardsDirectory(one), witnessPath(one, "shards")], hasData))) continue
+      if (!(yield* hasData(shardsDirectory(one))) && !(yield* hasData(witnessPath(one, "shards")))) continue
       yield* Effect.mapError(
         checkEngines(one),
         (cause) => new StartError({ message: `the messages of this node cannot be opened: ${cause.message}. ${advice}`, cause })

@@ -1,7 +1,6 @@
 /**
  * The engine s3, and a store for others, in the S3 bucket or the Azure container of the settings. A client is loaded only if one of them is set.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { join } from "node:path"
 import process from "node:process"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -34,7 +33,7 @@ const azureStore = (settings: Settings, folder: string): Layer.Layer<ObjectStore
     const adapter = yield* Effect.promise(() => import("@effectmq/storage/objectStores/internal/AzureObjectStore"))
     const credentials = yield* Effect.mapError(nodeAzureCredentials(settings), (problem) => unusable("unsupported", problem))
     const options = { endpoint, container, prefix, credentials, certificateAuthorityPath: settings["storage.s3.caFile"] }
-    return Removed.mapLayerError(adapter.layer(options), (error) => unusable("io", error.message, error))
+    return Layer.catch(adapter.layer(options), (error) => Layer.effectContext(Effect.fail(unusable("io", error.message, error))))
   }).pipe(Layer.unwrap)
 }
 
@@ -49,7 +48,7 @@ const remoteStore = (
   const credentials = credentialsOf(settings, environment)
   if (credentials === undefined) {
     const message = `no credentials for the bucket ${bucket}: set storage.s3.accessKeyId and storage.s3.secretAccessKey, or storage.s3.credentialsFile`
-    return Removed.failLayer(definiteError({ reason: "unsupported", message }))
+    return Layer.effectContext(Effect.fail(definiteError({ reason: "unsupported", message })))
   }
   const above = settings["storage.s3.prefix"]?.split("/").filter((part) => part !== "") ?? []
   const options = {
@@ -66,7 +65,7 @@ const remoteStore = (
       Effect.promise(() => import("@effectmq/storage/objectStores/S3ObjectStore")),
       (adapter) => adapter.layer(options)
     )
-  ).pipe(Removed.mapLayerError(refused))
+  ).pipe(Layer.catch((error) => Layer.effectContext(Effect.fail(refused(error)))))
 }
 
 /** A folder of the bucket; undefined where no bucket is set. */

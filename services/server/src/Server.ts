@@ -53,7 +53,6 @@ import { diskReserve, watchDiskReserve } from "./internal/diskReserve.js"
 import { flappingDetector } from "./internal/flappingDetector.js"
 import { healStores } from "./internal/healStores.js"
 import { watchOpenFiles } from "./internal/watchOpenFiles.js"
-import { withSafeYields } from "./internal/withSafeYields.js"
 import * as ClockFile from "./internal/ClockFile.js"
 import * as Machine from "./Machine.js"
 import { messagingOptions } from "./MessagingSettings.js"
@@ -253,5 +252,5 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
     )
   )
   // With the services of these very protocols.
-  return withSafeYields(whole) as Layer.Layer<ServerServices | Protocols.ServicesOf<P>, ServerError>
+  return whole as Layer.Layer<ServerServices | Protocols.ServicesOf<P>, ServerError>
 }

@@ -2,7 +2,6 @@
  * What would stop a start on this machine although every value is valid: for `effectmq config validate`.
  * It changes nothing and takes none of the configured ports, so it can run beside the broker.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { createServer } from "node:net"
 import { dirname, join, resolve } from "node:path"
 import { follow } from "@effectmq/network/TlsCertificates"
@@ -56,7 +55,7 @@ const ofOpenBroker = (settings: Settings): Problems =>
   Effect.gen(function* () {
     if (settings["auth.allowAnonymous"] || settings["auth.certificateUsers"] || settings["cluster.nodes"].length > 0) return []
     if (hasProviders(settings) || settings["auth.required"]) return []
-    if (yield* Removed.exists(["raft.sqlite", "metadata.sqlite"], (name) => exists(join(settings["data.dir"], name)))) return []
+    for (const name of ["raft.sqlite", "metadata.sqlite"]) if (yield* exists(join(settings["data.dir"], name))) return []
     return hostsOf(settings)
       .filter(({ host, key }) => !/^(admin|cluster)\./.test(key) && !isLoopback(host))
       .map((listener) => new OpenBeyondLoopback(listener).message)

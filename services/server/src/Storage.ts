@@ -3,7 +3,6 @@
  *
  * An engine that is added gets an entry in `others`. What is heavy of it is loaded when it is opened.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { join } from "node:path"
 import { type Live, liveOf } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -75,7 +74,7 @@ const moveFiles = ({ message: reason }: StorageError, move: () => Promise<void>)
 /** After damage RocksDB starts empty. Each journal then finds its shards missing, and copies only those. */
 const healingRocksdb = (live: Live<Settings>, { requireSoundCopies }: DamageOptions): EngineLayer =>
   Layer.catch(rocksdb(live), (damage) => {
-    if (requireSoundCopies === undefined || damage.reason !== "corrupt") return Removed.failLayer(damage)
+    if (requireSoundCopies === undefined || damage.reason !== "corrupt") return Layer.effectContext(Effect.fail(damage))
     const directory = rocksDirectory(live.current)
     const givenUp = Effect.gen(function* () {
       yield* requireSoundCopies("rocksdb", damage)
@@ -138,7 +137,7 @@ const fileWithTier = (live: Live<Settings>, options: DamageOptions): EngineLayer
   return Layer.catch(engine(), (error) =>
     isReplicated && error.reason === "corrupt"
       ? Layer.provide(engine(), setAsideFiles(live.current, error, options))
-      : Removed.failLayer(error)
+      : Layer.effectContext(Effect.fail(error))
   )
 }
 

@@ -4,7 +4,6 @@
  * - If every group that the node stores has another replica, the node starts and gets the damaged data back from the others.
  * - Otherwise the start stops and names the file, since the node has the only copy of some data.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import type { NodeState } from "@effectmq/admin/NodeState"
 import type { SharedStores } from "@effectmq/cluster/SharedStores"
 import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
@@ -22,6 +21,7 @@ import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
+import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Cluster from "./Cluster.js"
 import { announceDamage, groupsWithoutSoundCopy } from "./internal/soundCopies.js"
@@ -51,10 +51,10 @@ const requireSoundCopies = (nodeId: number, engine: "file" | "rocksdb", damage: 
 
 /** An engine that cannot say what it stores counts as empty, which is the careful answer. */
 const hasShards = (storage: Context.Context<ShardEngines>): Effect.Effect<boolean> =>
-  Removed.exists(
+  Effect.findFirst(
     Context.get(storage, ShardEngines).all.filter(({ isShared }) => isShared !== true),
     ({ list }) => Effect.match(list, { onSuccess: (ids) => ids.length > 0, onFailure: () => false })
-  )
+  ).pipe(Effect.map(Option.isSome))
 
 /** Looking at a segment's file takes about 30 µs, or a read of the disk after a reboot. */
 const segmentsCheckedAtStartMax = 1000
@@ -104,13 +104,18 @@ export const layer = (
         requireSoundCopies: (engine, found) => Effect.provide(requireSoundCopies(nodeId, engine, found), context)
       })
     }).pipe(Layer.unwrap, Layer.provideMerge(Cluster.layer(settings, { keepsShards: true })))
-  return Removed.matchLayer(Storage.layer(live, shared, { segmentsCheckedAtStartMax }), {
-    onSuccess: (storage) =>
-      Layer.provideMerge(
-        Layer.unwrap(Effect.map(hasShards(storage), (keepsShards) => Cluster.layer(settings, { keepsShards }))),
-        Layer.succeedContext(storage)
-      ).pipe(Layer.tap((context) => finishStartChecks(settings, context))),
-    onFailure: (error): ReturnType<typeof afterDamage> =>
-      error.reason === "corrupt" && settings["cluster.nodes"].length > 0 ? afterDamage(error) : Removed.failLayer(error)
+  const above = (storage: Context.Context<ShardEngines>) =>
+    Layer.provideMerge(
+      Layer.unwrap(Effect.map(hasShards(storage), (keepsShards) => Cluster.layer(settings, { keepsShards }))),
+      Layer.succeedContext(storage)
+    ).pipe(Layer.tap((context) => finishStartChecks(settings, context)))
+  // Only damage that is found while the engines open is repaired here.
+  return Layer.fromBuildMemo((memoMap, scope) => {
+    const build = Layer.buildWithMemoMap(memoMap, scope)
+    return Effect.matchEffect(build(Storage.layer(live, shared, { segmentsCheckedAtStartMax })), {
+      onSuccess: (storage) => build(above(storage)),
+      onFailure: (error) =>
+        error.reason === "corrupt" && settings["cluster.nodes"].length > 0 ? build(afterDamage(error)) : Effect.fail(error)
+    })
   }).pipe(Layer.tap((context) => requireLevelOfStore(settings, context)))
 }

@@ -1,7 +1,6 @@
 /**
  * The tier as the settings say: engine file as it is, or with an object store below it.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { randomId } from "@effectmq/metadata/Controller"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -46,13 +45,15 @@ export const withTier = (
   const where = settings["storage.tier.store"]
   if (where === "none") {
     const message = "storage.tier.shared is true: set storage.tier.store as well"
-    return settings["storage.tier.shared"] ? Removed.failLayer(definiteError({ reason: "unsupported", message })) : engine
+    return settings["storage.tier.shared"]
+      ? Layer.effectContext(Effect.fail(definiteError({ reason: "unsupported", message })))
+      : engine
   }
   const store = storeOf(settings, `tier/node-${settings["node.id"]}`)
   if (store === undefined) {
     const missing = where === "s3" ? "storage.s3.bucket or storage.azure.container" : "storage.hdfs.url"
-    return Removed.failLayer(
-      definiteError({ reason: "unsupported", message: `storage.tier.store is ${where}: set ${missing} as well` })
+    return Layer.effectContext(
+      Effect.fail(definiteError({ reason: "unsupported", message: `storage.tier.store is ${where}: set ${missing} as well` }))
     )
   }
   const tiered = (disk: DiskService, writers: TierWriters) =>

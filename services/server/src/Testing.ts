@@ -1,10 +1,9 @@
 /**
  * `import { startTestBroker } from "effectmq/testing"`: a broker for the tests of programs that know nothing of Effect.
  */
-import * as References from "effect/References"
-import * as Layer from "effect/Layer"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
+import * as References from "effect/References"
 import * as Scope from "effect/Scope"
 import { makeTestBroker } from "./internal/makeTestBroker.js"
 import type { RunningTestBroker, TestBrokerOptions } from "./TestBrokerService.js"
@@ -12,7 +11,7 @@ import type { RunningTestBroker, TestBrokerOptions } from "./TestBrokerService.j
 export type { PublishedMessage, RunningTestBroker, TestBrokerOptions, TestBrokerService } from "./TestBrokerService.js"
 
 /** A test's output is its own; what goes wrong still shows. */
-const quiet = Effect.provide(Layer.succeed(References.MinimumLogLevel, "Warn"))
+const quiet = Effect.provideService(References.MinimumLogLevel, "Warn")
 
 /** Resolves once clients can connect. */
 export const startTestBroker = (options: TestBrokerOptions = {}): Promise<RunningTestBroker> =>

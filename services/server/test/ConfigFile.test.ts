@@ -1,4 +1,4 @@
-import * as NodeContext from "@effect/platform-node/NodeServices"
+import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as FileSystem from "effect/FileSystem"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
@@ -10,7 +10,7 @@ const withFile = (text: string) =>
     const path = yield* files.makeTempFileScoped({ suffix: ".yaml" })
     yield* files.writeFileString(path, text)
     return yield* load({ path, environment: { EFFECTMQ_NODE_ID: "2" }, flags: ["node.name=flag"] })
-  }).pipe(Effect.scoped, Effect.provide(NodeContext.layer))
+  }).pipe(Effect.scoped, Effect.provide(NodeServices.layer))
 
 it.effect("reads YAML and JSON under environment and flags", () =>
   Effect.gen(function* () {
@@ -55,5 +55,5 @@ it.effect("says which file cannot be read and why", () =>
     const error = yield* Effect.flip(load({ path: "/nowhere/c.yaml" }))
     expect(error.message).toContain("/nowhere/c.yaml cannot be read: there is no such file")
     expect((yield* Effect.flip(load({ path: "/" }))).message).toContain("/ cannot be read: it is not a file")
-  }).pipe(Effect.provide(NodeContext.layer))
+  }).pipe(Effect.provide(NodeServices.layer))
 )

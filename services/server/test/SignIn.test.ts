@@ -1,7 +1,6 @@
 /**
  * People sign in to the admin API: as whom, from where, for how long, and what each role may do there.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import * as Latch from "effect/Latch"
 import { describe, expect, it } from "@effect/vitest"
 import { request as httpsRequest } from "node:https"
@@ -12,6 +11,7 @@ import { settingsWith } from "@effectmq/schemas/config/Settings"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as Option from "effect/Option"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "../src/admin/AdminApi.js"
 import * as AdminServer from "@effectmq/admin/AdminServer"
@@ -192,7 +192,7 @@ describe("from another machine", () => {
       Effect.catch(({ message, status }) => Effect.succeed(`${status} ${message}`)),
       Effect.provideService(
         HttpServerRequest.HttpServerRequest,
-        request.modify({ remoteAddress: "192.0.2.1", headers: request.headers })
+        request.modify({ remoteAddress: Option.some("192.0.2.1"), headers: request.headers })
       )
     )
   }
@@ -219,7 +219,10 @@ describe("wrong guesses", () => {
       const guesses = new WrongGuesses()
       const check = Effect.andThen(Effect.yieldNow, isRight ? Effect.succeed("checked") : Effect.fail("checked"))
       const attempt = (guess: string) =>
-        Removed.merge(guesses.attempt(check, { address: "10.0.0.1", guess, isWrong: () => true, refusal: () => "waits" }))
+        Effect.catch(
+          guesses.attempt(check, { address: "10.0.0.1", guess, isWrong: () => true, refusal: () => "waits" }),
+          Effect.succeed
+        )
       const passwords = Array.from({ length: 40 }, (_, at) => String(at))
       const outcomes = yield* Effect.forEach(passwords, attempt, { concurrency: "unbounded" })
       expect(outcomes.filter((outcome) => outcome === "checked")).toHaveLength(checked)
@@ -235,7 +238,7 @@ describe("wrong guesses", () => {
         const attempt = { address: "10.0.0.1", guess, isWrong: () => true, refusal: () => "waits" }
         const request = yield* Effect.forkChild(guesses.attempt(check, attempt))
         yield* begun.await
-        yield* Removed.interruptFork(request)
+        request.interruptUnsafe()
         yield* Effect.yieldNow
         yield* answered.open
         yield* Fiber.await(request)

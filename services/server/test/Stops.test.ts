@@ -1,14 +1,15 @@
 /**
  * A stop always ends.
  */
-import * as Removed from "@effectmq/runtime/Removed"
-import * as Latch from "effect/Latch"
 import { it } from "@effect/vitest"
 import * as Mqtt from "@effectmq/mqtt/MqttProtocol"
+import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
+import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
+import * as Scheduler from "effect/Scheduler"
 import * as TestClock from "effect/testing/TestClock"
 import { expect, vi } from "vitest"
 import { pausingScheduler } from "../src/internal/warmUp/pausingScheduler.js"
@@ -22,10 +23,10 @@ const defectsOfStop = (finalizer: Effect.Effect<void>, seconds: number, oldestDi
     const server = Effect.ensuring(Effect.andThen(started.open, Effect.never), finalizer)
     const fiber = yield* Effect.forkChild(withStopDeadline({ stopTimeoutSeconds: 45, oldestDiskCall })(server))
     yield* started.await
-    yield* Removed.interruptFork(fiber)
+    fiber.interruptUnsafe()
     yield* TestClock.adjust(`${seconds} seconds`)
     const exit = yield* Fiber.await(fiber)
-    return Exit.isFailure(exit) ? Array.from(Removed.defects(exit.cause), String) : undefined
+    return Exit.isFailure(exit) ? exit.cause.reasons.filter(Cause.isDieReason).map(({ defect }) => String(defect)) : undefined
   })
 
 it.effect("a stop waits for slow finalizers, and passes on their defects", () =>
@@ -64,7 +65,7 @@ it("concurrent work of a protocol ends at whichever yield of its fiber it is int
         ),
         concurrent
       )
-      const fiber = yield* Effect.forkChild(Effect.withMaxOpsBeforeYield(work, opsMax))
+      const fiber = yield* Effect.forkChild(Effect.provideService(work, Scheduler.MaxOpsBeforeYield, opsMax))
       yield* Effect.yieldNow
       yield* Fiber.interrupt(fiber)
     })
@@ -94,7 +95,7 @@ it("concurrent work ends at whichever pause of the warm-up's scheduler it is int
             return Effect.runPromise(Fiber.await(fiber))
           })
       })
-      const fiber = Effect.runFork(Effect.withScheduler(work, scheduler))
+      const fiber = Effect.runFork(work, { scheduler })
     })
     expect(await resume()).toMatchObject({ _tag: "Failure" })
   }

@@ -38,7 +38,7 @@ const startNode = async (settings: Settings) => {
   const quiet = Logger.layer([])
   const node = ManagedRuntime.make(Layer.provide(layer, [PrometheusMeters.layerMemory, NodeState.layer, quiet]))
   onTestFinished(() => node.dispose())
-  await node.runtime()
+  await node.context()
   return node
 }
 

@@ -130,7 +130,7 @@ export const wholeServer = (protocols?: ReadonlyArray<Server.ServerProtocol>, fl
       )
       const ports = ["admin.http", "mqtt.tcp", "mqtt.ws", "kafka.tcp", "amqp.tcp"].map((listener) => `${listener}.port=0`)
       return Server.layer(
-        ServerSettings.make(yield* resolve({ flags: [`data.dir=${data}`, ...ports, ...flags] })),
+        ServerSettings.make(yield* Effect.fromResult(resolve({ flags: [`data.dir=${data}`, ...ports, ...flags] }))),
         undefined,
         protocols
       )

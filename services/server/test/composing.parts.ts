@@ -31,7 +31,7 @@ import * as UsersAuthenticator from "@effectmq/security/UsersAuthenticator"
 import * as ConfigFile from "@effectmq/server/ConfigFile"
 import * as Main from "@effectmq/server/Main"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
-import * as NodeContext from "@effect/platform-node/NodeServices"
+import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -95,4 +95,4 @@ export const portOf = Effect.gen(function* () {
 export const server = Effect.gen(function* () {
   const settings = yield* ConfigFile.load({ path: "broker.yaml" })
   yield* Main.run(settings, { replaced: wordOfTheDay })
-}).pipe(Effect.provide(NodeContext.layer))
+}).pipe(Effect.provide(NodeServices.layer))

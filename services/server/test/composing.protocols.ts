@@ -29,5 +29,5 @@ export const amqpWithAdminApi = (flags: ReadonlyArray<string>, adminPort: number
     Layer.provide(Layer.mergeAll(Messaging.layer({ engine: "memory" }), Network.layer, PasswordHash.layer(), AuditLog.layer())),
     Layer.provide(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer(), Alarms.layer())),
     Layer.provide(Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer, OptionalParts.layerNone)),
-    Layer.provide(Layer.unwrap(Effect.map(resolve({ flags }), ServerSettings.layer)))
+    Layer.provide(Layer.unwrap(Effect.map(Effect.fromResult(resolve({ flags })), ServerSettings.layer)))
   )

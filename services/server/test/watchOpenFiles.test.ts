@@ -10,11 +10,10 @@ const program = `
   import * as Effect from "effect/Effect"
   import * as Logger from "effect/Logger"
   import * as TestClock from "effect/testing/TestClock"
-  import { TestContext } from "effect/TestContext"
   import { watchOpenFiles } from ${JSON.stringify(new URL("../dist/internal/watchOpenFiles.js", import.meta.url))}
 
   const [files, lines, stages] = [[], [], []]
-  const logger = Logger.map(Logger.structuredLogger, (line) => lines.push(line))
+  const logger = Logger.map(Logger.formatStructured, (line) => lines.push(line))
   const wait = function* (ms) {
     yield* TestClock.adjust(ms)
     stages.push([(yield* Meters).value("effectmq_open_files_exhausted_total"), lines.length])
@@ -31,7 +30,7 @@ const program = `
     yield* wait(70_000)
   }).pipe(
     Effect.provide(watchOpenFiles),
-    Effect.provide([layerMemory, TestContext, Logger.layer([ logger])]),
+    Effect.provide([layerMemory, TestClock.layer(), Logger.layer([logger])]),
     Effect.runPromise
   )
   console.log(JSON.stringify({ line: lines[0], stages }))`
@@ -43,7 +42,7 @@ it("counts each check that finds no file descriptor, and warns once a minute", (
   })
   expect(JSON.parse(output)).toMatchObject({
     line: {
-      logLevel: "WARN",
+      level: "WARN",
       message: expect.stringContaining("no file descriptors are left"),
       annotations: { limitAtStart: 400 }
     },

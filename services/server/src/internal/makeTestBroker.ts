@@ -30,6 +30,7 @@ import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import type { PublishedMessage, TestBrokerOptions, TestBrokerService } from "../TestBrokerService.js"
 import { TestTime } from "../TestTime.js"
+import { buildAlone } from "./buildAlone.js"
 import { listenTo } from "./listenTo.js"
 import type { PartOptions } from "./testBrokerSettings.js"
 import { withPublisher } from "./withPublisher.js"
@@ -161,12 +162,13 @@ export const makeTestBroker = (options: TestBrokerOptions, groups: GroupOptions 
     const given = yield* partOptions(options, groups)
     const time = new TestTime()
     const recorder = new Recorder()
-    const stored = yield* Layer.build(data())
+    const stored = yield* buildAlone(data())
     const scope = yield* Effect.scope
     const start = (settings: TestBrokerOptions) =>
       Effect.gen(function* () {
         const own = yield* Scope.fork(scope, "sequential")
-        const context = yield* Layer.buildWithScope(parts(settings, given, time), own).pipe(
+        const context = yield* buildAlone(parts(settings, given, time)).pipe(
+          Scope.provide(own),
           Effect.provide(stored),
           Effect.onError((cause) => Scope.close(own, Exit.failCause(cause)))
         )

@@ -1,7 +1,6 @@
 /**
  * Lets a client in the broker's own process register its schemas, which needs no HTTP server.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { SchemaRejected, Unavailable } from "@effectmq/client/ClientError"
 import type { RegisterSchema } from "@effectmq/client/ClientOptions"
 import type { Controller } from "@effectmq/metadata/Controller"
@@ -10,7 +9,8 @@ import * as SchemaRegistry from "@effectmq/registry/SchemaRegistry"
 import * as Effect from "effect/Effect"
 
 export const registerLocally = (tenant: string): Effect.Effect<RegisterSchema, never, Metadata | Controller> =>
-  Removed.mapContext(
+  Effect.map(
+    Effect.context<Metadata | Controller>(),
     (context): RegisterSchema =>
       (subject, schema) =>
         SchemaRegistry.register(tenant, subject, { type: "JSON", schema }).pipe(

@@ -2,7 +2,6 @@
  * Runs the scrub of the stores that have no background work of their own for it, namely the Raft store and RocksDB. They cannot repair
  * themselves while they are open, so `afterScrub` decides what follows from damage.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { Meters } from "@effectmq/metrics/Meters"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -61,7 +60,7 @@ export const scrubStores = (passesByStore: ReadonlyMap<string, Pass>, live: Live
     )
     for (const [store, pass] of passesByStore) {
       yield* run(store, pass, makeRatePause("server.scrub-stores")).pipe(
-        Removed.whenLazy(() => rate() > 0),
+        Effect.when(Effect.sync(() => rate() > 0)),
         Effect.when(pause),
         Effect.forever,
         Effect.interruptible,
