@@ -36,7 +36,13 @@ describe("several processes", () => {
   }
 
   beforeAll(async () => {
-    const settings = { "cluster.rpc.port": await freePort(), "kafka.tcp.port": 0, "log.level": "debug", "node.warmUp": true }
+    const settings = {
+      "cluster.rpc.port": await freePort(),
+      "kafka.tcp.port": 0,
+      "amqp.tcp.port": 0,
+      "log.level": "debug",
+      "node.warmUp": true
+    }
     broker = await BrokerProcess.prepare({ dataDir, settings, startArguments: ["--processes", "3"] })
     await broker.start()
     // The first process may listen a moment before the others, and get all clients. A backup needs them all.
@@ -178,14 +184,15 @@ describe("several processes", () => {
     for (const client of clients.splice(0)) await client.endAsync(true)
   })
 
-  // From Node 22.12 on, the processes accept for themselves.
-  it.runIf(process.versions.node.startsWith("20."))("close a connection that was on its way to one that is killed", async () => {
+  // On macOS and Windows the parent accepts all connections. On Linux it does so for a port that the system chooses.
+  it("close a connection that was on its way to one that is killed", async () => {
+    const port = Number([...broker.output.matchAll(/amqp:\/\/[^\s]*:(\d+)/g)].at(-1)?.[1])
     const pid = Number(pidOf(2))
     process.kill(pid, "SIGSTOP")
     let settled = 0
     // Six, so that each process has its turn. The stopped one is offered a single connection.
     for (let count = 0; count < 6; count++) {
-      createConnection(broker.port, "127.0.0.1")
+      createConnection(port, "127.0.0.1")
         .on("error", () => {})
         .on("close", () => settled++)
         .resume()

@@ -61,7 +61,7 @@ export type RecordPage = typeof RecordPage.Type
 export const contentFields = {
   payload: Schema.optional(Schema.String),
   /** In place of `payload`. */
-  payloadBase64: Schema.optional(Schema.String.check(Schema.isPattern(/^[A-Za-z0-9+/]*={0,2}$/, { message: "invalid Base64" }))),
+  payloadBase64: Schema.optional(Schema.String.check(Schema.isPattern(/^[A-Za-z0-9+/]*={0,2}$/u, { message: "invalid Base64" }))),
   headers: Schema.optional(Schema.Record(Schema.String, Schema.String))
 }
 

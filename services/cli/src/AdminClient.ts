@@ -1,12 +1,11 @@
 /**
  * The admin API as a command sees it: calls of its declared routes, whose refusals are `CliFailure`s.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import type { IncomingMessage } from "node:http"
 import process from "node:process"
 import { AdminErrorBody, staleHeader } from "@effectmq/schemas/admin/AdminError"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import { loadRoute, type RouteName } from "@effectmq/schemas/admin/AdminRoutes"
 import { type AnswerOf, type AnyInput, type BodyOf, requestLineOf, type RouteInput } from "@effectmq/schemas/admin/RouteCall"
 import * as Effect from "effect/Effect"
@@ -26,8 +25,8 @@ export const json = Flags.flag("json", "print JSON, for scripts")
 export const adminOptions = {
   json,
   admin: Flags.optionalText("admin", "admin API URL; default: EFFECTMQ_ADMIN_URL, or http://127.0.0.1:9644"),
-  token: Options.Redacted("token").pipe(Options.withDescription("admin token; default: EFFECTMQ_ADMIN_TOKEN"), Options.optional),
-  tenant: Flags.text("tenant", "the tenant to act on").pipe(Options.withDefault("default"))
+  token: Flag.Redacted("token").pipe(Flag.withDescription("admin token; default: EFFECTMQ_ADMIN_TOKEN"), Flag.optional),
+  tenant: Flags.text("tenant", "the tenant to act on").pipe(Flag.withDefault("default"))
 }
 
 const { tenant: _, ...withoutTenant } = adminOptions
@@ -197,7 +196,10 @@ export const call = <Name extends RouteName>(
 ): Effect.Effect<AnswerOf<Name>, CliFailure> =>
   Effect.flatMap(answerSchemaOf(route), (answer) => callAs(target, route, (input ?? {}) as CallInput<Name>, answer))
 
-const updateRetries = Schedule.max([Schedule.jittered(Removed.linear("10 millis")), Schedule.recurs(20)])
+const updateRetries = Schedule.recurs(20).pipe(
+  Schedule.addDelay(({ attempt }) => Effect.succeed(10 * attempt)),
+  Schedule.jittered
+)
 
 /** The route that reads the object which another route changes. */
 type ReaderOf<Name> = Name extends `${string} ${infer Path}` ? Extract<RouteName, `GET ${Path}`> : never
@@ -232,7 +234,7 @@ export const receive = <Name extends RouteName>(
   input: CallInput<Name>
 ): Effect.Effect<ReadableStream<Uint8Array>, CliFailure> =>
   request(target, route, { ...(input as Input), answerMsMax: 0 }, async (response) => {
-    // `Readable.toWeb` would buffer thousands of chunks on Node 20.
+    // A chunk is read only on demand, and a cancellation ends a pending read.
     const chunks: AsyncIterator<Buffer> = response[Symbol.asyncIterator]()
     return new ReadableStream<Uint8Array>({
       pull: async (controller) => {

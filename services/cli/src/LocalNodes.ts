@@ -13,7 +13,7 @@ import { createInterface } from "node:readline"
 import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import type { CliFailure } from "./CliFailure.js"
-import { startFlags } from "./internal/heapFlag.js"
+import { startFlags, startVariables } from "./internal/heapFlag.js"
 import { refuseDeno } from "./internal/launcher.js"
 import { isWindows, spawnWithLifeline } from "./internal/lifeline.js"
 import { endings, setEnding } from "./internal/runProcess.js"
@@ -128,13 +128,13 @@ const stopTimeoutMs = 60_000
 const started = (entry: string, node: LocalNode, { forAll, nodes, secret }: LocalNodes) =>
   Effect.acquireRelease(
     Effect.sync(() => {
-      // With these flags, the entry script needs no second process.
+      // A process with a lifeline cannot start again, so it gets its flags and variables from here.
       const flags = startFlags(process.env.NODE_OPTIONS ?? "")
       // A group of its own: Ctrl-C reaches this process alone, which then stops the nodes. On Windows it reaches all of them.
       const child = spawnWithLifeline([...flags, entry, ...argumentsOf(node, nodes, forAll)], {
         stdio: ["ignore", "pipe", "pipe"],
         detached: true,
-        env: { ...process.env, EFFECTMQ_CLUSTER_SECRET: secret }
+        env: { ...process.env, ...startVariables(process.env), EFFECTMQ_CLUSTER_SECRET: secret }
       })
       printed(node, child)
       return child

@@ -2,7 +2,7 @@
  * How `pub` and `sub` reach the broker: their common options, and a connection of the `mqtt` client.
  */
 import process from "node:process"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
@@ -21,23 +21,16 @@ export const mqttOptions = {
   broker: Flags.optionalText(
     "broker",
     "broker URL: mqtt://, mqtts://, ws:// or wss://; default: EFFECTMQ_MQTT_URL, or mqtt://127.0.0.1:1883"
-  ).pipe(Options.withAlias("b")),
+  ).pipe(Flag.withAlias("b")),
   host: Flags.optionalText("host", "broker host, instead of --broker; also -h HOST; default: 127.0.0.1"),
   port: Flags.optionalInteger("port", "broker port; default: 1883, or 8883 with TLS", "p"),
-  user: Flags.optionalText("user", "user name; default: none").pipe(Options.withAlias("u")),
-  password: Options.Redacted("password").pipe(
-    Options.withAlias("P"),
-    Options.withDescription("password; default: none"),
-    Options.optional
-  ),
-  id: Flags.optionalText("id", "client id; default: assigned by the broker").pipe(Options.withAlias("i")),
+  user: Flags.optionalText("user", "user name; default: none").pipe(Flag.withAlias("u")),
+  password: Flag.Redacted("password").pipe(Flag.withAlias("P"), Flag.withDescription("password; default: none"), Flag.optional),
+  id: Flags.optionalText("id", "client id; default: assigned by the broker").pipe(Flag.withAlias("i")),
   caFile: Flags.optionalText("ca-file", "PEM file of the CAs to verify the broker's certificate with; default: Node's CAs"),
   certFile: Flags.optionalText("cert-file", "PEM file of a client certificate; default: none"),
   keyFile: Flags.optionalText("key-file", "PEM file of the client certificate's key; default: none"),
-  protocol: Options.Literals("protocol", ["3.1.1", "5"]).pipe(
-    Options.withDescription("MQTT version"),
-    Options.withDefault("5" as const)
-  )
+  protocol: Flag.Literals("protocol", ["3.1.1", "5"]).pipe(Flag.withDescription("MQTT version"), Flag.withDefault("5" as const))
 }
 
 export interface MqttTarget {
@@ -140,7 +133,7 @@ export const connect = (
     }
     const client = yield* Effect.acquireRelease(
       Effect.sync(() => {
-        // The library calls `url.parse`. From Node 24 on, that would print a warning about which the user can do nothing.
+        // The library calls `url.parse`. That would print a warning about which the user can do nothing.
         Reflect.set(process, "noDeprecation", true)
         const made = mqttConnect(withPath, options)
         // Errors are told to whoever waits; without a listener one would end the process.

@@ -18,11 +18,8 @@ interface PortClaim {
 
 const isClaim = (message: unknown): message is PortClaim => (message as Partial<PortClaim> | null)?.type === "port-claim"
 
-/** The option `reusePort` came with Node 22.12 and 23.1. It is used only on Linux. */
-export const canReusePorts = (version = process.versions.node, platform: string = process.platform): boolean => {
-  const [major = 0, minor = 0] = version.split(".").map(Number)
-  return platform === "linux" && (major > 23 || (major === 23 && minor >= 1) || (major === 22 && minor >= 12))
-}
+/** On other systems the parent accepts all connections, and hands them to the processes. */
+export const canReusePorts = process.platform === "linux"
 
 const isFree = ({ host, port }: PortClaim): Promise<boolean> =>
   new Promise((resolve) => {

@@ -2,7 +2,7 @@
  * `effectmq start --processes N`: this process starts the others. Each of them runs the same command line and knows by its environment which
  * part it has (`ProcessPart`).
  *
- * They accept connections themselves where Node has `reusePort` (`PortClaims`). Otherwise this process holds the shared ports and hands each
+ * They accept connections themselves on Linux (`PortClaims`). Otherwise this process holds the shared ports and hands each
  * new connection to one of them, in turn. Letting them accept from one socket would be cheaper, but gives a few of them most of the clients.
  *
  * One that is killed is started again, and its clients come back to the others meanwhile. One that ends by itself as it starts ends all.

@@ -61,7 +61,5 @@ const firstProblem = (command: CommandInfo, words: ReadonlyArray<string>): strin
 
 /** For words that the parser has refused with `parserMessage`. */
 export const usageError = (command: CommandInfo, words: ReadonlyArray<string>, parserMessage: string): string => {
-  const plain = parserMessage.replace(/\u001b\[[0-9;]*m/g, "").trim()
-  const problem = firstProblem(command, words) ?? plain.replace(/^Path '(.*)' must exist$/s, "the file $1 does not exist")
-  return `${problem}\nSee ${fullNameOf(command)} --help`
+  return `${firstProblem(command, words) ?? parserMessage.trim()}\nSee ${fullNameOf(command)} --help`
 }

@@ -37,8 +37,10 @@ it("gives the processes both flags if their supervisor was started without any",
 })
 
 it("the command starts Node in its own process, with the limit and the arguments as they were given", () => {
-  const report = "console.log(JSON.stringify([process.pid,process.execArgv,process.argv.slice(2)]));process.exit(7)"
-  const env = { ...process.env, NODE_OPTIONS: `--import=data:text/javascript,${report}` }
+  // The launcher starts Node again for a broker, and sets this variable.
+  const isLast = "process.argv[2]!='start'||process.env.UV_THREADPOOL_SIZE"
+  const report = `if(${isLast}){console.log(JSON.stringify([process.pid,process.execArgv,process.argv.slice(2)]));process.exit(7)}`
+  const env = { ...process.env, UV_THREADPOOL_SIZE: undefined, NODE_OPTIONS: `--import=data:text/javascript,${report}` }
   for (const [words, flags] of [
     [["start", "a b", "*", ""], startFlags("")],
     [["status"], []]

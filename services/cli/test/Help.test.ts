@@ -1,11 +1,10 @@
 /**
  * The help of every command, and how the parser's refusals are explained. No command is run.
  */
-import * as CliConfig from "effect/cli/CliConfig"
-import * as CommandDescriptor from "@effect/cli/CommandDescriptor"
-import * as NodeContext from "@effect/platform-node/NodeServices"
+import * as NodeServices from "@effect/platform-node/NodeServices"
 import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import { describe, expect, it } from "vitest"
 import { type CommandInfo, commandTree, findCommand, fullNameOf } from "../src/CommandTree.js"
 import { commands as topCommands, effectmq } from "../src/Effectmq.js"
@@ -13,12 +12,11 @@ import { examplesByCommand } from "../src/Examples.js"
 import { examplesOf, find, page, unknownCommand } from "../src/Help.js"
 import { bytes, limit, megabytes, milliseconds, period, seconds } from "../src/UnitOptions.js"
 import { usageError } from "../src/UsageErrors.js"
+import { outcomeOf, wordsOf } from "./parseOnly.js"
 
 const tree = commandTree(effectmq)
 const below = (command: CommandInfo): ReadonlyArray<CommandInfo> => [command, ...command.subcommands.flatMap(below)]
 const commands = below(tree)
-
-const wordsOf = (line: string) => Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word)
 
 /** Every path is an empty file. */
 const files = FileSystem.layerNoop({
@@ -27,14 +25,8 @@ const files = FileSystem.layerNoop({
   readFile: () => Effect.succeed(new Uint8Array())
 })
 
-const isAccepted = (line: string) =>
-  CommandDescriptor.parse(effectmq.descriptor, wordsOf(line), CliConfig.defaultConfig).pipe(
-    Effect.map((directive) => directive._tag === "UserDefined" && directive.leftover.length === 0),
-    Effect.orElseSucceed(() => false),
-    Effect.provide(files),
-    Effect.provide(NodeContext.layer),
-    Effect.runPromise
-  )
+const isAccepted = async (line: string) =>
+  (await outcomeOf(line.replace("effectmq ", ""), Layer.merge(NodeServices.layer, files)))?.startsWith("runs ")
 
 describe("the help", () => {
   it("reaches nested commands", () => {

@@ -2,7 +2,7 @@
  * What the command says and answers without a broker.
  */
 import { spawn } from "node:child_process"
-import { copyFile, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises"
+import { copyFile, cp, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { tmpdir } from "node:os"
@@ -30,8 +30,20 @@ describe("a clone", { timeout }, () => {
     await mkdir(bin, { recursive: true })
     await writeFile(join(bin, "package.json"), '{"type":"module"}')
     await copyFile(new URL("../bin/effectmq.js", import.meta.url), join(bin, "effectmq.js"))
+    await cp(new URL("../../../.ci/packaged/requireNode.mjs", import.meta.url), join(directory, ".ci/packaged/requireNode.mjs"))
     const child = spawn(process.execPath, [join(bin, "effectmq.js"), "cluster", "local"])
     expect(await outcomeOf(child)).toMatchObject({ code: 1, stdout: "", stderr: expect.stringContaining("npm run build") })
+  })
+
+  it("refuses a release of Node that is too old", async () => {
+    const pretend = "Object.defineProperty(process.versions,'node',{value:'26.14.0'})"
+    expect(await run(["--version"], { environment: { NODE_OPTIONS: `--import=data:text/javascript,${pretend}` } })).toMatchObject(
+      {
+        code: 1,
+        stdout: "",
+        stderr: expect.stringContaining("Node 26.15 or newer is needed")
+      }
+    )
   })
 })
 
@@ -182,7 +194,7 @@ describe("exit codes", { timeout }, () => {
       code: 2,
       stdout: "",
       stderr:
-        'effectmq: unknown command "creat". Did you mean create?\nThe commands of effectmq topic are: create, list, show, read, export, alter, delete\n'
+        'effectmq: unknown command "creat". Did you mean create?\nThe commands of effectmq topic are: create, list, show, read, export, alter, empty, delete\n'
     })
     expect(await run(["pub"])).toMatchObject({
       code: 2,

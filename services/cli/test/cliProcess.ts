@@ -13,7 +13,7 @@ export const bin = fileURLToPath(new URL("../bin/effectmq.js", import.meta.url))
 /** vitest.workspace.ts sets these flags. */
 const nodeFlags = process.env.TEST_NODE_FLAGS?.split(" ") ?? []
 
-/** What the process inherits: nothing of ours, and no extra root certificates, which slow every start of Node 20. */
+/** What the process inherits: nothing of ours, and no extra root certificates, which slow a start. */
 const cleanEnvironment = (): NodeJS.ProcessEnv =>
   Object.fromEntries(Object.entries(process.env).filter(([name]) => !/^(EFFECTMQ_|VITEST|NODE_EXTRA_CA_CERTS$)/.test(name)))
 

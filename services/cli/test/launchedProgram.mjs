@@ -1,7 +1,8 @@
 /**
- * An entry script like that of the installed package, on a machine with 64 GiB and a Node without `execve`. `PROGRAM` replaces the broker.
+ * An entry script like that of the installed package, on a machine with 64 GiB. `PROGRAM` replaces the broker.
+ * Unless `HAS_EXECVE` is set, the runtime has no `execve`, as on Windows.
  */
-import { writeSync } from "node:fs"
+import { readFileSync, writeSync } from "node:fs"
 import process from "node:process"
 import { launch } from "../dist/internal/launcher.js"
 
@@ -14,6 +15,7 @@ const programs = {
     say(JSON.stringify({ pid: process.pid, flags: process.execArgv, words: process.argv.slice(2) }))
     process.exitCode = 7
   },
+  read: () => say(readFileSync(process.argv[4], "utf8")),
   echo: () => process.stdin.pipe(process.stderr),
   signals: () => {
     for (const signal of process.argv.slice(3)) process.on(signal, () => say(signal))
@@ -34,14 +36,15 @@ const programs = {
       block(700)
     })
     const stop = Effect.all([duplicates, Effect.sleep(1), Effect.sleep(1), Effect.sync(() => say("stopping"))])
-    runProcess(Effect.ensuring(Effect.never, process.argv[3] === "endless" ? Effect.zipRight(stop, Effect.never) : stop), {
+    runProcess(Effect.ensuring(Effect.never, process.argv[3] === "endless" ? Effect.andThen(stop, Effect.never) : stop), {
       isBroker: true
     })
+    stayAlive()
     say(`ready ${process.pid}`)
   }
 }
 
-process.execve = undefined
+if (process.env.HAS_EXECVE === undefined) process.execve = undefined
 if (launch(Number(process.env.GIBIBYTES ?? 64) * 1024 ** 3) === "broker") {
   await programs[process.env.PROGRAM]()
 } else if (process.env.KILL_AT_ONCE !== undefined) process.kill(process.pid, "SIGKILL")

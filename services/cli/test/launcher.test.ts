@@ -1,5 +1,5 @@
 /**
- * The installed command where Node has no `execve`. A child inherits the pipes, so `outcomeOf` resolves only once no process is left.
+ * The launcher, mostly on a runtime that has no `execve`. A child inherits the pipes, so `outcomeOf` resolves only once no process is left.
  */
 import { type ChildProcess, spawn } from "node:child_process"
 import { once } from "node:events"
@@ -9,6 +9,8 @@ import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
 import { awaitKilledOwner } from "../src/internal/awaitKilledOwner.js"
+import { startFlags } from "../src/internal/heapFlag.js"
+import { spawnWithLifeline } from "../src/internal/lifeline.js"
 import { outcomeOf, said } from "./cliProcess.js"
 
 const entry = fileURLToPath(new URL("./launchedProgram.mjs", import.meta.url))
@@ -48,6 +50,27 @@ it.each<[string, Array<string>, object, Array<"ipc">]>([
 ])("starts no second process %s", async (_, words, environment, channel) => {
   const { parent, outcome } = start("report", words, environment, channel)
   expect(JSON.parse((await outcome).stdout).pid).toBe(parent.pid)
+})
+
+it("starts again under the same process id where it can", async () => {
+  const { parent, outcome } = start("report", ["a b"], { HAS_EXECVE: "1" })
+  const flags = startFlags("", 64 * 1024 ** 3)
+  expect(JSON.parse((await outcome).stdout)).toEqual({ pid: parent.pid, flags, words: ["start", "a b"] })
+})
+
+it("keeps an inherited descriptor, which `execve` would close", async () => {
+  const env = { PROGRAM: "read", HAS_EXECVE: "1", PATH: process.env.PATH }
+  const shell = spawn("bash", ["--norc", "-c", '"$0" "$1" start --config <(printf settings)', process.execPath, entry], { env })
+  expect(await outcomeOf(shell)).toEqual({ code: 0, stdout: "settings\n", stderr: "" })
+})
+
+it("keeps the lifeline to its parent, which `execve` would close", async () => {
+  const env = { PROGRAM: "blocked", HAS_EXECVE: "1" }
+  const child = spawnWithLifeline([entry, "start"], { stdio: ["ignore", "pipe", "pipe"], env })
+  onTestFinished(() => void child.kill("SIGKILL"))
+  await readyPid(child)
+  child.stdio[3]?.destroy()
+  expect(await once(child, "exit")).toEqual([null, "SIGKILL"])
 })
 
 it("shares standard input and standard error with the child", async () => {

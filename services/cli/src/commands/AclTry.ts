@@ -4,7 +4,7 @@
 import type { AclVerdict, ShutOutClient } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { AclAction } from "@effectmq/schemas/metadata/AclRule"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -15,10 +15,9 @@ import { done, line, list } from "../Output.js"
 
 const words = ["publish", "subscribe", "configure", "allow", "deny"] as const
 
-const first = Args.ChoiceWithValue(
-  "publish|subscribe|configure|allow|deny",
-  words.map((word): [string, typeof word] => [word, word])
-).pipe(Args.withDescription("the action to check; or allow or deny, to try a rule as in acl add"))
+const first = Argument.Literals("publish|subscribe|configure|allow|deny", words).pipe(
+  Argument.withDescription("the action to check; or allow or deny, to try a rule as in acl add")
+)
 
 const deeds = { publish: "publish to", subscribe: "subscribe to", configure: "create and delete" } as const
 
@@ -47,7 +46,7 @@ export const tryAcl = Command.make(
   {
     first,
     second: Flags.argument("topic|action", "a topic, a filter, or with --name an exchange or queue; for a rule: its action"),
-    filter: Flags.argument("filter", "for a rule: its topic filter").pipe(Args.optional),
+    filter: Flags.argument("filter", "for a rule: its topic filter").pipe(Argument.optional),
     user: Flags.optionalText("user", "the user to check; default: an anonymous client"),
     group: Flags.repeatedText("group", "a group from the user's token or from LDAP"),
     role: Flags.optionalText("role", "a role from the user's token; for a rule: the role it applies to; default: none"),

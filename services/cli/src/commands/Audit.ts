@@ -4,7 +4,7 @@
 import { type AuditChainName, type AuditRecord, auditChains, auditPageFields } from "@effectmq/schemas/admin/Audit"
 import { chainProblem } from "@effectmq/schemas/AuditChain"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
@@ -17,8 +17,8 @@ import { quantityOption, time } from "../UnitOptions.js"
 const search = Command.make(
   "search",
   {
-    since: Options.optional(quantityOption("since", time, "only records from this time on")),
-    until: Options.optional(quantityOption("until", time, "only records up to this time")),
+    since: Flag.optional(quantityOption("since", time, "only records from this time on")),
+    until: Flag.optional(quantityOption("until", time, "only records up to this time")),
     chain: Flags.optionalChoice("chain", auditChains, "only this chain"),
     kind: Flags.optionalText("kind", "only this kind, such as login-failed"),
     ofTenant: Flags.optionalText("tenant", "only this tenant"),
@@ -26,7 +26,7 @@ const search = Command.make(
       "contains",
       "only records with this text in the user, client, address, action, target or detail"
     ),
-    limit: Flags.integer("limit", "number of most recent records").pipe(Options.withDefault(100)),
+    limit: Flags.integer("limit", "number of most recent records").pipe(Flag.withDefault(100)),
     ...nodeOptions
   },
   (options) =>

@@ -1,7 +1,7 @@
 /**
  * `effectmq auth`: why a login is accepted or refused.
  */
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -14,7 +14,7 @@ import { oneAtMost, passwordOf, passwordOptions } from "../PasswordOptions.js"
 const tryLogin = Command.make(
   "try",
   {
-    user: Flags.argument("user", "user name; without it, the password is checked as a token").pipe(Args.optional),
+    user: Flags.argument("user", "user name; without it, the password is checked as a token").pipe(Argument.optional),
     ...passwordOptions,
     listener: Flags.optionalText("listener", "listener whose login chain is used, such as kafka.tls or admin; default: mqtt.tcp"),
     clientId: Flags.optionalText("client-id", "the client's id, for bans; default: none"),

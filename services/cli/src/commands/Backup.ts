@@ -4,9 +4,9 @@
 import { join } from "node:path"
 import process from "node:process"
 import { backupNames } from "@effectmq/schemas/admin/Backup"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { nodeOptions } from "../AdminClient.js"
@@ -20,21 +20,19 @@ import { backUpToS3, isS3Url, listBackups, restoreFromS3 } from "../S3Backup.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 import { megabytes, period, quantityOption } from "../UnitOptions.js"
 
-const directory = Args.String("directory")
+const directory = Argument.String("directory")
 
 const speed = quantityOption(
   "megabytes-per-second",
   megabytes,
   "how much each node sends per second (a number is MB), to protect client traffic; default: 50MB"
-).pipe(Options.withDefault(50_000_000))
+).pipe(Flag.withDefault(50_000_000))
 
 const nodes = Flags.repeatedText("node", "admin API URL of a node to back up; name a voter last; default: the node of --admin")
 
 const s3Options = {
   keep: Flags.optionalInteger("keep", "S3: keep this many backups and delete older ones; default: keep all"),
-  every: Options.optional(
-    quantityOption("every", period, "S3: keep running and back up at this interval; default: back up once")
-  ),
+  every: Flag.optional(quantityOption("every", period, "S3: keep running and back up at this interval; default: back up once")),
   list: Flags.flag("list", "S3: only list the backups of the folder"),
   config: settingsOptions.config,
   set: settingsOptions.set
@@ -44,7 +42,7 @@ export const backup = Command.make(
   "backup",
   {
     directory: directory.pipe(
-      Args.withDescription("target directory, which must not exist, or s3://BUCKET/FOLDER, or az://CONTAINER/FOLDER")
+      Argument.withDescription("target directory, which must not exist, or s3://BUCKET/FOLDER, or az://CONTAINER/FOLDER")
     ),
     speed,
     nodes,
@@ -71,7 +69,7 @@ export const restore = Command.make(
   "restore",
   {
     directory: directory.pipe(
-      Args.withDescription("a backup: a directory, s3://BUCKET/FOLDER/NAME or az://CONTAINER/FOLDER/NAME")
+      Argument.withDescription("a backup: a directory, s3://BUCKET/FOLDER/NAME or az://CONTAINER/FOLDER/NAME")
     ),
     nodeIds: Flags.optionalText(
       "node-ids",

@@ -2,9 +2,9 @@
  * `effectmq ban`: who may not connect.
  */
 import { BanKind } from "@effectmq/schemas/metadata/Ban"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -15,10 +15,9 @@ import { perform } from "../internal/perform.js"
 import { date, done, list } from "../Output.js"
 import { quantityOption, seconds as wholeSeconds } from "../UnitOptions.js"
 
-const kind = Args.ChoiceWithValue(
-  "user|clientId|address|pattern",
-  BanKind.literals.map((each) => [each, each] as const) as unknown as [[BanKind, BanKind], ...Array<[BanKind, BanKind]>]
-).pipe(Args.withDescription("what the ban applies to"))
+const kind = Argument.Literals("user|clientId|address|pattern", BanKind.literals).pipe(
+  Argument.withDescription("what the ban applies to")
+)
 const value = Flags.argument("value", "a name, an address or block, or a pattern of client ids with * and ?")
 
 const add = Command.make(
@@ -26,8 +25,8 @@ const add = Command.make(
   {
     kind,
     value,
-    reason: Flags.text("reason", "the reason, shown in the list; default: none").pipe(Options.withDefault("")),
-    seconds: Options.optional(
+    reason: Flags.text("reason", "the reason, shown in the list; default: none").pipe(Flag.withDefault("")),
+    seconds: Flag.optional(
       quantityOption("for", wholeSeconds, "how long the ban lasts (a number is seconds); default: permanent")
     ),
     ...adminOptions

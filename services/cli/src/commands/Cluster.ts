@@ -11,9 +11,9 @@ import { recover } from "./Recover.js"
 import process from "node:process"
 import { isNodeAddress } from "@effectmq/schemas/config/ClusterNodes"
 import { NodeRole } from "@effectmq/schemas/metadata/Node"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { type AdminTarget, call, download, nodeOptions } from "../AdminClient.js"
@@ -27,7 +27,7 @@ import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 /** Ports of more would meet those of others. */
 const localNodesMax = 9
 
-const nodeId = Args.Int("node").pipe(Args.withDescription("node id"))
+const nodeId = Argument.Int("node").pipe(Argument.withDescription("node id"))
 const address = Flags.argument("host:port", "address of the node's RPC listener")
 const file = Flags.text("file", "path of the metadata file")
 
@@ -135,7 +135,7 @@ const untilRegistered = (target: AdminTarget, id: number) =>
 const replace = Command.make(
   "replace",
   {
-    dead: Args.Int("dead").pipe(Args.withDescription("id of the node to replace")),
+    dead: Argument.Int("dead").pipe(Argument.withDescription("id of the node to replace")),
     nodeId,
     address,
     yes,
@@ -204,13 +204,13 @@ const restore = Command.make("restore", { file, ...settingsOptions }, (options) 
 ).pipe(Command.withDescription("restore exported metadata into an empty data directory"))
 
 const firstPort = (name: string, what: string, port: number) =>
-  Flags.integer(name, `the first node's port for ${what}`).pipe(Options.withDefault(port))
+  Flags.integer(name, `the first node's port for ${what}`).pipe(Flag.withDefault(port))
 
 const local = Command.make(
   "local",
   {
-    nodes: Flags.integer("nodes", "number of nodes").pipe(Options.withDefault(3)),
-    dataDir: Flags.text("data-dir", "directory with the nodes' data directories").pipe(Options.withDefault("./data-local")),
+    nodes: Flags.integer("nodes", "number of nodes").pipe(Flag.withDefault(3)),
+    dataDir: Flags.text("data-dir", "directory with the nodes' data directories").pipe(Flag.withDefault("./data-local")),
     mqtt: firstPort("port", `MQTT; all ports of each further node are ${portStep} higher`, firstPorts.mqtt),
     webSocket: firstPort("ws-port", "MQTT over WebSocket", firstPorts.webSocket),
     kafka: firstPort("kafka-port", "Kafka", firstPorts.kafka),

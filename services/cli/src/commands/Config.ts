@@ -5,7 +5,7 @@
 import type { ConfigEntry } from "@effectmq/schemas/admin/Config"
 import { valueOfText } from "@effectmq/schemas/config/Key"
 import { environmentNameOf, keyNamed } from "@effectmq/schemas/config/Settings"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -52,7 +52,7 @@ const key = Flags.argument("key", "name of a setting, such as log.level")
 const show = Command.make(
   "show",
   {
-    key: Args.optional(key),
+    key: Argument.optional(key),
     ...settingsOptions,
     running: Flags.flag("running", "ask the running broker instead"),
     ...adminOptions

@@ -2,9 +2,9 @@
  * What `effectmq rule` and `effectmq connector` have in common.
  */
 import process from "node:process"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import type { JobStatus, StartAt } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -18,15 +18,15 @@ import { quantityOption, seconds, time } from "../UnitOptions.js"
 
 export const name = Flags.argument("name", "name of the rule or connector")
 
-const absent = <A>(option: Options.Flag<A>, description: string) =>
-  option.pipe(Options.withDescription(description), Options.optional, Options.map(Option.getOrUndefined))
+const absent = <A>(option: Flag.Flag<A>, description: string) =>
+  option.pipe(Flag.withDescription(description), Flag.optional, Flag.map(Option.getOrUndefined))
 
-export const text = (flag: string, description: string) => absent(Options.String(flag), description)
-export const integer = (flag: string, description: string) => absent(Options.Int(flag), description)
+export const text = (flag: string, description: string) => absent(Flag.String(flag), description)
+export const integer = (flag: string, description: string) => absent(Flag.Int(flag), description)
 export const duration = (flag: string, description: string) =>
-  quantityOption(flag, seconds, description).pipe(Options.optional, Options.map(Option.getOrUndefined))
+  quantityOption(flag, seconds, description).pipe(Flag.optional, Flag.map(Option.getOrUndefined))
 export const choice = <const A extends ReadonlyArray<string>>(flag: string, choices: A, description: string) =>
-  absent(Options.Literals(flag, choices), description)
+  absent(Flag.Literals(flag, choices), description)
 export const texts = (flag: string, description: string) => Flags.repeatedText(flag, description)
 
 export const jobOptions = {
@@ -98,7 +98,7 @@ const apply = (noun: "rule" | "connector") =>
   Command.make(
     "apply",
     {
-      files: Flags.argument("file", "YAML or JSON: each name with its definition").pipe(Args.atLeast(1)),
+      files: Flags.argument("file", "YAML or JSON: each name with its definition").pipe(Argument.atLeast(1)),
       ...adminOptions
     },
     (options) =>

@@ -3,7 +3,7 @@
  */
 import type { RetainedSummary } from "@effectmq/schemas/admin/Messages"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
@@ -12,7 +12,7 @@ import * as Flags from "../internal/Flags.js"
 import { performConfirmed } from "../internal/perform.js"
 import { date, line, list, payloadOf, record } from "../Output.js"
 
-const limit = Flags.integer("limit", "maximum number to list").pipe(Options.withDefault(100))
+const limit = Flags.integer("limit", "maximum number to list").pipe(Flag.withDefault(100))
 const topic = Flags.argument("topic", "MQTT topic")
 const heads = ["topic", "qos", "bytes", "publisher", "published", "expires"]
 

@@ -2,9 +2,9 @@
  * `effectmq mirror`: copies topics from another Kafka-compatible cluster at equal offsets, and switches over to the copies.
  */
 import process from "node:process"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import type { MirroredTopicView, MirrorView } from "@effectmq/schemas/admin/Mirrors"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -53,9 +53,7 @@ const create = Command.make(
     noSchemas: Flags.flag("no-schemas", "do not copy the schemas of an EffectMQ source"),
     ...kafkaLoginOptions,
     user: text("user", "act with this user's rights; default: all rights in the tenant"),
-    rate: quantityOption("rate", bytes, "maximum bytes per second that each node copies; default: no limit").pipe(
-      Options.optional
-    ),
+    rate: quantityOption("rate", bytes, "maximum bytes per second that each node copies; default: no limit").pipe(Flag.optional),
     lagAlarmSeconds: duration("lag-alarm", "raise an alarm when the copy is this far behind (a number is seconds); default: 1m"),
     replace: Flags.flag("replace", "replace the options of an existing mirror"),
     ...adminOptions
@@ -152,7 +150,7 @@ const textOf = (view: MirrorView): string => {
   ].join("\n")
 }
 
-const status = Command.make("status", { name: Args.optional(name), ...adminOptions }, (options) =>
+const status = Command.make("status", { name: Argument.optional(name), ...adminOptions }, (options) =>
   Option.match(options.name, {
     onSome: (one) =>
       Effect.flatMap(call(options, "GET /mirrors/:name", { params: { name: one } }), (view) =>

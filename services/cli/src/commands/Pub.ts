@@ -5,7 +5,7 @@ import process from "node:process"
 import { createInterface } from "node:readline"
 import { buffer } from "node:stream/consumers"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
@@ -120,7 +120,7 @@ export const pub = Command.make(
     lines: Flags.flag("lines", "publish every line of standard input as a message of its own", "l"),
     stdin: Flags.flag("stdin", "publish all of standard input as one message", "s"),
     qos: Flags.integer("qos", "0, 1 or 2; the broker reports a refused message only at QoS 1 and 2", "q").pipe(
-      Options.withDefault(0)
+      Flag.withDefault(0)
     ),
     retain: Flags.flag("retain", "retain the message", "r"),
     property: Flags.repeatedText("property", `MQTT 5 property as name=value: ${propertyNames}`),

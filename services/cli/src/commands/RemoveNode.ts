@@ -2,7 +2,7 @@
  * `effectmq cluster remove`, and the same steps within `replace`. The broker moves the data of a running node first.
  */
 import { losesData, type RemovalLoss, repeatRemovalAdvice } from "@effectmq/schemas/admin/ShardGroups"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -69,7 +69,7 @@ export const carryOutRemoval = (target: Target, { loss, nodeId }: Removal) => {
 }
 
 const options = {
-  nodeId: Args.Int("node").pipe(Args.withDescription("node id")),
+  nodeId: Argument.Int("node").pipe(Argument.withDescription("node id")),
   dryRun,
   force: Flags.flag("force", "do not move the data of a running node first, and accept its loss"),
   yes,

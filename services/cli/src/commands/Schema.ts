@@ -2,7 +2,7 @@
  * `effectmq schema`: the schema registry, and where its subjects are enforced.
  */
 import { extname } from "node:path"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as FileSystem from "effect/FileSystem"
 import * as Registry from "@effectmq/schemas/admin/Registry"
@@ -141,7 +141,7 @@ const remove = Command.make(
 const config = Command.make(
   "config",
   {
-    subject: Args.optional(subject),
+    subject: Argument.optional(subject),
     compatibility: Flags.optionalChoice(
       "compatibility",
       Compatibility.literals,

@@ -2,7 +2,7 @@
  * `effectmq sealed`: which destinations take only payloads that are encrypted end to end.
  */
 import { sealedTargets } from "@effectmq/schemas/metadata/Sealing"
-import * as Args from "effect/cli/Argument"
+import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import { adminOptions, call } from "../AdminClient.js"
@@ -11,10 +11,9 @@ import { perform } from "../internal/perform.js"
 import { done, list } from "../Output.js"
 
 const destination = {
-  target: Args.ChoiceWithValue(
-    "target",
-    sealedTargets.map((target): [string, string] => [target, target])
-  ).pipe(Args.withDescription("topic (stored), filter (of MQTT) or exchange")),
+  target: Argument.Literals("target", sealedTargets).pipe(
+    Argument.withDescription("topic (stored), filter (of MQTT) or exchange")
+  ),
   name: Flags.argument("name", "its name, or the filter"),
   ...adminOptions
 }

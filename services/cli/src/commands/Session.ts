@@ -3,7 +3,7 @@
  */
 import type { ClientError } from "@effectmq/schemas/admin/Sessions"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { adminOptions, call } from "../AdminClient.js"
@@ -22,7 +22,7 @@ const expiryToString = (seconds: number): string => (seconds === neverExpires ? 
 const listSessions = Command.make(
   "list",
   {
-    limit: Flags.integer("limit", "maximum number to list").pipe(Options.withDefault(100)),
+    limit: Flags.integer("limit", "maximum number to list").pipe(Flag.withDefault(100)),
     prefix: Flags.optionalText("prefix", "only client ids with this prefix"),
     ...nameOptions,
     after: Flags.optionalText("after", "only client ids after this one, for the next page"),
@@ -146,7 +146,7 @@ const listSubscriptions = Command.make(
   {
     clientId: Flags.optionalText("client-id", "only the subscriptions of this client"),
     filter: Flags.optionalText("filter", "only this filter, as the client wrote it"),
-    limit: Flags.integer("limit", "maximum number to list").pipe(Options.withDefault(100)),
+    limit: Flags.integer("limit", "maximum number to list").pipe(Flag.withDefault(100)),
     ...adminOptions
   },
   (options) =>

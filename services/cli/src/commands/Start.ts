@@ -2,7 +2,7 @@
  * `effectmq start`: runs a broker until it is told to stop, in this process or in several.
  */
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import * as FileSystem from "effect/FileSystem"
 import type { RunOptions } from "@effectmq/server/Main"
 import * as Effect from "effect/Effect"
@@ -17,7 +17,7 @@ import { ownPart, runProcesses } from "../ServerProcesses.js"
 import { loadSettings, settingsOptions } from "../SettingsOptions.js"
 
 const processes = Flags.text("processes", "number of processes, or auto for one per core; they serve clients together").pipe(
-  Options.withDefault("1")
+  Flag.withDefault("1")
 )
 
 const roles = Flags.optionalText(
@@ -37,9 +37,7 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
       const files = yield* FileSystem.FileSystem
       const inDataDir = yield* Effect.orElseSucceed(files.readDirectory(settings.settings["data.dir"]), () => [])
       const count =
-        options.processes === "auto"
-          ? automaticProcesses(settings.settings, yield* machineSize, inDataDir)
-          : Number(options.processes)
+        options.processes === "auto" ? automaticProcesses(settings.settings, machineSize(), inDataDir) : Number(options.processes)
       if (!Number.isInteger(count) || count < 1 || count > processesMax)
         return yield* Effect.fail(usage(`--processes must be a number from 1 to ${processesMax}, or auto`))
       const problem = misfit(settings.settings, count, inDataDir)
@@ -63,7 +61,7 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
     return yield* Effect.provideService(running, OtherProcesses, {
       count: 1 + (part.reservedPorts?.length ?? 0),
       restored: allRestored,
-      claimPort: canReusePorts() ? claimPort : undefined
+      claimPort: canReusePorts ? claimPort : undefined
     })
   })
 ).pipe(Command.withDescription("run a broker"))

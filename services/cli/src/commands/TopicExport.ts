@@ -3,7 +3,7 @@
  */
 import { extname } from "node:path"
 import * as Command from "effect/cli/Command"
-import * as Options from "effect/cli/Flag"
+import * as Flag from "effect/cli/Flag"
 import { ExportFormat } from "@effectmq/schemas/admin/Export"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -45,8 +45,8 @@ export const exportTopic = Command.make(
     partition: Flags.optionalInteger("partition", "only this partition"),
     from: Flags.optionalInteger("from", "first offset, in each partition; default: the start"),
     to: Flags.optionalInteger("to", "end offset, exclusive; default: the current end"),
-    since: Options.optional(quantityOption("since", time, "only records from this time on")),
-    until: Options.optional(quantityOption("until", time, "only records up to this time")),
+    since: Flag.optional(quantityOption("since", time, "only records from this time on")),
+    until: Flag.optional(quantityOption("until", time, "only records up to this time")),
     range: Flags.optionalText("range", "only these offsets, as an earlier export printed them"),
     subject: Flags.optionalText("subject", "the subject that defines the columns; default: the bound subject, or NAME-value"),
     version: Flags.optionalInteger("schema-version", "version of that subject, or 0 for no schema columns; default: the latest"),

@@ -1,13 +1,13 @@
 /**
- * Gives the installed `effectmq start` the sizes of its heap, which Node reads only as it starts. From 22.15 on, Node can start again under
- * the same process id. On an older Node and on Windows, the broker runs as a child, and this process stands in for it.
+ * Gives `effectmq start` the sizes of its heap, which Node reads only as it starts. So Node starts again under the same process id.
+ * Windows and Bun have no `execve`. There the broker runs as a child, and this process stands in for it.
  *
  * The package ships this module and its two imports beside the entry script. They must not load anything of the broker.
  */
 import { constants } from "node:os"
 import process from "node:process"
 import { startVariables, availableMemoryBytes, heapFlag, startFlags } from "./heapFlag.js"
-import { isWindows, spawnWithLifeline, watchLifeline } from "./lifeline.js"
+import { hasLifeline, isWindows, spawnWithLifeline, watchLifeline } from "./lifeline.js"
 
 /** The signals that the broker handles, and those that ask Node for a debugger, a report or a core dump. */
 const signals: ReadonlyArray<NodeJS.Signals> = isWindows
@@ -19,14 +19,15 @@ const settingsOfEnvironment = (): string =>
     .flatMap(([name, value]) => (name.startsWith("EFFECTMQ_") ? [value] : []))
     .join(" ")
 
+/** Whether `--config <(...)` or a variable names a descriptor. Only the standard streams survive `execve`, or reach a child. */
+const namesDescriptor = (words: string): boolean => /\/(dev|proc\/self)\/fd\//.test(`${words} ${settingsOfEnvironment()}`)
+
 /** Whether a second process would be useless, or would change what the command does. */
 const mustStaySingle = (nodeOptions: string, words: string): boolean =>
   // This process only supervises, and passes the flags to the processes that it starts.
   / --processes[ =]([2-9]|[1-9]\d+)\b/.test(words) ||
   // A debugger or a preloaded module would run in both processes, and the parent would take its ports.
-  /(^|\s)(-r|--require|--import|--(experimental[-_])?loader|--inspect)\b/.test(nodeOptions) ||
-  // A child does not inherit the descriptor behind `--config <(...)`, or behind a variable that names a key file.
-  /\/(dev|proc\/self)\/fd\//.test(`${words} ${settingsOfEnvironment()}`)
+  /(^|\s)(-r|--require|--import|--(experimental[-_])?loader|--inspect)\b/.test(nodeOptions)
 
 const runAsChild = (nodeArguments: ReadonlyArray<string>): void => {
   // A Windows console signals both processes, and `kill` would end the child abruptly. Elsewhere, `runProcess` ignores the duplicate.
@@ -44,26 +45,26 @@ const runAsChild = (nodeArguments: ReadonlyArray<string>): void => {
 /** Deno reports a version of Node, but a broker hangs on it. */
 export const refuseDeno = (): void => {
   if (process.versions["deno"] === undefined) return
-  process.stderr.write("effectmq: the broker does not run on Deno. Start it with Node 20 or newer, or with Bun\n")
+  process.stderr.write("effectmq: the broker does not run on Deno. Start it with Node 26.15 or newer, or with Bun\n")
   process.exit(1)
 }
 
 /** Returns `parent` if the broker runs in a child. The caller must then load nothing more. */
 export const launch = (memoryBytes = availableMemoryBytes()): "broker" | "parent" => {
   refuseDeno()
+  const words = process.argv.slice(2).join(" ")
+  // An IPC channel, the pipe of a lifeline or another inherited descriptor would not reach the new process.
+  const needsDescriptors = process.send !== undefined || hasLifeline() || namesDescriptor(words)
   watchLifeline()
+  if (needsDescriptors) return "broker"
   const nodeOptions = [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ")
   const flags = startFlags(nodeOptions, memoryBytes)
   const variables = startVariables(process.env, memoryBytes)
-  // An IPC channel would not reach the new process.
-  if (flags.length + Object.keys(variables).length === 0 || process.send !== undefined) return "broker"
+  if (flags.length + Object.keys(variables).length === 0) return "broker"
   const nodeArguments = [...process.execArgv, ...flags, ...process.argv.slice(1)]
-  const { execve } = process as { execve?: (file: string, argv: ReadonlyArray<string>, env: NodeJS.ProcessEnv) => never }
-  if (execve !== undefined && !isWindows)
-    execve(process.execPath, [process.execPath, ...nodeArguments], { ...process.env, ...variables })
+  if (!isWindows) process.execve?.(process.execPath, [process.execPath, ...nodeArguments], { ...process.env, ...variables })
   // The size of the young generation and the variables are not worth a second process.
-  if (heapFlag(nodeOptions, 1, memoryBytes) === "" || mustStaySingle(nodeOptions, process.argv.slice(2).join(" ")))
-    return "broker"
+  if (heapFlag(nodeOptions, 1, memoryBytes) === "" || mustStaySingle(nodeOptions, words)) return "broker"
   runAsChild(nodeArguments)
   return "parent"
 }

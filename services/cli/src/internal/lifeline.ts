@@ -37,9 +37,11 @@ export const spawnWithLifeline = (nodeArguments: ReadonlyArray<string>, { stdio,
     ? spawn(process.execPath, nodeArguments, { stdio: [...stdio, "ipc"], env })
     : spawn(process.execPath, nodeArguments, { stdio: [...stdio, "pipe"], env: { ...env, [variable]: "1" }, detached })
 
+export const hasLifeline = (): boolean => process.env[variable] !== undefined
+
 /** Does nothing in a process that was started without a lifeline. */
 export const watchLifeline = (): void => {
-  if (process.env[variable] === undefined) return
+  if (!hasLifeline()) return
   // The broker's own children do not inherit the pipe.
   delete process.env[variable]
   new Worker(watcher, { eval: true, execArgv: [], env: {} }).unref()

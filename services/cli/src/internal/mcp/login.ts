@@ -3,12 +3,12 @@
  *
  * Invariant: a server that was given a user or a token never gets the rights that a broker grants to anonymous programs on its machine.
  */
-import * as Semaphore from "effect/Semaphore"
 import process from "node:process"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Redacted from "effect/Redacted"
 import type * as Scope from "effect/Scope"
+import * as Semaphore from "effect/Semaphore"
 import { type AdminTarget, adminToken, call } from "../../AdminClient.js"
 import { type CliFailure, failed, usage } from "../../CliFailure.js"
 

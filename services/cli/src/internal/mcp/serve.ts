@@ -1,7 +1,6 @@
 /**
  * Serves the tools over the Model Context Protocol until standard input ends. Standard output carries only the protocol's messages.
  */
-import * as Semaphore from "effect/Semaphore"
 import process from "node:process"
 import { PassThrough } from "node:stream"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
@@ -10,6 +9,7 @@ import { type CallToolResult, ProtocolError, ProtocolErrorCode, Server } from "@
 import { StdioServerTransport, serveStdio } from "@modelcontextprotocol/server/stdio"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
+import * as Semaphore from "effect/Semaphore"
 import { type CliFailure, failed } from "../../CliFailure.js"
 import { printable } from "../../Output.js"
 import { endings, setEnding } from "../runProcess.js"
