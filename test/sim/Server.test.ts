@@ -102,7 +102,12 @@ it.runIf(isFull)(
   }
 )
 
-it.runIf(isFull)("a seed runs the same way again", async () => {
-  const [first, second] = await Promise.all([1, 2].map(() => runSimulation("--suite", "server", "--seed", "1")))
-  expect(second?.ran[0]?.traceHash).toBe(first?.ran[0]?.traceHash)
+it("a seed runs the same way in a new process and after another seed", async () => {
+  // The seeds of `planned` are shorter.
+  const suite = isFull ? "server" : "planned"
+  const [alone, afterAnother] = await Promise.all([
+    runSimulation("--suite", suite, "--seed", "2"),
+    runSimulation("--suite", suite, "--seeds", "2", "--jobs", "1")
+  ])
+  expect(afterAnother.ran[1].traceHash).toBe(alone.ran[0].traceHash)
 })

@@ -203,7 +203,7 @@ export const mutants = {
   },
   "answered before it is applied": {
     path: registers,
-    find: "this.pendingByIndex.set(proposed.right, { term: this.ledTerm, answer: resume })",
+    find: "this.pendingByIndex.set(proposed.success, { term: this.ledTerm, answer: resume })",
     replace: 'resume(Effect.succeed({ _tag: "Written" }))',
     seed: 17
   },
@@ -279,9 +279,9 @@ export const mutants = {
   "a change is answered before it is committed": {
     suite: "metadata",
     path: metadataMachine,
-    find: "leading.turnsByIndex.set(proposed.right, { term: leading.term, step, answers, behind: [] })",
+    find: "leading.turnsByIndex.set(proposed.success, { term: leading.term, step, answers, behind: [] })",
     replace:
-      "leading.turnsByIndex.set(proposed.right, { term: leading.term, step, answers: [], behind: [] })\n      for (const [offer, outcome] of answers) offer.answer(outcome)",
+      "leading.turnsByIndex.set(proposed.success, { term: leading.term, step, answers: [], behind: [] })\n      for (const [offer, outcome] of answers) offer.answer(outcome)",
     also: {
       path: submitter,
       find: "stop = whenShown(outcome.reply, one.deadlineMs, resume)",

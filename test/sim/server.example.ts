@@ -3,8 +3,8 @@ import { Machine } from "@effectmq/server/Machine"
 import * as Server from "@effectmq/server/Server"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 import type { Composition } from "@effectmq/testing/SimulatedMachine"
-import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
+import * as Result from "effect/Result"
 
 /** The server as it ships. Parts of your own are the second argument of `Server.node`. */
 export const server: Composition = (machine, { address, founders, nodeId, roles }) => {
