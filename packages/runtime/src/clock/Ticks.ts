@@ -71,7 +71,7 @@ export const repeatOnTicks = (periodMs: number, task: () => void): Effect.Effect
     task()
     return false
   }
-  return Effect.asVoid(Effect.forkScoped(Effect.interruptible(sleepUntilDue(periodMs, runTask))))
+  return Effect.asVoid(Effect.forkScoped(sleepUntilDue(periodMs, runTask), { startImmediately: true }))
 }
 
 /**

@@ -11,7 +11,7 @@ export const inTurnWithRoom = (name: string, step: () => void, time?: TurnSource
 
 /**
  * Lets the event loop turn, so that sockets and timers are served between the steps of long work. It waits for further turns while other
- * long work fills them. `Effect.yieldNow` lets only other fibers run.
+ * long work fills them. `Effect.yieldNow` waits for one turn only, so many jobs together could still make that turn long.
  */
 export const nextTurnOf = (name: string): Effect.Effect<void> =>
   Effect.callback((resume) => inTurnWithRoom(name, () => resume(Effect.void)))
