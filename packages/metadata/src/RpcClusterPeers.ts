@@ -1,6 +1,7 @@
 /**
  * `ClusterPeers` over RPC between nodes.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { NodeCallFailed } from "@effectmq/network/NodeCallFailed"
 import type { NodeRpcClient } from "@effectmq/network/NodeRpc"
 import * as NodeRpcBrief from "@effectmq/network/NodeRpcBrief"
@@ -30,21 +31,21 @@ const unavailable = <E>(error: E | NodeCallFailed): Exclude<E, NodeCallFailed> |
 
 /** Heartbeats are most of the calls of an idle node, so they are brief calls. */
 const peerOf = (client: () => Client, briefClient: () => BriefClient): MetadataPeer => {
-  const call = <A, E>(use: (rpc: Client["metadata1"]) => Effect.Effect<A, E | NodeCallFailed>) =>
+  const call = <A, E>(use: (rpc: Client) => Effect.Effect<A, E | NodeCallFailed>) =>
     Effect.mapError(
-      Effect.suspend(() => use(client().metadata1)),
+      Effect.suspend(() => use(client())),
       unavailable<E>
     )
   return {
-    submit: (request) => call((rpc) => rpc.Submit(request)),
-    readBarrier: call((rpc) => rpc.ReadBarrier()),
+    submit: (request) => call((rpc) => rpc["metadata1.Submit"](request)),
+    readBarrier: call((rpc) => rpc["metadata1.ReadBarrier"]()),
     follow: (request) =>
       Stream.mapError(
-        Stream.suspend(() => client().metadata1.Follow(request)),
+        Stream.suspend(() => client()["metadata1.Follow"](request)),
         unavailable
       ),
     heartbeat: (request) =>
-      Effect.callback((resume) =>
+      awaitCallback((resume) =>
         briefClient()("metadata1.Heartbeat", request, (failure, answer) =>
           resume(
             failure === undefined
@@ -53,15 +54,15 @@ const peerOf = (client: () => Client, briefClient: () => BriefClient): MetadataP
           )
         )
       ),
-    identify: (request) => call((rpc) => rpc.Identify(request)),
-    report: call((rpc) => rpc.Report()),
-    status: call((rpc) => rpc.Status()),
-    changeMembership: (request) => call((rpc) => rpc.ChangeMembership(request)),
-    transferLeadership: (request) => call((rpc) => rpc.TransferLeadership(request)),
-    takeSnapshot: call((rpc) => rpc.TakeSnapshot()),
+    identify: (request) => call((rpc) => rpc["metadata1.Identify"](request)),
+    report: call((rpc) => rpc["metadata1.Report"]()),
+    status: call((rpc) => rpc["metadata1.Status"]()),
+    changeMembership: (request) => call((rpc) => rpc["metadata1.ChangeMembership"](request)),
+    transferLeadership: (request) => call((rpc) => rpc["metadata1.TransferLeadership"](request)),
+    takeSnapshot: call((rpc) => rpc["metadata1.TakeSnapshot"]()),
     rebuildStore: (request) =>
       Stream.mapError(
-        Stream.suspend(() => client().metadata1.RebuildStore(request)),
+        Stream.suspend(() => client()["metadata1.RebuildStore"](request)),
         unavailable
       )
   }

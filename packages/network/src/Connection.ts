@@ -20,7 +20,7 @@ export const anyTransportKindOf = (kind: TransportKind, isQuic: boolean | undefi
   isQuic === true ? "quic" : kind
 
 export interface PeerCertificate {
-  readonly commonName: string | undefined
+  readonly commonName?: string | undefined
   readonly subject: string
   readonly fingerprint256: string
 }

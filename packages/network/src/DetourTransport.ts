@@ -97,7 +97,7 @@ export const make = (
         () => suspect
       )
       const detour = Effect.sleep(tickMs).pipe(Effect.andThen(suspect), Effect.andThen(routes.whenFound(target.nodeId)))
-      return Effect.flatMap(Effect.raceFirst(Effect.interruptible(attempt), Effect.interruptible(detour)), () =>
+      return Effect.flatMap(Effect.raceFirst(attempt, detour), () =>
         made === undefined ? connect(target, channel, acceptor) : Effect.succeed(made)
       )
     }

@@ -36,7 +36,7 @@ interface CommonListenOptions extends Partial<ConnectionOptions> {
   readonly backlog?: number | undefined
   /** Also where processes share their ports (`node:cluster`), this one alone listens here. Default false. */
   readonly exclusive?: boolean | undefined
-  /** Binds a socket of its own with `SO_REUSEPORT`: the system spreads connections over all such sockets. Needs Node 22.12. Default false. */
+  /** Binds a socket of its own with `SO_REUSEPORT`: the system spreads connections over all such sockets. Default false. */
   readonly reusePort?: boolean | undefined
   /** Default: no limit. */
   readonly rate?: ConnectionRate | undefined

@@ -4,6 +4,7 @@
  * The listener lives as long as its scope. At its end it takes no more connections, calls `onShutdown` of every handler, waits
  * `drainTimeoutMs` for them to end, and destroys the rest. Errors of single connections never end it.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type * as Context from "effect/Context"
 import { Meters } from "@effectmq/metrics/Meters"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
@@ -203,7 +204,7 @@ const checkTlsOptions = (options: TlsOptions): void => {
 }
 
 const drain = (server: PortServer, drainTimeoutMs: number): Effect.Effect<void> =>
-  Effect.callback<void>((resume) => {
+  awaitCallback<void>((resume) => {
     server.stopAccepting()
     server.home.whenEmptyOrAfter(drainTimeoutMs, () => {
       server.finish()

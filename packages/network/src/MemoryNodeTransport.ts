@@ -1,6 +1,7 @@
 /**
  * Links between the nodes of one process, for tests: frames are copied and arrive in a later task, in order.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { Buffer } from "node:buffer"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -142,7 +143,7 @@ export class MemoryNodes {
             })
         ),
       connect: (target, channel, acceptor) =>
-        Effect.callback<NodeLink, NodeUnreachable>((resume) => {
+        awaitCallback<NodeLink, NodeUnreachable>((resume) => {
           const attempt = setImmediate(() => {
             const host = this.endpointsByNode.get(target.nodeId)
             const there = host?.address === target.address ? host.acceptors.get(channel) : undefined

@@ -9,7 +9,7 @@ import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import type { Scope } from "effect/Scope"
 import { type Answer, makeBriefCaller } from "./internal/BriefCaller.js"
-import { type BriefCall, type BriefCallerNode, hostBriefCalls } from "./internal/BriefHost.js"
+import { type BriefCall, type BriefCallerNode, hostBriefCalls, withoutServices } from "./internal/BriefHost.js"
 import { clientsByNode, type NodeClients } from "./internal/clientsByNode.js"
 import { NodeCallFailed } from "./NodeCallFailed.js"
 import type { NodeRpcClientOptions, NodeRpcServerOptions } from "./NodeRpc.js"
@@ -78,11 +78,11 @@ export const client = <Rpcs extends Rpc.Any>(
       const { payloadSchema, successSchema } = group.requests.get(tag) as unknown as Rpc.AnyWithProps
       const answered: Answer = (failure, encoded) => {
         if (failure !== undefined) return answer(failure)
-        const result = Schema.decodeUnknownResult(successSchema as unknown as Schema.Codec<never, unknown>)(encoded)
+        const result = Schema.decodeUnknownResult(withoutServices<never>(successSchema))(encoded)
         if (Result.isSuccess(result)) return answer(undefined, result.success)
         answer(new NodeCallFailed({ nodeId: target.nodeId, reason: "refused", message: `the answer to ${tag} cannot be read` }))
       }
-      call(tag, Schema.encodeSync(payloadSchema as Schema.Codec<unknown, unknown>)(payload), answered, mayBeOneWay)
+      call(tag, Schema.encodeSync(withoutServices(payloadSchema))(payload), answered, mayBeOneWay)
     }
   })
 

@@ -4,6 +4,7 @@
  *
  * `Relay.layer` asks for `NodeTransport`; a node alone has neither.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import { Meters } from "@effectmq/metrics/Meters"
 import * as Context from "effect/Context"
@@ -61,9 +62,9 @@ export interface WayBack {
 export class Relay extends Context.Service<Relay, RelayService>()("@effectmq/network/Relay") {}
 
 /** Relayed connections share the turns of the process's sockets, so that large messages slow down their publishers on either. */
-class RelayFlush extends Context.Reference("@effectmq/network/RelayFlush", {
+const RelayFlush = Context.Reference("@effectmq/network/RelayFlush", {
   defaultValue: (): TickFlush => socketFlush
-}) {}
+})
 
 /** The largest packet of any protocol has room. */
 const relayedOptions: Partial<ConnectionOptions> = { outputBytesMax: 320 * 1024 * 1024 }
@@ -196,7 +197,7 @@ export const make = Effect.gen(function* () {
 })
 
 const drained = (home: ConnectionHome, timeoutMs: number): Effect.Effect<void> =>
-  Effect.callback<void>((resume) => {
+  awaitCallback<void>((resume) => {
     home.beginShutdown()
     home.whenEmptyOrAfter(timeoutMs, () => {
       home.destroyAll()

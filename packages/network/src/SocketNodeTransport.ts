@@ -7,6 +7,7 @@
  * - A link that is silent for `idleTimeoutMs` is ended; signs of life go out four times as often.
  * - Why a node is not let in, or not reached, is said in words with its address, in a log that a flood of them does not flood.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { randomBytes } from "node:crypto"
 import { Meters } from "@effectmq/metrics/Meters"
 import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
@@ -198,7 +199,7 @@ export const make = (options: SocketNodeTransportOptions): Effect.Effect<NodeTra
             })
         ),
       connect: (target, channel, acceptor) =>
-        Effect.callback<NodeLink, NodeUnreachable>((resume) => {
+        awaitCallback<NodeLink, NodeUnreachable>((resume) => {
           const fail = (message: string, isRefused = false, isRejected = isTlsRejection(message)) =>
             resume(
               Effect.fail(

@@ -6,9 +6,9 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import { testedHandles } from "./internal/testedHandles.js"
 
-export class TcpCarrier extends Context.Reference("@effectmq/network/TcpCarrier", {
+export const TcpCarrier = Context.Reference("@effectmq/network/TcpCarrier", {
   defaultValue: (): "auto" | "socket" => "auto"
-}) {}
+})
 
 /** The carrier that the choice results in for this process. */
 export const inUse: Effect.Effect<"handle" | "socket"> = Effect.gen(function* () {

@@ -39,6 +39,6 @@ export class TicketSeedKeeper {
 }
 
 /** By default, all listeners of the process have one seed. */
-export class TicketSeeds extends Context.Reference("@effectmq/network/TicketSeeds", {
+export const TicketSeeds = Context.Reference("@effectmq/network/TicketSeeds", {
   defaultValue: () => new TicketSeedKeeper()
-}) {}
+})

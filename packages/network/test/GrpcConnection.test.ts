@@ -25,7 +25,7 @@ const serve = async (limitBytes = 2 ** 28) => {
     calls.connections++
     const connection = { write: (bytes: Buffer) => socket.write(bytes), close: () => socket.destroy(), pause() {}, resume() {} }
     const grpc = new GrpcConnection(connection as never, service)
-    socket.on("data", (chunk) => grpc.onData(chunk)).on("close", () => grpc.onClose())
+    socket.on("data", (chunk: Buffer) => grpc.onData(chunk)).on("close", () => grpc.onClose())
     socket.on("error", () => {})
   })
   await once(server.listen(0, "127.0.0.1"), "listening")

@@ -137,7 +137,8 @@ describe.runIf(hasQuic)("a QUIC listener", () => {
       const { connections, echoes, port } = yield* start()
       const udp = createSocket("udp4")
       const initial = [0xc0, 0, 0, 0, 1, 8]
-      for (const [index, bytes] of fc.sample(fc.uint8Array({ maxLength: 60 }), { numRuns: 60, seed: 1 }).entries()) {
+      const samples = yield* Effect.promise(() => fc.sample(fc.uint8Array({ maxLength: 60 }), { numRuns: 60, seed: 1 }))
+      for (const [index, bytes] of samples.entries()) {
         const padded = Buffer.concat([Buffer.from(index % 2 === 0 ? initial : []), bytes], 1200)
         for (const datagram of [bytes, padded])
           yield* Effect.callback((resume) => udp.send(datagram, port, "127.0.0.1", () => resume(Effect.void)))

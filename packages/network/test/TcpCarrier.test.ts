@@ -57,10 +57,9 @@ for (const size of [100, 300_000])
   )
 
 it.each([
-  ["linux", { node: "24.1.0" }, true],
-  ["linux", { node: "99.0.0" }, false],
-  ["linux", { node: "24.1.0", bun: "1.3.0" }, false],
-  ["win32", { node: "24.1.0" }, false]
+  ["linux", {}, true],
+  ["linux", { bun: "1.3.0" }, false],
+  ["win32", {}, false]
 ] as const)("uses handles on %s with %j: %s", (platform, versions, expected) => {
   expect(isTestedRuntime({ platform, versions: { ...process.versions, ...versions } })).toBe(expected)
 })

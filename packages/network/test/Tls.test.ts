@@ -154,7 +154,7 @@ describe("handshakes", () => {
       const plain = yield* Effect.promise(() => tcpClient(port))
       plain.write(Buffer.from("this is not TLS at all"))
       yield* until("closed", () => plain.closed())
-      expect((yield* Effect.result(tls(port, { maxVersion: "TLSv1.2" })))._tag).toBe("Left")
+      expect((yield* Effect.result(tls(port, { maxVersion: "TLSv1.2" })))._tag).toBe("Failure")
       yield* until("counted", () => peers.length === 0)
       expect(yield* refused("tls-handshake")).toBe(2)
       const client = yield* tls(port)

@@ -146,8 +146,8 @@ describe("requests", () => {
       expect((yield* open(`${url}/mqtt`, ["mqttv3.1"])).socket.protocol).toBe("mqttv3.1")
       expect((yield* open(`${url}/mqtt?token=1`, ["other", "mqttv3.1", "mqtt"])).socket.protocol).toBe("mqtt")
       for (const path of ["", "/", "/mqtt/"]) expect((yield* open(`${url}${path}`)).socket.protocol).toBe("mqtt")
-      expect((yield* Effect.result(open(`${url}/mqtt`, ["other"])))._tag).toBe("Left")
-      expect((yield* Effect.result(open(`${url}/mqtt`, [])))._tag).toBe("Left")
+      expect((yield* Effect.result(open(`${url}/mqtt`, ["other"])))._tag).toBe("Failure")
+      expect((yield* Effect.result(open(`${url}/mqtt`, [])))._tag).toBe("Failure")
       expect(yield* refused("websocket-request")).toBe(2)
     })
   )
@@ -157,7 +157,7 @@ describe("requests", () => {
     Effect.gen(function* () {
       const { url } = yield* start({ protocolRequired: false, path: "/elsewhere" })
       expect((yield* open(`${url}/elsewhere`, [])).socket.protocol).toBe("")
-      for (const path of ["/mqtt", "/"]) expect((yield* Effect.result(open(`${url}${path}`, ["mqtt"])))._tag).toBe("Left")
+      for (const path of ["/mqtt", "/"]) expect((yield* Effect.result(open(`${url}${path}`, ["mqtt"])))._tag).toBe("Failure")
     })
   )
 
@@ -174,7 +174,7 @@ describe("requests", () => {
           .end()
       })
       expect(status).toBe(426)
-      expect((yield* Effect.result(open(`${url}/wrong`)))._tag).toBe("Left")
+      expect((yield* Effect.result(open(`${url}/wrong`)))._tag).toBe("Failure")
       for (const text of ["\x10\x12\x00\x04MQTT", "GET /mqtt HTTP/1.1\r\nUpgrade: websocket\r\nConnection: upgrade\r\n\r\n"]) {
         const client = yield* Effect.promise(() => tcpClient(port))
         client.write(Buffer.from(text, "latin1"))

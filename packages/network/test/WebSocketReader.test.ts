@@ -29,7 +29,7 @@ const read = (bytes: Buffer, chunkBytes: number, messageBytesMax = Number.POSITI
 describe("frames of a client", () => {
   const long = "0123456789".repeat(30)
 
-  it.each([1, 2, 3, 7, 64, 1000])("are read in chunks of %i bytes", (chunkBytes) => {
+  it.each([1, 2, 3, 7, 64, 128, 129, 130, 131, 1000])("are read in chunks of %i bytes", (chunkBytes) => {
     const frames = [
       frame(0x02, "ab"),
       frame(0x89, "hi"),

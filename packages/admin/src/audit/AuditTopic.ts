@@ -64,8 +64,8 @@ const served = (options: AuditTopicOptions) =>
 type Served = Effect.Success<ReturnType<typeof served>>
 
 interface Calls {
-  Append(call: Parameters<Served["Append"]>[0]): Effect.Effect<void, Failure>
-  Read(call: Parameters<Served["Read"]>[0]): ReturnType<AuditReaderService["read"]>
+  "audit1.Append"(call: Parameters<Served["Append"]>[0]): Effect.Effect<void, Failure>
+  "audit1.Read"(call: Parameters<Served["Read"]>[0]): ReturnType<AuditReaderService["read"]>
 }
 
 const make = (options: AuditTopicOptions) =>
@@ -73,9 +73,10 @@ const make = (options: AuditTopicOptions) =>
     const [metadata, controller, trail] = [yield* Metadata, yield* Controller, yield* AuditTrail]
     if (trail === undefined) return yield* Effect.die(new Error("AuditTopic.layer needs AuditRecorder.layer below it"))
     const own = yield* served(options)
-    const handlers = AuditRpcs.toLayer({ "audit1.Append": own.Append, "audit1.Read": own.Read })
+    const local = { "audit1.Append": own.Append, "audit1.Read": own.Read }
+    const handlers = AuditRpcs.toLayer(local)
     const callsAt = yield* shardGroupCalls({
-      local: { audit1: own },
+      local,
       serve: Effect.flatMap(Layer.build(handlers), (context) => Effect.provide(NodeRpc.serve(AuditRpcs, auditChannel), context)),
       peers: NodeRpcPeers.peers(AuditRpcs, auditChannel, { callTimeoutMs: 10_000 })
     })
@@ -97,14 +98,16 @@ const make = (options: AuditTopicOptions) =>
         yield* created
         const image = metadata.image()
         const topic = topicOf(image, defaultTenant, auditTopic)
-        return callsAt(topic && ownerOf(image, topic, partition))?.audit1 ?? (yield* refused("it has no owner now"))
+        return callsAt(topic && ownerOf(image, topic, partition)) ?? (yield* refused("it has no owner now"))
       })
 
     const writer = randomId().slice(0, 16)
     for (const [partition, chain] of auditChains.entries()) {
       yield* Effect.forkScoped(
         trail.drain(chain, (firstSequence, entries) =>
-          Effect.flatMap(ownerOfChain(partition), (owner) => owner.Append({ partition, writer, firstSequence, entries }))
+          Effect.flatMap(ownerOfChain(partition), (owner) =>
+            owner["audit1.Append"]({ partition, writer, firstSequence, entries })
+          )
         )
       )
     }
@@ -114,7 +117,7 @@ const make = (options: AuditTopicOptions) =>
     return AuditReader.of({
       read: (chain, from) => {
         const partition = auditChains.indexOf(chain)
-        return Effect.flatMap(ownerOfChain(partition), (owner) => owner.Read({ partition, ...from }))
+        return Effect.flatMap(ownerOfChain(partition), (owner) => owner["audit1.Read"]({ partition, ...from }))
       }
     })
   })

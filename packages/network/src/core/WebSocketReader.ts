@@ -7,6 +7,17 @@
  *     4 bytes     mask
  *     payload     each byte XOR one of the mask's, in turn
  */
+import { websocketUnmask } from "node:http"
+
+declare module "node:http" {
+  /** XORs the buffer in place with the four bytes of the key. Node's typings lack this function. */
+  function websocketUnmask(buffer: Uint8Array, key: Uint8Array): void
+}
+
+/** Below this size, the call into Node costs more than a loop. */
+const nativeUnmaskBytesMin = 128
+const rotatedMask = new Uint8Array(4)
+
 export const opcodes = { continuation: 0, text: 1, binary: 2, close: 8, ping: 9, pong: 10 } as const
 
 /** Why nothing more is read. */
@@ -113,15 +124,20 @@ export class WebSocketReader {
   private takePayload(chunk: Buffer, start: number): number {
     const end = Math.min(chunk.length, start + this.left)
     const { header, maskAt, masked } = this
-    for (let at = start; at < end; at++) {
-      chunk[at] = (chunk[at] as number) ^ (header[maskAt + ((masked + at - start) & 3)] as number)
+    const payload = start === 0 && end === chunk.length ? chunk : chunk.subarray(start, end)
+    if (payload.length >= nativeUnmaskBytesMin) {
+      // An earlier chunk may have ended in the middle of the mask.
+      for (let at = 0; at < 4; at++) rotatedMask[at] = header[maskAt + ((masked + at) & 3)]
+      websocketUnmask(payload, rotatedMask)
+    } else {
+      for (let at = 0; at < payload.length; at++) payload[at] ^= header[maskAt + ((masked + at) & 3)]
     }
     this.masked = (masked + end - start) & 3
     this.left -= end - start
     if (this.opcode < opcodes.close) {
-      this.handler.onBytes(start === 0 && end === chunk.length ? chunk : chunk.subarray(start, end))
+      this.handler.onBytes(payload)
     } else {
-      this.controlLength += chunk.copy(this.control, this.controlLength, start, end)
+      this.controlLength += payload.copy(this.control, this.controlLength)
     }
     if (this.left === 0) this.finish()
     return end

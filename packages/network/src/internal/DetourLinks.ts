@@ -7,6 +7,7 @@
  *   less than a link may buffer.
  * - When either hop ends, the whole link ends.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { Buffer } from "node:buffer"
 import { DetourMessage, detourChannel, detourMessageBytesMax } from "@effectmq/schemas/rpc/Detour"
 import * as Effect from "effect/Effect"
@@ -76,7 +77,7 @@ export class DetourLinks {
     })
 
   connect(via: NodeTarget, nodeId: number, channel: string, acceptor: NodeLinkAcceptor): Effect.Effect<NodeLink, DetourFailure> {
-    return Effect.callback<NodeLink, DetourFailure>((resume) => {
+    return awaitCallback<NodeLink, DetourFailure>((resume) => {
       let isSettled = false
       const giveUp = (message: string, isReached = false): NodeLinkHandler => {
         if (isSettled) return ignoring

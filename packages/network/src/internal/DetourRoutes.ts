@@ -6,9 +6,8 @@
  *   paused or slow treats both paths alike.
  * - A detour ends only after the direct path has worked for several probes in a row, so an unstable link does not make connections flap.
  */
-import * as Removed from "@effectmq/runtime/Removed"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { detourChannel } from "@effectmq/schemas/rpc/Detour"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
@@ -63,7 +62,7 @@ export class DetourRoutes {
 
   /** Succeeds when the node has a detour. */
   whenFound(nodeId: number): Effect.Effect<void> {
-    return Effect.callback<void>((resume) => {
+    return awaitCallback<void>((resume) => {
       if (this.viaByNode.has(nodeId)) return resume(Effect.void)
       const waiter = { nodeId, resume: () => resume(Effect.void) }
       this.waiters.add(waiter)
@@ -77,7 +76,7 @@ export class DetourRoutes {
     const fiber = this.fibersByNode.get(nodeId)
     this.viaByNode.delete(nodeId)
     this.fibersByNode.delete(nodeId)
-    if (fiber !== undefined) this.parts.run(Removed.interruptFork(fiber))
+    fiber?.interruptUnsafe()
   }
 
   private follow(target: NodeTarget): Effect.Effect<void> {
@@ -122,13 +121,13 @@ export class DetourRoutes {
       // The direct probe stays open meanwhile: a node that stalls between the probes answers that one first.
       const answered = Effect.catch(direct.connect(target, detourChannel, probe), () => Effect.never)
       return yield* Effect.raceFirst(Effect.as(answered, undefined), Effect.as(confirmed, found.value)).pipe(
-        Timeouts.timeout(2 * waitMs),
+        Effect.timeout(2 * waitMs),
         Effect.orElseSucceed(() => undefined)
       )
     })
   }
 
   private answersDirectly(target: NodeTarget, waitMs: number): Effect.Effect<boolean> {
-    return Effect.isSuccess(Timeouts.timeout(this.parts.direct.connect(target, detourChannel, probe), waitMs))
+    return Effect.isSuccess(Effect.timeout(this.parts.direct.connect(target, detourChannel, probe), waitMs))
   }
 }

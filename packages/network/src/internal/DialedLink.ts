@@ -2,7 +2,6 @@
  * A link to another node on one channel, as its caller has it from the first moment on: what is sent before it is open waits, and an
  * attempt that fails is its end. The handler never hears of that end during the constructor, when its owner cannot have registered anything yet.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import * as Effect from "effect/Effect"
 import type * as Fiber from "effect/Fiber"
 import type { NodeLink, NodeLinkHandler, NodeTarget, NodeTransportService } from "../NodeTransport.js"
@@ -63,7 +62,7 @@ export class DialedLink {
   close(reason: string): void {
     if (this.link !== undefined) this.link.close(reason)
     else if (!this.isEnded) {
-      Effect.runFork(Removed.interruptFork(this.attempt))
+      this.attempt.interruptUnsafe()
       this.ended(reason)
     }
   }

@@ -2,6 +2,7 @@
  * Sends over a link as fast as its other side takes it: whoever comes while it is saturated waits in line. So what a link holds is
  * bounded by one frame above its mark, whoever sends.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import type { NodeLink } from "../NodeTransport.js"
 
@@ -22,7 +23,7 @@ export class DrainGate {
     })
   }
 
-  private readonly drained: Effect.Effect<void> = Effect.callback((resume) => {
+  private readonly drained: Effect.Effect<void> = awaitCallback((resume) => {
     const wake = () => resume(Effect.void)
     this.waiting.add(wake)
     return Effect.sync(() => void this.waiting.delete(wake))

@@ -117,7 +117,7 @@ export const makeRpcConnection = (
       )
 
     const begin = (): Deferred.Deferred<DrainGate, NodeCallFailed> => {
-      const done = Effect.runSync(Deferred.make<DrainGate, NodeCallFailed>())
+      const done = Deferred.makeUnsafe<DrainGate, NodeCallFailed>()
       connecting = done
       const settle = (exit: Exit.Exit<DrainGate, NodeCallFailed>) => {
         connecting = undefined

@@ -1,20 +1,19 @@
 /**
- * Decides once for each process whether Node's TCP handles may be used: only on a system and a version of Node that the carriers' suite has
- * passed on, and only after an exchange over loopback has worked.
+ * Decides once for each process whether Node's TCP handles may be used: only with Node on Linux, and only after an exchange over loopback
+ * has worked. The handles are internal to Node, so that exchange guards against a release that changes them.
  */
 import { Buffer } from "node:buffer"
 import { type AddressInfo, connect, createServer } from "node:net"
 import process from "node:process"
 import { type TcpHandle, TcpHandles } from "./TcpHandles.js"
 
-const testedMajors = [20, 24, 26]
 const selfTestMsMax = 5000
 const fillerChunkBytes = 64 * 1024
 const fillerBytesMax = 32 * 1024 * 1024
 const host = "127.0.0.1"
 
 export const isTestedRuntime = ({ platform, versions }: Pick<NodeJS.Process, "platform" | "versions">): boolean =>
-  platform === "linux" && testedMajors.includes(Number.parseInt(versions.node, 10)) && !("bun" in versions || "deno" in versions)
+  platform === "linux" && !("bun" in versions || "deno" in versions)
 
 /** The bytes that follow a greeting to fill the system's buffers. */
 interface Filler {
