@@ -1,6 +1,7 @@
 /**
  * `LocalMessages` on the nodes of a cluster whose shard groups move.
  */
+import * as Fiber from "effect/Fiber"
 import * as LocalMessages from "@effectmq/server/LocalMessages"
 import * as Effect from "effect/Effect"
 import * as Queue from "effect/Queue"
@@ -43,7 +44,7 @@ it("a subscription gets the messages of other nodes, and fails when its shard gr
 
     const request = { method: "POST", headers: { "content-type": "application/json" }, body: JSON.stringify({ nodeId: 1 }) }
     expect((yield* Effect.promise(() => fetch(`${admin}/drain`, request))).status).toBe(200)
-    expect(yield* failure).toMatchObject({ reason: "interrupted" })
+    expect(yield* Fiber.join(failure)).toMatchObject({ reason: "interrupted" })
   })
   await Effect.runPromise(Effect.provide(Effect.scoped(program), here.context))
 })

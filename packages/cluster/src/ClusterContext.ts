@@ -4,11 +4,10 @@
  * It is read from the surrounding services and is not a service itself. So it cannot disagree with them: a composition that provides a
  * `NodeTransport` is a cluster, and a group's controller sees the transport of its group.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { NodeTransport, type NodeTransportService } from "@effectmq/network/NodeTransport"
 import { Relay, type RelayService } from "@effectmq/network/Relay"
 import * as Context from "effect/Context"
-import type * as Effect from "effect/Effect"
+import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { ShardGroups, type ShardGroupsService } from "./internal/ShardGroupsPort.js"
 
@@ -23,7 +22,7 @@ export interface ClusterContext {
   readonly isStandalone: boolean
 }
 
-export const ClusterContext: Effect.Effect<ClusterContext> = Removed.mapContext((services: Context.Context<never>) => {
+export const ClusterContext: Effect.Effect<ClusterContext> = Effect.map(Effect.context(), (services) => {
   const transport = Option.getOrUndefined(Context.getOption(services, NodeTransport))
   const relay = Option.getOrUndefined(Context.getOption(services, Relay))
   const groups = Option.getOrUndefined(Context.getOption(services, ShardGroups))

@@ -2,6 +2,7 @@
  * Placement for a node among others whose composition has no `MovingGroups`: partitions and slots are spread over the nodes, and stay there.
  * The servers of Kafka and AMQP start it, since they need their slots placed.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { Controller } from "@effectmq/metadata/Controller"
 import { servesKafka, sharesPartitions } from "@effectmq/metadata/core/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -21,7 +22,7 @@ const servingClaimMs = 750
 
 /** Waits until the node is one of several. */
 export const whenShared = (metadata: MetadataService): Effect.Effect<void> =>
-  Effect.callback((resume) => {
+  awaitCallback((resume) => {
     if (sharesPartitions(metadata.image())) return resume(Effect.void)
     const stop = metadata.onChange(({ after }) => {
       if (!sharesPartitions(after)) return

@@ -29,7 +29,6 @@ import { makeOnePerTurn } from "@effectmq/runtime/scheduler/turns"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -121,8 +120,7 @@ const make = (options: MovingGroupsOptions) =>
       turnToClose: makeOnePerTurn("cluster.moving-groups"),
       closingWrites: { count: 0 },
       stopTimeoutMs: options.stopTimeoutMs ?? 45_000,
-      turnOf: (groupId) =>
-        turns.get(groupId) ?? (turns.set(groupId, Semaphore.makeUnsafe(1)).get(groupId) as Semaphore.Semaphore),
+      turnOf: (groupId) => turns.getOrInsertComputed(groupId, () => Semaphore.makeUnsafe(1)),
       metadata,
       controller: yield* Controller,
       meters: groupMeters(yield* Meters),
@@ -305,7 +303,7 @@ const make = (options: MovingGroupsOptions) =>
       follow(metadata.image())
       const limits = { stallMsMax: settleMsMax, totalMsMax: host.stopTimeoutMs }
       const deadline = new ProgressDeadline(() => host.closingWrites.count, limits)
-      const handedOver = Timeouts.timeoutOption(Effect.interruptible(FiberSet.awaitEmpty(running)), stopLookMs)
+      const handedOver = Effect.timeoutOption(Effect.interruptible(FiberSet.awaitEmpty(running)), stopLookMs)
       while (Option.isNone(yield* handedOver) && !deadline.hasPassed());
       yield* FiberSet.clear(running)
     })
@@ -323,7 +321,7 @@ const make = (options: MovingGroupsOptions) =>
         }),
       start: Effect.gen(function* () {
         yield* Effect.addFinalizer(() => stop)
-        yield* Effect.forkScoped(Effect.interruptible(Effect.provide(takePart, services)))
+        yield* Effect.forkScoped(Effect.provide(takePart, services))
         const untilMs = performance.now() + settleMsMax
         const isLoading = () => [...locals.values()].some(({ tenure }) => tenure?.isLoading === true)
         yield* Effect.interruptible(

@@ -65,7 +65,7 @@ const make = Effect.gen(function* () {
     const version = unknownUpTo > 0 ? unknownUpTo : ([...versionsByName.values()].at(-1) ?? 0)
     if (version > 0 && (yield* laggingOwner(version)) === undefined) appliedByAll(version)
     yield* wakeup.sleep(unknownUpTo > 0 ? checkMs : idleMs)
-  }).pipe(Effect.forever, Effect.interruptible, Effect.forkScoped)
+  }).pipe(Effect.forever, Effect.forkScoped)
 
   const whenFree = (key: string) =>
     Effect.gen(function* () {

@@ -2,6 +2,7 @@
  * Answers the question "does this node still own the shard group?", for all protocols. A former owner cannot commit a write, but it does not
  * know that it has a successor while it is cut off or just after a pause. Whatever it reads from its own state may then be outdated.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { type Timers, WaitingReads } from "./internal/WaitingReads.js"
@@ -81,7 +82,7 @@ export const requireOwnership = (
   consistency: Consistency,
   { isShared = false }: { readonly isShared?: boolean | undefined } = {}
 ): Effect.Effect<void, StorageError> =>
-  Effect.callback((resume) => {
+  awaitCallback((resume) => {
     const done: Confirmed = (error) => resume(error === undefined ? Effect.void : Effect.fail(error))
     if (!needsProof(ownership, consistency)) done(undefined)
     else if (isShared) ownership.confirmByMetadata(done)

@@ -2,7 +2,6 @@
  * Joins the engines whose store all nodes use (s3, hdfs) with the metadata, which say who has which partition. Engines start before the
  * metadata do, so that a node has recovered its disk before others count on it; `layer` gives them the metadata once they are there.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { clusterHas } from "@effectmq/schemas/Features"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { groupOf } from "@effectmq/metadata/core/Groups"
@@ -37,11 +36,11 @@ export class SharedStores implements Sharing {
   /** The engine as this node sees it. */
   add(engine: EngineLayer | undefined): EngineLayer | undefined {
     return engine?.pipe(
-      Removed.mapLayer((context) => {
+      Layer.flatMap((context) => {
         const store = Context.get(context, ShardEngine)
         const ofNode = this.viewOf(store, this.nodeId)
         this.engines.push({ store, ofNode })
-        return Context.make(ShardEngine, ofNode.service)
+        return Layer.succeed(ShardEngine, ofNode.service)
       })
     )
   }
@@ -95,7 +94,7 @@ export class SharedStores implements Sharing {
   readonly finishingDeletions = Layer.effectDiscard(
     Effect.gen({ self: this }, function* () {
       const stores = this.engines.map(({ store }) => store)
-      if (stores.length > 0) yield* Effect.forkScoped(Effect.interruptible(finishDeletions(stores, this.nodeId)))
+      if (stores.length > 0) yield* Effect.forkScoped(finishDeletions(stores, this.nodeId))
     })
   )
 

@@ -1,4 +1,3 @@
-import * as Removed from "@effectmq/runtime/Removed"
 import * as Latch from "effect/Latch"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -22,7 +21,8 @@ it.each([
     const handOver = Reflect.get(Tenure.prototype, "handOver") as (...given: ReadonlyArray<unknown>) => Effect.Effect<void>
     const moving = yield* Effect.forkChild(handOver.call(tenure, { sendVolatile }, {}, { to: 2 }))
     yield* isClosing.await
-    yield* Effect.andThen(Removed.interruptFork(moving), Effect.yieldNow)
+    moving.interruptUnsafe()
+    yield* Effect.yieldNow
     yield* Effect.andThen(isClosed.open, Fiber.await(moving))
     expect(sendVolatile).toHaveBeenCalledTimes(transfers)
   }).pipe(Effect.runPromise)

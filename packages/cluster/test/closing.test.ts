@@ -78,7 +78,7 @@ const serve = async (...finalizers: ReadonlyArray<() => void>) => {
   } as unknown as ActivationHost
   const activation = new Activation(1, 1, host, async () => true)
   const serving = Effect.runFork(activation.run([]))
-  await vi.waitFor(() => expect([serving.pollUnsafe(), activation.isServing]).toEqual([null, true]), { interval: 1 })
+  await vi.waitFor(() => expect([serving.pollUnsafe(), activation.isServing]).toEqual([undefined, true]), { interval: 1 })
   return { activation, host, close: () => Effect.runPromise(Fiber.interrupt(serving)) }
 }
 

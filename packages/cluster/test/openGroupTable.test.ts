@@ -1,4 +1,3 @@
-import * as Removed from "@effectmq/runtime/Removed"
 import { expect, it } from "@effect/vitest"
 import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
@@ -25,8 +24,14 @@ const withTables = Effect.gen(function* () {
   const counts = (engine: ShardEngineService) => {
     const forks = new ForkTable(engine, 3)
     return Effect.all([
-      Removed.merge(Effect.map(NameOwners.open(engine, 3), ({ byKey }) => byKey.size)),
-      Removed.merge(Effect.map(forks.load(), () => [...forks.keys()].length))
+      Effect.catch(
+        Effect.map(NameOwners.open(engine, 3), ({ byKey }) => byKey.size),
+        Effect.succeed
+      ),
+      Effect.catch(
+        Effect.map(forks.load(), () => [...forks.keys()].length),
+        Effect.succeed
+      )
     ])
   }
   return { counts, damaged: { ...sound, open }, sound }

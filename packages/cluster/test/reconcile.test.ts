@@ -116,9 +116,11 @@ it("names the groups that go with a node", () => {
 it("refuses a change that was decided on an older revision, and a node that could not read groups", () => {
   const image = clusterOf(3, {}, {}, {})
   const groups = [changed(implicitGroup(1), {})]
-  expect(decide(image, { _tag: "ChangeGroups", ...stamp, groups, locations: [] })).toMatchObject({ left: { field: "revision" } })
+  expect(decide(image, { _tag: "ChangeGroups", ...stamp, groups, locations: [] })).toMatchObject({
+    failure: { field: "revision" }
+  })
   expect(decide(image, { _tag: "RegisterNode", ...stamp, ...node(4, "0.5.0") })).toMatchObject({
-    left: { _tag: "UpgradeNeeded" }
+    failure: { _tag: "UpgradeNeeded" }
   })
 })
 
@@ -138,7 +140,9 @@ it("places a topic that chooses its replicas in dedicated groups, which other to
     expect(groupsOfTopic(usual, "u").filter((group) => group?.isDedicated)).toEqual([])
   }
   expect(groupsOf(decided(image, { _tag: "CreateTopic", ...topic, name: "u", replicas: 2 }))).toEqual(groupsOf(image))
-  expect(decide(image, { _tag: "CreateTopic", ...topic, name: "u", replicas: 4 })).toMatchObject({ left: { field: "replicas" } })
+  expect(decide(image, { _tag: "CreateTopic", ...topic, name: "u", replicas: 4 })).toMatchObject({
+    failure: { field: "replicas" }
+  })
 })
 
 it("gives assigned partitions exactly their replicas", () => {
@@ -152,7 +156,7 @@ it("gives assigned partitions exactly their replicas", () => {
   expect(groupsOfTopic(image).map((group) => group?.target)).toEqual(assignment)
   for (const nodeIds of [[1, 1], [9]])
     expect(decide(cluster, { _tag: "CreateTopic", ...topic, assignment: [nodeIds] })).toMatchObject({
-      left: { field: "assignment" }
+      failure: { field: "assignment" }
     })
 })
 
@@ -170,7 +174,7 @@ it("never takes replicas from other data when a topic asks for fewer", () => {
 it("gives added partitions as many replicas as their topic has, and no other topic takes them away", () => {
   const created = decided(withTenant(clusterOf(3, {}, {}, {}, {})), { _tag: "CreateTopic", ...topic })
   const grow = { _tag: "ConfigureTopic", ...topic, partitions: 2 } as const
-  expect(decide(created, { ...grow, assignment: [[1]] })).toMatchObject({ left: { field: "assignment" } })
+  expect(decide(created, { ...grow, assignment: [[1]] })).toMatchObject({ failure: { field: "assignment" } })
   const assignment = [[4, 3, 2]]
   const shared = decided(decided(created, { ...grow, assignment }), { _tag: "CreateTopic", ...topic, name: "u", assignment })
   const image = decided(shared, { _tag: "ConfigureTopic", ...topic, name: "u", replicas: 1 })
@@ -222,7 +226,7 @@ it("replaces a broker without a new group or replica", () => {
 
 it("refuses a node that stores replicas and returns without the role journal", () => {
   expect(decide(clusterOf(3, {}, {}, {}), { _tag: "RegisterNode", ...stamp, ...node(1), isStoreless: true })).toMatchObject({
-    left: { _tag: "InvalidMembership" }
+    failure: { _tag: "InvalidMembership" }
   })
 })
 

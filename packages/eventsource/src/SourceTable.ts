@@ -6,6 +6,7 @@
  *
  * Invariant: the table is bounded. Each destination keeps its latest ids, and the largest destinations give way if the group has too many.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -130,7 +131,7 @@ export class SourceTable implements SourceStore {
 
   /** Replaces the ids of a destination with those that another shard group has exported. Succeeds when they are durable. */
   import(name: string, exported: Uint8Array | undefined): Effect.Effect<void, StorageError> {
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       this.find(name)?.shrinkTo(0)
       if (exported === undefined) return resume(Effect.void)
       const destination = this.destination(name)

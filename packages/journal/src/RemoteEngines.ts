@@ -3,6 +3,7 @@
  *
  * Invariant: an operation succeeds only when the primary says so. When the link ends, the outcome of the open ones is unknown, and no other is taken.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { encodeEntry, entryOperations, type Operation } from "@effectmq/schemas/journal/JournalEntry"
@@ -191,7 +192,7 @@ export class RemoteEngines implements JournalWriter, ShardCopies {
   }
 
   private call(call: Call): Effect.Effect<Answer, StorageError> {
-    const asked = Effect.callback<Answer, StorageError>((resume) => {
+    const asked = awaitCallback<Answer, StorageError>((resume) => {
       if (this.failure !== undefined) return resume(Effect.fail(this.failure))
       this.flush()
       this.answers.set(++this.calls, resume)

@@ -15,4 +15,4 @@ const reason =
 const withoutKey: CheckKey = (nodeId, { standing }) =>
   standing === "plain" ? Effect.void : Effect.fail(new InvalidMembership({ nodeId, reason }))
 
-export class KeyCheck extends Context.Reference("@effectmq/metadata/KeyCheck", { defaultValue: () => withoutKey }) {}
+export const KeyCheck = Context.Reference("@effectmq/metadata/KeyCheck", { defaultValue: () => withoutKey })

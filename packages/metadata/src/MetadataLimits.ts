@@ -6,6 +6,6 @@ import * as Context from "effect/Context"
 import type { ConfiguredLimits } from "./core/ConfiguredLimits.js"
 import { limits } from "./core/limits.js"
 
-export class MetadataLimits extends Context.Reference("@effectmq/metadata/MetadataLimits", {
+export const MetadataLimits = Context.Reference("@effectmq/metadata/MetadataLimits", {
   defaultValue: (): Live<ConfiguredLimits> => liveOf<ConfiguredLimits>(limits)
-}) {}
+})

@@ -9,6 +9,7 @@
  *   decision, so that they leave only after this member was confirmed as the leader since.
  * - An entry that cannot be applied stops this member for good, loudly: nothing is skipped.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { ConfiguredLimits } from "./core/ConfiguredLimits.js"
 import { MetadataLimits } from "./MetadataLimits.js"
@@ -350,7 +351,7 @@ export class MetadataMachine implements StateMachine {
     this.confirming.add(turn)
     const index = leading.lastIndex
     const standsOn = leading.turnsByIndex.get(index)
-    const applied = Effect.callback<void>((resume) => {
+    const applied = awaitCallback<void>((resume) => {
       // It may have been applied while the confirmation was under way.
       if (standsOn === undefined || this.leading !== leading || !leading.turnsByIndex.has(index)) resume(Effect.void)
       else standsOn.behind.push(() => resume(Effect.void))
@@ -370,7 +371,7 @@ export class MetadataMachine implements StateMachine {
         })
       ),
       Effect.onInterrupt(() => Effect.sync(() => answer(false))),
-      Effect.forkIn(scope),
+      Effect.forkIn(scope, { startImmediately: true }),
       Effect.asVoid
     )
   }

@@ -224,7 +224,7 @@ export const make = (
     const fault = () => machine.fault ?? membershipState.error
     const leaders = Leaders.ofMember(raft)
     const forwarder = new Forwarder(peers, leaders)
-    yield* Effect.forkScoped(forwarder.run(scope))
+    yield* Effect.forkScoped(forwarder.run(scope), { startImmediately: true })
     const submitter = Submitter.make({
       nodeId,
       view: machine.view,
@@ -233,7 +233,7 @@ export const make = (
       noSpace: noSpaceOf(raft),
       leaders,
       forwarder,
-      deadlines: new Deadlines((effect) => void runFork(Effect.forkIn(effect, scope))),
+      deadlines: new Deadlines((effect) => void runFork(Effect.forkIn(effect, scope, { startImmediately: true }))),
       options: {
         submitMsMax: options.submitMsMax ?? submitMsMax,
         commandsWaitingMax: options.machine?.commandsWaitingMax ?? machineDefaults.commandsWaitingMax

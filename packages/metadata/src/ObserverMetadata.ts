@@ -8,7 +8,6 @@ import type { Node } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -87,7 +86,7 @@ export const make = (
     const localPeer = yield* LocalPeer
     const scope = yield* Effect.scope
     const runFork = Effect.runForkWith(yield* Effect.context<never>())
-    const fork = (effect: Effect.Effect<void>): void => void runFork(Effect.forkIn(effect, scope))
+    const fork = (effect: Effect.Effect<void>): void => void runFork(Effect.forkIn(effect, scope, { startImmediately: true }))
     const { nodeId } = options.node
     const replica = new Replica(budgetedEntriesLimits)
     const view = new ImageView()
@@ -134,7 +133,7 @@ export const make = (
     yield* Effect.addFinalizer(() => Effect.sync(() => view.stop(closed)))
 
     const forwarder = new Forwarder(peers, leaders)
-    yield* Effect.forkScoped(forwarder.run(scope))
+    yield* Effect.forkScoped(forwarder.run(scope), { startImmediately: true })
     const controller = Submitter.make({
       nodeId,
       view,
@@ -155,7 +154,7 @@ export const make = (
         const first = leaders.now()?.member
         const rest = members().filter((member) => member.nodeId !== first?.nodeId)
         const tries = [...(first === undefined ? [] : [first]), ...rest].map((member) =>
-          Effect.mapError(Timeouts.timeout(ask(peers.at(member)), msMax), () => noMajority)
+          Effect.mapError(Effect.timeout(ask(peers.at(member)), msMax), () => noMajority)
         )
         return tries.reduceRight(
           (later, one) => Effect.catch(one, () => later),
@@ -167,7 +166,7 @@ export const make = (
     const barrier = Effect.flatMap(
       askAny((peer) => peer.readBarrier),
       ({ version }) => view.whenShown(version)
-    ).pipe(Timeouts.timeoutFail({ duration: waitMsMax, onTimeout: () => noMajority }))
+    ).pipe(Effect.timeoutOrElse({ duration: waitMsMax, orElse: () => Effect.fail(noMajority) }))
     const liveness = { ...Liveness.defaultOptions, ...options.liveness }
     const lease = new HeartbeatLease(liveness.silentMsMax)
     const metadata: MetadataService = {
@@ -211,7 +210,7 @@ export const make = (
       })
     })
     // A member that hangs itself is passed over as soon as for any other call.
-    const statusAt = (peer: MetadataPeer) => Effect.andThen(Timeouts.timeout(peer.report, askMsMax), peer.status)
+    const statusAt = (peer: MetadataPeer) => Effect.andThen(Effect.timeout(peer.report, askMsMax), peer.status)
     const status = askAny(statusAt, askMsMax + statusMsMax).pipe(
       Effect.map((status) => ({ ...status, askedNodeId: nodeId })),
       Effect.catch(() =>

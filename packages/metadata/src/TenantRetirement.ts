@@ -75,7 +75,7 @@ export const makeTenantRetirement = ({
       if (due.length === 0 || !clusterHas(metadata.image(), "tenant-removal")) return
       if (yield* Effect.isSuccess(metadata.sync)) for (const tenant of due) yield* retire(tenant)
     })
-    yield* check.pipe(repeatEvery(checkIntervalMs), Effect.interruptible, Effect.forkScoped)
+    yield* check.pipe(repeatEvery(checkIntervalMs), Effect.forkScoped)
     return {
       used: (tenant) => void quietChecksByTenant.set(tenant, 0),
       scoped: (tenant, effect) =>

@@ -3,7 +3,6 @@
  * Until then the damaged files may be the best copy of the metadata that is left.
  */
 import type { Member } from "@effectmq/schemas/raft/Membership"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { ClusterPeers } from "./ClusterPeers.js"
@@ -21,7 +20,7 @@ export const awaitMajority = (
 ): Effect.Effect<boolean, never, ClusterPeers> =>
   Effect.gen(function* () {
     const peers = yield* ClusterPeers
-    const ask = (other: Member) => Effect.option(Timeouts.timeout(peers.at(other).identify({ nodeId }), askMsMax))
+    const ask = (other: Member) => Effect.option(Effect.timeout(peers.at(other).identify({ nodeId }), askMsMax))
     const what = `a majority of the other voters, because the Raft store of this node is damaged: ${withoutMajority}`
     waitsFor(what)
     for (let attempt = 1; ; attempt++) {

@@ -1,7 +1,6 @@
 /**
  * Repeats a change that reads the image and then writes, if a simultaneous change has made its command outdated.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import type { MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
@@ -9,7 +8,10 @@ import { isConflict } from "./core/expectationOf.js"
 import { Metadata } from "./Metadata.js"
 
 /** One of the competing changes succeeds in every round, and the growing pauses spread the others out. */
-const retries = Schedule.max([Schedule.jittered(Removed.linear("2 millis")), Schedule.recurs(50)])
+const retries = Schedule.recurs(50).pipe(
+  Schedule.modifyDelay(({ attempt }) => Effect.succeed(2 * attempt)),
+  Schedule.jittered
+)
 
 const isLostRace = (error: unknown): boolean => {
   const tag = (error as { readonly _tag?: unknown } | undefined)?._tag

@@ -24,7 +24,7 @@ it.each([
     bounds: () => undefined,
     review: () => {}
   } as unknown as AgreedClock
-  const hostClock = { unsafeCurrentTimeMillis: () => Date.now() } as Clock.Clock
+  const hostClock = { currentTimeMillisUnsafe: () => Date.now() } as Clock.Clock
   const keeper = new TimeKeeper(clock, 1, { voters: () => [1, 2, 3], isLeader: () => true }, hostClock)
   for (let round = 0; round < 16; round++) {
     vi.advanceTimersByTime(intervalMs)

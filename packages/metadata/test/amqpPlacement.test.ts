@@ -38,7 +38,7 @@ it("a deletion that a former owner of the virtual host has decided is refused", 
     const moved = { ...image, groupsById: image.groupsById.set("7", { ...implicitGroup(7), epoch: 5 }) }
     const outcomeAt = (epoch: number) =>
       decide(moved, command("ChangeAmqp", { tenant, put: [], deleted: ["queue/jobs"], decidedBy: { groupId: 7, epoch } }))._tag
-    expect([outcomeAt(4), outcomeAt(5)]).toEqual(["Left", "Right"])
+    expect([outcomeAt(4), outcomeAt(5)]).toEqual(["Failure", "Success"])
   }).pipe(Effect.provide(MetadataStore.layerMemory()), Effect.runPromise))
 
 it("only a placed queue is written in a form that 0.5 does not know", () => {

@@ -1,4 +1,4 @@
-import * as Chunk from "effect/Chunk"
+import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { afterEach, expect, it, vi } from "vitest"
@@ -17,7 +17,7 @@ it.each([
 ])("a reader that is %i changes behind gets them as one delta; whole tables are compared: %s", (count, isWhole) =>
   Effect.gen(function* () {
     const view = new ImageView()
-    const pull = Effect.map(yield* Stream.toPull(view.changes), Chunk.unsafeLast)
+    const pull = Effect.map(yield* Stream.toPull(view.changes), Arr.lastNonEmpty)
     yield* pull
     for (let index = 0; index < count; index++) {
       const before = view.image()

@@ -35,7 +35,7 @@ describe("three members", () => {
     for (const node of nodes) {
       const reply = await submit(node, topic(`t${node.nodeId}`))
       expect(topicOf(node.metadata.image(), tenant, `t${node.nodeId}`)?.topicId).toBe(reply.topicId)
-      expect(await outcome(node, topic("t1"))).toMatchObject({ left: { _tag: "TopicExists" } })
+      expect(await outcome(node, topic("t1"))).toMatchObject({ failure: { _tag: "TopicExists" } })
     }
     for (const node of nodes) {
       const image = await Effect.runPromise(node.metadata.sync)
@@ -80,7 +80,7 @@ describe("three members", () => {
       /^has stopped participating in the metadata: it was removed from the cluster, whose members are/
     )
     expect(out.metadata.isStale()).toBe(true)
-    expect(await outcome(out, topic("t"))).toMatchObject({ left: { _tag: "MetadataUnavailable", reason: "fenced" } })
+    expect(await outcome(out, topic("t"))).toMatchObject({ failure: { _tag: "MetadataUnavailable", reason: "fenced" } })
     const status = await Effect.runPromise(out.control.status)
     const own = status.nodes.find((node) => node.nodeId === nodeId)
     expect([status.stale, own?.report?.fault]).toEqual([true, expect.stringMatching(/^it was removed from the cluster/)])
@@ -88,7 +88,7 @@ describe("three members", () => {
     expect(standings).toEqual([1, 2, 3].map((id) => [id, id === nodeId ? "takenOut" : "alive"]))
     // It could still reach the leader.
     const change = await Effect.runPromise(Effect.result(out.control.removeNode(other.nodeId)))
-    expect(change).toMatchObject({ left: { _tag: "MetadataUnavailable", reason: "fenced" } })
+    expect(change).toMatchObject({ failure: { _tag: "MetadataUnavailable", reason: "fenced" } })
     expect(other.raft.status().membership.voters).toContain(other.nodeId)
 
     await out.stop()
@@ -125,7 +125,7 @@ describe("three members", () => {
     const observer = await three.startObserver(9)
     await Effect.runPromise(observer.usable)
     const adding = Effect.result(node.control.addNode({ nodeId: 9, address: "node9:1", voter: false }))
-    expect(await Effect.runPromise(adding)).toMatchObject({ left: { _tag: "InvalidMembership", nodeId: 9 } })
+    expect(await Effect.runPromise(adding)).toMatchObject({ failure: { _tag: "InvalidMembership", nodeId: 9 } })
   })
 
   it("go on when the leader stops, and apply once what was under way", async () => {
@@ -193,7 +193,7 @@ describe("three members", () => {
     await leader.stop()
     await other.stop()
     await until(() => one.metadata.isStale())
-    expect(await outcome(one, topic("never"))).toMatchObject({ left: { _tag: "MetadataUnavailable", reason: "no-leader" } })
+    expect(await outcome(one, topic("never"))).toMatchObject({ failure: { _tag: "MetadataUnavailable", reason: "no-leader" } })
     const back = await three.start(other.nodeId)
     await three.leader()
     await submit(back, topic("now"))
@@ -339,7 +339,7 @@ describe("a member whose metadata was altered", () => {
     replica.replace({ image: replica.image, point: { index: replica.point.index, hash: new Uint8Array(32).fill(7) } })
     await until(() => altered.raft.status().fenced !== undefined)
     expect(three.logged.some((line) => line.includes("is not what the leader"))).toBe(true)
-    expect(await outcome(altered, topic("u"))).toMatchObject({ left: { reason: "fenced" } })
+    expect(await outcome(altered, topic("u"))).toMatchObject({ failure: { reason: "fenced" } })
     expect(altered.metadata.isStale()).toBe(true)
     await submit(sound, topic("u"))
     const status = await Effect.runPromise(sound.control.status)
@@ -381,7 +381,7 @@ describe("a silent node", () => {
       for (const { nodeId } of others(three.running.values(), leader)) three.cutOff.add(nodeId)
       const late = outcome(leader, topic("late"))
       Date.now = () => now() - 86_400_000
-      expect(await late).toMatchObject({ left: { _tag: "MetadataUnavailable" } })
+      expect(await late).toMatchObject({ failure: { _tag: "MetadataUnavailable" } })
     } finally {
       Date.now = now
     }

@@ -57,7 +57,7 @@ it("the deletion of a tenant sorts only its own AMQP objects, and none if they a
   const many = Array.from({ length: 5000 }, (_, at) => `acme/exchange/many-${at}`)
   expect(Result.getOrThrow(outcome(many)).events[0]).toEqual({ _tag: "TenantDeleted", tenant: "acme", withContents: true })
   expect(reads.mock.calls.filter(([key]) => key.includes("many-"))).toEqual([])
-  expect(Result.flip(outcome([...many, "acme/queue/q"]))).toMatchObject({ right: { reason: "it has queues" } })
+  expect(Result.flip(outcome([...many, "acme/queue/q"]))).toMatchObject({ success: { reason: "it has queues" } })
 })
 
 it("a deleted tenant's objects go at once, and its delta reads no untouched key of another tenant", () => {

@@ -1,12 +1,12 @@
 /** What a follower is sent, item by item, and where it is refused. */
+import * as Pull from "effect/Pull"
+import * as Arr from "effect/Array"
 import { metadataEventCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { Followed } from "@effectmq/schemas/rpc/MetadataRpcs"
-import * as Chunk from "effect/Chunk"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Exit from "effect/Exit"
-import * as Option from "effect/Option"
 import * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
 import { afterEach, describe, expect, it, vi } from "vitest"
@@ -48,7 +48,7 @@ const followed = ({ replica, view }: Source, from: Partial<FollowFrom> = {}) => 
   const parts = { replica, view, standing: () => standing }
   const start = { index: 0, hash: hashToHex(new Replica().point.hash), bytesMax: 256 * 1024 }
   const pull = Effect.runSync(Scope.provide(Stream.toPull(follow(parts, { ...start, ...from })), scope))
-  const one = Effect.mapError(Effect.map(pull, Chunk.unsafeHead), Option.getOrThrow)
+  const one = Pull.catchDone(Effect.map(pull, Arr.headNonEmpty), () => Effect.die("the stream has ended"))
   return {
     next: (): Promise<Followed> => Effect.runPromise(one),
     refusal: () => Effect.runPromise(Effect.flip(one))

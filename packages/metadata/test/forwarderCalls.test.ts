@@ -73,7 +73,15 @@ const setup = () => {
   return { anotherLeads, calls, forwarder, offer, run, silent }
 }
 
-const passes = (ms: number) => vi.advanceTimersByTimeAsync(ms)
+/** Forked fibers start in later turns of the event loop, which the fake timers do not drive. */
+const settle = async () => {
+  for (let turn = 0; turn < 5; turn++) await new Promise((resolve) => setImmediate(resolve))
+}
+const passes = async (ms: number) => {
+  await settle()
+  await vi.advanceTimersByTimeAsync(ms)
+  await settle()
+}
 const tags = (offered: { readonly answers: ReadonlyArray<SubmitOutcome> }) => offered.answers.map(({ _tag }) => _tag)
 const broken = (reason: PeerUnavailable["reason"]) => Exit.fail(new PeerUnavailable({ reason, message: "gone" }))
 

@@ -58,7 +58,14 @@ it("does not ask in a loop without a pause where every member is refused at once
   })
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance"] })
   const refusal = Effect.runPromise(Effect.scoped(test))
-  await vi.advanceTimersByTimeAsync(1_000).finally(() => vi.useRealTimers())
+  try {
+    for (let ms = 0; ms < 1_000; ms++) {
+      await new Promise((resolve) => setImmediate(resolve))
+      await vi.advanceTimersByTimeAsync(1)
+    }
+  } finally {
+    vi.useRealTimers()
+  }
   const error = await refusal
   expect(error).toBeInstanceOf(MetadataUnavailable)
   expect(error).toMatchObject({ reason: "no-leader" })

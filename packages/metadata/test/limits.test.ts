@@ -54,15 +54,15 @@ it("the limit of rules is the configured one, but the earlier one while a node r
       .set("2", { version } as never)
     return Result.flip(decide({ ...withRules(size), nodesById }, rule("new"), undefined, { ...limits, aclRulesPerTenantMax }))
   }
-  expect(refusal(5, "0.7.1", 5)).toMatchObject({ right: { max: 5 } })
-  expect(refusal(10_000, "0.7.0", 20_000)).toMatchObject({ right: { max: 10_000 } })
-  expect(refusal(10_000, "0.7.1", 20_000)._tag).toBe("Left")
+  expect(refusal(5, "0.7.1", 5)).toMatchObject({ success: { max: 5 } })
+  expect(refusal(10_000, "0.7.0", 20_000)).toMatchObject({ success: { max: 10_000 } })
+  expect(refusal(10_000, "0.7.1", 20_000)._tag).toBe("Failure")
 })
 
 it("the configured limit of users holds for every command that creates one", () => {
   const user = { tenant, name: "ann", superuser: false }
   for (const wish of [command("PutUser", user), command("ChangeAccounts", { steps: [{ _tag: "PutUser", ...user }] })])
-    expect(Result.flip(decide(begun, wish, undefined, { ...limits, usersMax: 0 }))).toMatchObject({ right: { max: 0 } })
+    expect(Result.flip(decide(begun, wish, undefined, { ...limits, usersMax: 0 }))).toMatchObject({ success: { max: 0 } })
 })
 
 it("the configured limit of grantees replaces that of the command, but cannot exceed it while a node runs an earlier release", () => {
@@ -82,9 +82,9 @@ it("the configured limit of grantees replaces that of the command, but cannot ex
     return decide({ ...begun, nodesById, definitions }, wish, undefined, { ...limits, granteesMax })
   }
   expect([beside("0.7.1", 5), beside("0.7.0", 200_000), beside("0.7.1", 200_000)]).toMatchObject([
-    { left: { max: 5 } },
-    { left: { max: 100_000 } },
-    { _tag: "Right" }
+    { failure: { max: 5 } },
+    { failure: { max: 100_000 } },
+    { _tag: "Success" }
   ])
 })
 
@@ -166,7 +166,7 @@ describe("no tenant holds more than is still free:", () => {
     expect([change(["a"], ["exchange/a"]), change(["a", "b"], ["exchange/a"])]).toMatchObject(["taken", { _tag: "LimitReached" }])
     const bans = Table.perTenant<never>().set(`${tenant}/user/u`, { tenant, kind: "user", value: "u", untilMs: 5 } as never)
     const banned = { ...begun, bansByKey: withCounts({ [tenant]: limits.bansMax, others: 1 }, bans) }
-    expect([4, 5].map((passedMs) => decide(banned, ban("x"), passedMs)._tag)).toEqual(["Left", "Right"])
+    expect([4, 5].map((passedMs) => decide(banned, ban("x"), passedMs)._tag)).toEqual(["Failure", "Success"])
   })
 
   it("definitions of all kinds", () => {

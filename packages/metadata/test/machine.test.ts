@@ -346,7 +346,7 @@ describe("a member", () => {
     expect(machine.view.image()).toBe(before)
     expect(offer({ machine }, topic("b")).answers).toMatchObject([{ _tag: "Unavailable", error: { reason: "fenced" } }])
     const shown = await Effect.runPromise(Effect.result(machine.view.whenShown(before.version + 1)))
-    expect(shown).toMatchObject({ left: { reason: "fenced" } })
+    expect(shown).toMatchObject({ failure: { reason: "fenced" } })
   })
 
   it("fences itself where such an event waits in its log as it is elected", () => {
@@ -371,7 +371,7 @@ describe("a member", () => {
     const told: Array<number> = []
     other.view.onChange((delta) => told.push(delta.topics.added.size))
     expect(await Effect.runPromise(Effect.result(other.restore(4, chunks)))).toMatchObject({
-      left: { message: expect.stringContaining("holds what was applied up to 5") }
+      failure: { message: expect.stringContaining("holds what was applied up to 5") }
     })
     await Effect.runPromise(other.restore(6, chunks))
     expect(told).toEqual([2])
@@ -380,7 +380,7 @@ describe("a member", () => {
     expect(other.replica.point).toEqual(machine.replica.point)
     expect(other.view.image().topicsByName.size).toBe(3)
     expect(await Effect.runPromise(Effect.result(other.restore(9, chunks.slice(1))))).toMatchObject({
-      left: { message: expect.stringContaining("cannot be used") }
+      failure: { message: expect.stringContaining("cannot be used") }
     })
     expect(raft.fencedWith).toBeUndefined()
   })

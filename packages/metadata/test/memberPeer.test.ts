@@ -55,12 +55,12 @@ describe("a voter", () => {
   afterEach(() => void vi.useRealTimers())
 
   it("that is dead is taken out, and a living one where a majority of those that stay is there", async () => {
-    expect(await remove(3, follower(2, 9, 50), follower(3, 9, 60_000))).toMatchObject({ outcome: { _tag: "Right" }, asked: 1 })
-    expect(await remove(2, follower(2, 9, 50), follower(3, 9, 50))).toMatchObject({ outcome: { _tag: "Right" }, asked: 1 })
+    expect(await remove(3, follower(2, 9, 50), follower(3, 9, 60_000))).toMatchObject({ outcome: { _tag: "Success" }, asked: 1 })
+    expect(await remove(2, follower(2, 9, 50), follower(3, 9, 50))).toMatchObject({ outcome: { _tag: "Success" }, asked: 1 })
   })
 
   it("is not taken out where that leaves no majority that is there", async () => {
-    const refused = { outcome: { left: { _tag: "InvalidMembership", nodeId: 2 } }, asked: 0 }
+    const refused = { outcome: { failure: { _tag: "InvalidMembership", nodeId: 2 } }, asked: 0 }
     expect(await remove(2, follower(2, 9, 50), follower(3, 9, 60_000))).toMatchObject(refused)
     expect(await remove(2, follower(2, 9, 50), justDied(3))).toMatchObject(refused)
     // It never answered this leader.

@@ -104,7 +104,7 @@ describe("commands decided together", () => {
     const tooLarge = decideOffers(begun, all, { entryLengthMax: 300, commandLengthMax: 100 })
     expect(tooLarge.exits).toHaveLength(4)
     expect(tooLarge.after).toBe(begun)
-    expect(tooLarge.exits[0]).toMatchObject({ cause: { error: { _tag: "LimitReached", max: 100 } } })
+    expect(tooLarge.exits[0]).toMatchObject({ cause: { reasons: [{ error: { _tag: "LimitReached", max: 100 } }] } })
   })
 
   it("are not decided where they may have been applied and forgotten", () => {
@@ -112,7 +112,7 @@ describe("commands decided together", () => {
     const older = Table.empty<{ command: string; reply: { version: number } }>().set("old", { command: "SetConfig", reply })
     const image: Image = { ...begun, version: 200, recentCommands: { older, olderFrom: 100, newer: Table.empty(), newerFrom: 0 } }
     const late = decideOffers(image, [offered("a", 98)])
-    expect(late.exits[0]).toMatchObject({ cause: { error: { _tag: "MetadataUnavailable", reason: "unknown" } } })
+    expect(late.exits[0]).toMatchObject({ cause: { reasons: [{ error: { _tag: "MetadataUnavailable", reason: "unknown" } }] } })
     expect(late.after).toBe(image)
     expect(decideOffers(image, [offered("a", 99)]).exits[0]?._tag).toBe("Success")
     const remembered = { command: command("SetConfig", { key: "k", value: 1, commandId: "old" }), basisVersion: 0 }

@@ -2,6 +2,7 @@
  * A member of a Raft group at work: it drives the pure machine (core/) with ticks, messages and proposals, and does what comes
  * out in the order that must hold: persist, send, apply.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
 import type { SnapshotMeta } from "@effectmq/schemas/raft/SnapshotMeta"
 import { Meters } from "@effectmq/metrics/Meters"
@@ -188,7 +189,7 @@ export const make = (
     yield* Effect.forkScoped(driver.run)
 
     const wish = (begin: (answer: (error: RaftUnavailable | undefined) => void) => void) =>
-      Effect.callback<void, RaftUnavailable>((resume) => {
+      awaitCallback<void, RaftUnavailable>((resume) => {
         const unavailable = driver.standsStill()
         if (unavailable !== undefined) return resume(unavailable)
         begin((error) => resume(error ?? Effect.void))
@@ -203,7 +204,7 @@ export const make = (
       storeId: stored.storeId,
       status: () => driver.board.status(),
       propose: (term, data) => driver.propose(term, data),
-      readBarrier: Effect.callback<number, RaftUnavailable>((resume) => {
+      readBarrier: awaitCallback<number, RaftUnavailable>((resume) => {
         const unavailable = driver.standsStill()
         if (unavailable !== undefined) return resume(unavailable)
         const giveUp = driver.reads.add(
@@ -216,7 +217,7 @@ export const make = (
       changeMembership: (change) => wish((answer) => driver.requests.change(change, answer)),
       transferLeadership,
       handOver,
-      takeSnapshot: Effect.callback<SnapshotMeta, RaftUnavailable>((resume) => {
+      takeSnapshot: awaitCallback<SnapshotMeta, RaftUnavailable>((resume) => {
         const unavailable = driver.standsStill()
         if (unavailable !== undefined) return resume(unavailable)
         driver.snapshots.wish((outcome) => resume("index" in outcome ? Effect.succeed(outcome) : outcome))

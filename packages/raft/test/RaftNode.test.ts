@@ -64,7 +64,7 @@ describe("a group of one", () => {
     vi.spyOn(prototype, "apply").mockImplementation((entries) => {
       spentMs += 20
       count += entries.length
-      setTimeout(() => countsByTurn.push(count))
+      setImmediate(() => countsByTurn.push(count))
     })
     await one.start(1)
     await until(() => countsByTurn.includes(3))

@@ -306,7 +306,7 @@ describe("a whole store", () => {
     const calls = disk.calls
     const opened = (from: SimulatedDisk) => open(from, (store) => Effect.succeed(store.stored.entries.length))
     const whole = disk.restarted("kept")
-    expect(await opened(whole)).toMatchObject({ right: large.length })
+    expect(await opened(whole)).toMatchObject({ success: large.length })
     expect(calls).toBeGreaterThan(whole.calls)
     for (let call = 1; call <= whole.calls; call += 3) {
       const failing = disk.restarted("kept")
@@ -315,7 +315,7 @@ describe("a whole store", () => {
       if (Result.isFailure(outcome)) expect(outcome.failure.reason, `call ${call}: ${outcome.failure.message}`).toBe("io")
       // It is whole nevertheless.
       failing.crash()
-      expect(await opened(failing.restarted("kept")), `after call ${call}`).toMatchObject({ right: large.length })
+      expect(await opened(failing.restarted("kept")), `after call ${call}`).toMatchObject({ success: large.length })
     }
   })
 })

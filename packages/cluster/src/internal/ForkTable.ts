@@ -1,6 +1,7 @@
 /**
  * The forks of a shard group's partitions, in the compacted shard `__effectmq_forks`. That shard is created with its first row.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { jsonCodec } from "@effectmq/eventsource/StateCodec"
 import type { StateTable } from "@effectmq/eventsource/StateTable"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
@@ -46,7 +47,7 @@ export class ForkTable {
     return Effect.gen({ self: this }, function* () {
       if (row === undefined && this.get(key) === undefined) return
       const { table } = this.opened ?? (yield* this.oneAtATime(this.open()))
-      yield* Effect.callback<void, StorageError>((resume) =>
+      yield* awaitCallback<void, StorageError>((resume) =>
         table.set(key, row, (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
       )
     })

@@ -3,6 +3,7 @@
  *
  * Invariant: records are used only if their end mark has arrived, and only after their shard is removed. So at most one activation uses them.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Feature } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -100,7 +101,7 @@ export class GroupHandover implements Handover {
     this.save(endMark, Buffer.from(String(group.epoch)))
     const shard = yield* engine.open(shardId, shardOptions)
     yield* forEachInSteps("cluster.group-handover", [...batches.splice(0), builder.finish()], (batch) =>
-      Effect.callback<void, StorageError>((resume) => {
+      awaitCallback<void, StorageError>((resume) => {
         shard.append(batch, (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
       })
     )

@@ -139,7 +139,8 @@ export const layer = (groupId: number): Layer.Layer<never, never, Metadata | Sha
           return idle.openTopics(due)
         })
         if (topicCountsByEngine(metadata.image()).has(engine.name)) yield* Effect.forkScoped(idle.openAll())
-        yield* Effect.forkScoped(Effect.forever(isDue.whenOpen(openDue)))
+        // The latch opens inside a listener, so the yield waits until the whole change has been seen.
+        yield* Effect.forkScoped(Effect.forever(isDue.whenOpen(Effect.andThen(Effect.yieldNow, openDue))))
       }
     })
   )

@@ -5,6 +5,7 @@
  *
  * Release 0.6.0 maintains the records of topics and deletes those of tenants. So no record is out of date after such a node has owned the group.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { jsonCodec } from "@effectmq/eventsource/StateCodec"
 import type { StateTable } from "@effectmq/eventsource/StateTable"
 import { groupOf } from "@effectmq/metadata/core/Groups"
@@ -71,7 +72,7 @@ export class NameOwners {
   /** The changes take effect once they are durable. */
   store(changes: ReadonlyArray<OwnerChange>): Effect.Effect<void, StorageError> {
     if (changes.length === 0) return Effect.void
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       let unanswered = changes.length
       let failure: StorageError | undefined
       const done = (error: StorageError | undefined) => {

@@ -2,7 +2,6 @@
  * Gives the partitions of one shard group their `PartitionHistory`. `PartitionGuard` calls `check` for each opening, because a fork has to be
  * recorded between the opening of a partition and its first append.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { reductionOf } from "@effectmq/metadata/core/histories"
 import { topicWithId } from "@effectmq/metadata/core/Image"
 import { topicsWithIds } from "@effectmq/metadata/core/topicSummaries"
@@ -64,11 +63,11 @@ export const make = (group: Group, home: ShardEngineService) =>
         if (waitingForSpace.has(history)) return Effect.void
         waitingForSpace.add(history)
         const warn = Effect.logWarning("a partition takes no records until there is space to store its new history")
-        const store = Effect.ignore(Removed.whenLazy(history.store(), isPending)).pipe(
+        const store = Effect.ignore(Effect.when(history.store(), Effect.sync(isPending))).pipe(
           Effect.repeat({ while: isPending, schedule: Schedule.spaced(retryMs) }),
           Effect.ensuring(Effect.sync(() => waitingForSpace.delete(history)))
         )
-        return Effect.andThen(Effect.annotateLogs(warn, { ...shard.id }), Effect.forkIn(Effect.interruptible(store), scope))
+        return Effect.andThen(Effect.annotateLogs(warn, { ...shard.id }), Effect.forkIn(store, scope))
       }).pipe(Effect.uninterruptible)
 
     /** If the disk is full, the opening still succeeds. `refuseWhile` must then keep records out of the shard until the fork is durable. */

@@ -77,7 +77,7 @@ export class RemoteGroups {
       this.open.add(follow)
       activation = new Activation(groupId, epoch, host, () => remote.readBarrier())
       const engines = remote.engines.map((engine) => wrapEngine(engine, { takeDiscardRequest: host.takeDiscardRequest }))
-      const serving = yield* Effect.forkChild(activation.run(engines))
+      const serving = yield* Effect.forkChild(activation.run(engines), { startImmediately: true })
       yield* Effect.logInfo("this node owns a shard group").pipe(Effect.annotateLogs({ epoch, primary }))
       for (let isTold = false; remote.failure === undefined && !remote.mustLeave && host.takesGroups();) {
         if (serving.pollUnsafe() !== undefined) return yield* Fiber.join(serving)

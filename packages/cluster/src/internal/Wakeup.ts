@@ -1,6 +1,7 @@
 /**
  * Lets a loop sleep until something has happened. What happens while it is awake ends its next sleep at once.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Image } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
@@ -15,7 +16,7 @@ export class Wakeup {
   }
 
   sleep(msMax: number): Effect.Effect<void> {
-    return Effect.callback<void>((resume) => {
+    return awaitCallback<void>((resume) => {
       const timer = setTimeout(this.wake, msMax)
       this.resume = () => {
         clearTimeout(timer)

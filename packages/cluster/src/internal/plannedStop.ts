@@ -8,7 +8,6 @@ import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { stoppedNodes } from "@effectmq/schemas/metadata/NodeAdmission"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { Wakeup } from "./Wakeup.js"
@@ -22,7 +21,7 @@ export const announceStop = (nodeId: number) =>
     const metadata = yield* Metadata
     if (metadata.image().nodesById.size < 2 || metadata.isStale()) return
     const record = Definitions.put(stoppedNodes, String(nodeId), { atMs: yield* Clock.currentTimeMillis })
-    yield* Effect.ignore(Timeouts.timeoutOption(Definitions.change(defaultTenant, [record]), announceMsMax))
+    yield* Effect.ignore(Effect.timeoutOption(Definitions.change(defaultTenant, [record]), announceMsMax))
   })
 
 /** Removes the record once the node has caught up, so that a later crash is reported at once. The metadata must be current. */

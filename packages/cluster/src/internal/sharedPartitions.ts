@@ -1,7 +1,6 @@
 /**
  * Partitions in a shared store go to another group while theirs is offline. A group opens what it is given, which fences the former owner in the store.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { has, isOnLostNode, ownerOf } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -71,7 +70,10 @@ export const followOwners = (shared: SharedEngine, groupId: number, gate?: Pick<
         gate?.departed.delete(shardIdToString(idOf(topic, partition)))
         const isOthers = (ownerOf(image, topic, partition) ?? groupId) !== groupId && !isOnLostNode(image, topic, partition)
         if (isOthers && !shared.wasOpened(topic, partition)) continue
-        const close = Removed.whenLazy(engine.remove(idOf(topic, partition)), () => shared.wasOpened(topic, partition))
+        const close = Effect.when(
+          engine.remove(idOf(topic, partition)),
+          Effect.sync(() => shared.wasOpened(topic, partition))
+        )
         const remove = Effect.retry(inTurn(shared.removeDeleted(topic, partition)), {
           schedule: Schedule.spaced(removeAgainMs),
           while: ({ reason }) => reason === "io"

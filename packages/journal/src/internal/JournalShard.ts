@@ -1,6 +1,7 @@
 /**
  * A replicated shard, as the owner uses it: writes go through the journal, reads to the primary's copy.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Operation } from "@effectmq/schemas/journal/JournalEntry"
 import { batchBaseOffset, batchEndOffset, setBaseOffset, validateBatch } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -45,7 +46,7 @@ export type ShardCopy = Pick<
 >
 
 export const submitted = (writer: JournalWriter, operation: Operation): Effect.Effect<void, StorageError> =>
-  Effect.callback((resume) => writer.submit(operation, (error) => resume(error === undefined ? Effect.void : Effect.fail(error))))
+  awaitCallback((resume) => writer.submit(operation, (error) => resume(error === undefined ? Effect.void : Effect.fail(error))))
 
 export class JournalShard implements Shard {
   readonly id: ShardId

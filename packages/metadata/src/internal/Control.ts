@@ -8,7 +8,6 @@ import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/error
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { Member } from "@effectmq/schemas/raft/Membership"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { ClusterControlService } from "../ClusterControl.js"
@@ -90,7 +89,10 @@ export const make = (parts: ControlParts): Control => {
         if (leader !== undefined) {
           const leftMs = untilMs - (yield* uptimeMs)
           const outrun = Effect.andThen(leaders.after(leader), Effect.fail(lost))
-          const called = Timeouts.timeoutFail(call(peerOf(leader.member), leftMs), { duration: leftMs, onTimeout: () => lost })
+          const called = Effect.timeoutOrElse(call(peerOf(leader.member), leftMs), {
+            duration: leftMs,
+            orElse: () => Effect.fail(lost)
+          })
           const answer = yield* Effect.result(Effect.raceFirst(called, outrun))
           if (answer._tag === "Success") return answer.success
           const error = answer.failure
@@ -117,7 +119,7 @@ export const make = (parts: ControlParts): Control => {
           const asked = Effect.flatMap(peer.report, ({ role, term }) =>
             role === "leader" ? peer.submit({ term, commands, waitMsMax: otherMsMax }) : Effect.succeed([])
           )
-          const outcomes = yield* Effect.option(Timeouts.timeout(asked, otherMsMax))
+          const outcomes = yield* Effect.option(Effect.timeout(asked, otherMsMax))
           const tag = outcomes._tag === "Some" ? outcomes.value[0]?._tag : undefined
           if (tag === "Done" || tag === "Refused") return
         }
@@ -136,7 +138,7 @@ export const make = (parts: ControlParts): Control => {
         const { nodesById, version } = metadata.image()
         const address = nodesById.get(String(nodeId))?.rpcAddress
         if (nodeId === own || address === undefined) return Effect.succeed(nodeId === own ? version : undefined)
-        return Effect.match(Timeouts.timeout(peers.at({ nodeId, address }).report, reportMsMax), {
+        return Effect.match(Effect.timeout(peers.at({ nodeId, address }).report, reportMsMax), {
           onSuccess: ({ imageVersion }) => imageVersion,
           onFailure: () => undefined
         })
@@ -193,5 +195,5 @@ const exportOf = (content: SnapshotContent): Stream.Stream<Uint8Array> =>
       if (done === true) return Effect.succeed(undefined)
       return value === undefined ? Effect.andThen(nextTurnOf("metadata.control"), next) : Effect.succeed(value)
     })
-    return Stream.takeWhile(Stream.fromEffectRepeat(next), (chunk) => chunk !== undefined) as Stream.Stream<Uint8Array>
+    return Stream.takeWhile(Stream.fromEffectRepeat(next), (chunk) => chunk !== undefined)
   })

@@ -7,7 +7,6 @@
  */
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { hashOfHex, hashToHex, sameHash } from "../core/EntryChain.js"
@@ -96,7 +95,7 @@ export const follow = (parts: FollowSourceParts, from: FollowFrom): Stream.Strea
           entries: entries.map((entry) => ({ index: entry.index, data: entry.data }))
         })
       }
-      const more = Timeouts.timeoutOption(view.whenShown(replica.image.version + 1), waitMs)
+      const more = Effect.timeoutOption(view.whenShown(replica.image.version + 1), waitMs)
       return Effect.matchEffect(more, {
         onFailure: (stopped) => refused("fenced", stopped.message),
         onSuccess: (shown) => (shown._tag === "Some" ? next : position)

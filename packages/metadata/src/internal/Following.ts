@@ -6,7 +6,7 @@
  * - Only what is committed is sent by members, so that whoever is followed, the replica is a prefix of the same log.
  * - An entry that cannot be applied, or a chain that is another than the one followed, stops the replica for good, loudly.
  */
-import * as Removed from "@effectmq/runtime/Removed"
+import { failWhenSilent } from "./failWhenSilent.js"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { type Followed, FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
@@ -113,7 +113,7 @@ export class Following {
     }
     const silent = new PeerUnavailable({ reason: "broken", message: `node ${source.nodeId} has stopped responding` })
     return items.pipe(
-      Removed.streamTimeoutFail(() => silent, silentMsMax),
+      failWhenSilent(silentMsMax, silent),
       Stream.runForEach(take),
       Effect.matchEffect({
         onSuccess: () => Effect.void,

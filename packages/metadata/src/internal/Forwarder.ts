@@ -7,7 +7,6 @@
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { SubmitOutcome, SubmittedCommand } from "@effectmq/schemas/rpc/MetadataRpcs"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { ClusterPeersService } from "../ClusterPeers.js"
@@ -90,8 +89,7 @@ export class Forwarder {
       if (this.mayCall()) resume(Effect.void)
       else this.wakeUp = () => resume(Effect.void)
     })
-    const calls = Effect.suspend(() => {
-      if (!this.mayCall()) return Effect.void
+    const call = Effect.suspend(() => {
       const batch = this.take()
       this.underWay.add(batch)
       this.notBegun.add(batch)
@@ -102,9 +100,10 @@ export class Forwarder {
             this.wake()
           })
         ),
-        Effect.forkIn(scope)
+        Effect.forkIn(scope, { startImmediately: true })
       )
     })
+    const calls = Effect.whileLoop({ while: () => this.mayCall(), body: () => call, step: () => undefined })
     const turns = Effect.forever(Effect.andThen(Effect.andThen(work, Effect.yieldNow), calls))
     const notSent = Effect.sync(() => {
       this.isOver = true
@@ -166,7 +165,7 @@ export class Forwarder {
       const call = this.peers
         .at(leader.member)
         .submit(request)
-        .pipe(Timeouts.timeoutOption(waitMsMax + returnMs))
+        .pipe(Effect.timeoutOption(waitMsMax + returnMs))
       const outrun = Effect.as(this.leaders.after(leader), undefined)
       const answer = yield* Effect.result(Effect.raceFirst(call, outrun))
       if (answer._tag === "Failure") {

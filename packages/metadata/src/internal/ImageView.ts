@@ -5,7 +5,7 @@
  * - Listeners are told after `image()` shows a change, in the order of changes, and never of one twice.
  * - A view that was stopped shows what it last had and changes no more.
  */
-import * as Latch from "effect/Latch"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
@@ -100,7 +100,7 @@ export class ImageView {
   }
 
   whenShown(version: number): Effect.Effect<void, MetadataUnavailable> {
-    return Effect.callback<void, MetadataUnavailable>((resume) => {
+    return awaitCallback<void, MetadataUnavailable>((resume) => {
       const stop = this.wait(version, (stopped) => resume(stopped === undefined ? Effect.void : Effect.fail(stopped)))
       return Effect.sync(stop)
     })
@@ -119,18 +119,25 @@ export class ImageView {
   readonly changes: Stream.Stream<Delta> = Stream.unwrap(
     Effect.suspend(() => {
       const unread = new UnreadChanges(this.imageNow)
-      const hasUnread = Latch.makeUnsafe(true)
+      let hasUnread = true
+      let wake: (() => void) | undefined
       const stop = this.onChange((delta) => {
         unread.add(delta)
-        hasUnread.openUnsafe()
+        hasUnread = true
+        wake?.()
       })
-      const take = Effect.sync(() => {
-        hasUnread.closeUnsafe()
+      // The reader continues only after all other listeners have seen the change.
+      const untilUnread = awaitCallback<void>((resume) => {
+        wake = () => resume(Effect.void)
+        if (hasUnread) wake()
+      })
+      const take = Effect.map(untilUnread, () => {
+        hasUnread = false
         return unread.take()
       })
       return Effect.as(
         Effect.addFinalizer(() => Effect.sync(stop)),
-        Stream.fromEffectRepeat(hasUnread.whenOpen(take))
+        Stream.fromEffectRepeat(take)
       )
     }).pipe(Effect.uninterruptible)
   )

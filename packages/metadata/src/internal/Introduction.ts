@@ -16,7 +16,6 @@ import { votersMax } from "@effectmq/raft/core/MembershipChange"
 import type { RaftStoreError, StoredRaft } from "@effectmq/raft/RaftStore"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type * as Rpc from "effect/rpc/Rpc"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
 import { KeyCheck } from "../KeyCheck.js"
@@ -89,7 +88,7 @@ const ask = (parts: IntroductionParts, other: Member): Effect.Effect<Answer, Int
     .at(other)
     .identify({ nodeId: parts.nodeId })
     .pipe(
-      Timeouts.timeoutOption(askMsMax),
+      Effect.timeoutOption(askMsMax),
       Effect.matchEffect({
         onFailure: () => Effect.succeed<Answer>("silent"),
         onSuccess: (found) => (found._tag === "None" ? Effect.succeed<Answer>("silent") : judged(parts, other, found.value))

@@ -1,6 +1,7 @@
 /**
  * Who leads, as a node knows: from its own Raft member where it has one, else from what others said.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Effect from "effect/Effect"
@@ -29,7 +30,7 @@ const isGuess = ({ term }: Leader): boolean => term === 0
 
 /** Listens until it is answered; `now` is asked first and with every change. */
 const waitFor = (now: () => Leader | undefined, than: Leader | undefined, onChange: (listener: () => void) => () => void) =>
-  Effect.callback<Leader>((resume) => {
+  awaitCallback<Leader>((resume) => {
     // One guess after another, where each is refused at once, would be a loop in which no time passes.
     const isNews = (leader: Leader | undefined): leader is Leader =>
       isOther(leader, than) && !(isGuess(leader) && than !== undefined && isGuess(than))

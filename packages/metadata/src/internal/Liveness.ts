@@ -8,7 +8,6 @@ import { sleepUntilTick } from "@effectmq/runtime/clock/Ticks"
 import type { Leadership } from "../Controller.js"
 import type { Heartbeat } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "effect/rpc/Rpc"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -65,7 +64,7 @@ const beat = (parts: HeartbeatParts, options: LivenessOptions, told: { removed: 
       .at(leader.member)
       .heartbeat(request)
       .pipe(
-        Timeouts.timeoutOption(Math.max(options.heartbeatMs, answerMsMin)),
+        Effect.timeoutOption(Math.max(options.heartbeatMs, answerMsMin)),
         Effect.matchEffect({
           onFailure: () => Effect.sync(() => leaders.silent(leader)),
           onSuccess: (found) => {
@@ -153,7 +152,7 @@ const look = (
       const isGone =
         isRefused !== undefined && !isFenced && node.rpcAddress !== undefined && silentMs > options.heartbeatMs * 2
           ? yield* Effect.map(
-              Timeouts.timeoutOption(isRefused(node.nodeId, node.rpcAddress), refusalMsMax),
+              Effect.timeoutOption(isRefused(node.nodeId, node.rpcAddress), refusalMsMax),
               Option.getOrElse(() => false)
             )
           : false

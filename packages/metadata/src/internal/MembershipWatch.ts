@@ -13,7 +13,6 @@ import type { RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { Identify } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "effect/rpc/Rpc"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type * as Scope from "effect/Scope"
 import type { ClusterPeersService } from "../ClusterPeers.js"
@@ -60,7 +59,7 @@ export const settledMembership = (status: RaftStatus): { readonly membershipInde
 }
 
 const ask = ({ nodeId, peers }: MembershipWatchParts, other: Member, askMsMax: number): Effect.Effect<Identity | undefined> =>
-  Effect.map(Effect.option(Timeouts.timeout(peers.at(other).identify({ nodeId }), askMsMax)), (found) =>
+  Effect.map(Effect.option(Effect.timeout(peers.at(other).identify({ nodeId }), askMsMax)), (found) =>
     found._tag === "Some" ? found.value : undefined
   )
 
@@ -106,7 +105,7 @@ const membersBy = ({ nodeId, peers }: MembershipWatchParts, asked: ReadonlyArray
   Effect.gen(function* () {
     let told: { readonly members: ReadonlyArray<Member>; readonly isStale: boolean } = { members: [], isStale: true }
     for (const one of asked) {
-      const found = yield* Effect.option(Timeouts.timeout(peers.at(one).status, statusMsMax))
+      const found = yield* Effect.option(Effect.timeout(peers.at(one).status, statusMsMax))
       if (found._tag === "None") continue
       const members = found.value.nodes.flatMap(({ nodeId: id, address, part }): ReadonlyArray<Member> => {
         const isOther = address !== undefined && part !== "observer" && id !== nodeId

@@ -14,7 +14,6 @@ import { type MetadataError, MetadataUnavailable, NodeIdTaken } from "@effectmq/
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type { RebuildItem, RebuildStore } from "@effectmq/schemas/rpc/MetadataRpcs"
 import type * as Rpc from "effect/rpc/Rpc"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import type { ClusterPeersService } from "../ClusterPeers.js"
@@ -75,7 +74,7 @@ const replaceStore = (
       const advice = `start it with its own data directory, or give that data up with effectmq cluster remove ${nodeId} and add the node again`
       return yield* refused(`its data directory has the only replica of shard group ${sole.join(", ")}: ${advice}`)
     }
-    const found = yield* Effect.mapError(Timeouts.timeout(peers.at(member).identify({ nodeId }), callBackMsMax), () =>
+    const found = yield* Effect.mapError(Effect.timeout(peers.at(member).identify({ nodeId }), callBackMsMax), () =>
       notYet(`the leader does not reach node ${nodeId} at its address ${member.address}`)
     )
     if (found.storeId !== storeId) return yield* refused(`it is running at ${member.address}, so give this node another id`)

@@ -8,7 +8,7 @@
  * - The store is marked before the cluster learns its id, and only the complete snapshot ends the mark. So a crash leads to another rebuild.
  * - The member casts no vote in the leader's term or in an earlier one.
  */
-import * as Removed from "@effectmq/runtime/Removed"
+import { failWhenSilent } from "./failWhenSilent.js"
 import assert from "node:assert"
 import type { RaftStoreError, RaftStoreService, StoredRaft } from "@effectmq/raft/RaftStore"
 import { MetadataUnavailable, type NodeIdTaken } from "@effectmq/schemas/errors/MetadataError"
@@ -49,7 +49,7 @@ export class StoreRebuild {
       const { storeId } = store.stored
       if (!isBeingRebuilt(this.stored, nodeId)) yield* this.abstainIn(1)
       const [position, ...rest] = yield* rebuildStoreAt(leader, { nodeId, storeId, keepsShards }).pipe(
-        Removed.streamTimeoutFail(() => notYet("the leader does not answer"), silenceMsMax),
+        failWhenSilent(silenceMsMax, notYet("the leader does not answer")),
         Stream.runCollect,
         Effect.mapError((error) => (error._tag === "NodeIdTaken" ? error : notYet(error.message)))
       )

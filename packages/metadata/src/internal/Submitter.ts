@@ -4,6 +4,7 @@
  *
  * The reply leaves after this node's image shows it.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { MetadataCommand, ReplyOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
@@ -116,7 +117,7 @@ export const make = (parts: SubmitterParts): ControllerService => {
   }
 
   const attempt = (one: Try, isUnknown: boolean): Effect.Effect<MetadataReply, MetadataError> =>
-    Effect.callback((resume) => {
+    awaitCallback((resume) => {
       const fault = parts.fault()
       if (fault !== undefined) return resume(Effect.fail(isUnknown ? unknownStopped : fault))
       const noSpace = parts.noSpace?.now()

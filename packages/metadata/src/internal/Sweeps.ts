@@ -1,6 +1,7 @@
 /**
  * Looks through what waits, now and then while there is something; an idle node does nothing.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import { uptimeMs } from "./uptime.js"
 
@@ -21,7 +22,7 @@ export class Sweeps {
     begin?.()
   }
 
-  private readonly need = Effect.callback<void>((resume) => {
+  private readonly need = awaitCallback<void>((resume) => {
     if (this.isNeeded()) resume(Effect.void)
     else this.begin = () => resume(Effect.void)
   })

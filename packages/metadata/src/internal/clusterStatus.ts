@@ -3,7 +3,6 @@
  */
 import type { ClusterNode, ClusterStatus, NodePart, NodeReport } from "@effectmq/schemas/admin/Cluster"
 import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
 import type { MetadataService } from "../Metadata.js"
@@ -27,13 +26,12 @@ const partOf = ({ voters, outgoingVoters, learners }: Membership, nodeId: number
 export const clusterStatus = (parts: ClusterStatusParts): Effect.Effect<ClusterStatus> => {
   const { nodeId: own, local, peers, membership, metadata } = parts
   const reportOf = (member: Member): Effect.Effect<NodeReport | undefined> =>
-    Effect.map(
-      Effect.option(Timeouts.timeout((member.nodeId === own ? local : peers.at(member)).report, reportMsMax)),
-      (found) => (found._tag === "Some" ? found.value : undefined)
+    Effect.map(Effect.option(Effect.timeout((member.nodeId === own ? local : peers.at(member)).report, reportMsMax)), (found) =>
+      found._tag === "Some" ? found.value : undefined
     )
 
   return Effect.gen(function* () {
-    const synced = yield* Effect.result(Timeouts.timeout(metadata.sync, reportMsMax))
+    const synced = yield* Effect.result(Effect.timeout(metadata.sync, reportMsMax))
     const image = metadata.image()
     const members = membership()
     const addressById = new Map(members.members.map(({ nodeId, address }) => [nodeId, address]))

@@ -1,6 +1,7 @@
 /**
  * Commands that only the leader gives, bound to the term in which it decided them.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Effect from "effect/Effect"
@@ -20,7 +21,7 @@ export const leadershipOf = (machine: MetadataMachine, members: ReadonlyArray<Me
     memberIds: members.map(({ nodeId }) => nodeId),
     submit: (command) =>
       Effect.flatMap(uptimeMs, (nowMs) =>
-        Effect.callback<void, MetadataError>((resume) => {
+        awaitCallback<void, MetadataError>((resume) => {
           const takeBack = machine.offer(term, {
             command,
             basisVersion: machine.view.image().version,

@@ -2,13 +2,14 @@
  * One run of an effect for all who come while another one is under way: nobody gets the answer to a run that began before he came,
  * and nobody waits for longer than his own time. Who waits costs neither a fiber nor a timer.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import type { Deadlines } from "./Deadlines.js"
 import { uptimeMsNow } from "./uptime.js"
 
 export interface SharedRunsOptions<E> {
-  /** Runs an effect beside all others for as long as whoever owns this lives. */
+  /** Runs an effect beside all others for as long as the owner lives. It must start the effect at once. */
   readonly fork: (effect: Effect.Effect<void>) => void
   readonly deadlines: Deadlines
   readonly waitMsMax: number
@@ -43,14 +44,15 @@ export const sharedRuns = <A, E>(
     )
     return Effect.andThen(Effect.exit(answered), runNext)
   })
-  const runs = Effect.onInterrupt(runNext, () =>
+  // The yield lets all callers of this turn share the first run.
+  const runs = Effect.onInterrupt(Effect.andThen(Effect.yieldNow, runNext), () =>
     Effect.sync(() => {
       isOver = true
       answer(next, Exit.fail(over))
     })
   )
 
-  return Effect.callback<A, E>((resume) => {
+  return awaitCallback<A, E>((resume) => {
     if (isOver) return resume(Effect.fail(over))
     const waiters = next
     const waiter: Waiter<A, E> = (exit) => {

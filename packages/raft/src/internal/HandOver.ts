@@ -4,7 +4,6 @@
  * Invariant: bounded in time, tried once. Only voters that answered within an election timeout are asked, who has most of the log
  * first; where there is none nothing is waited for.
  */
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { RaftMachine } from "../core/RaftMachine.js"
 import type { RaftUnavailable } from "../RaftUnavailable.js"
@@ -38,6 +37,6 @@ export const makeHandOver = (machine: RaftMachine, transfer: Transfer): Effect.E
     if (isTried) return Effect.void
     isTried = true
     // It is called where a scope closes, and that is not interrupted.
-    return Effect.asVoid(Timeouts.timeoutOption(Effect.interruptible(attempts), handOverMsMax))
+    return Effect.asVoid(Effect.timeoutOption(Effect.interruptible(attempts), handOverMsMax))
   })
 }
