@@ -66,7 +66,7 @@ describe("Avro", () => {
         expect(ours.decode(theirs.toBuffer(whole), 0, false)).toEqual(whole)
       })
     )
-    refusesOnlyWithPayloadError(ours)
+    await refusesOnlyWithPayloadError(ours)
   })
 
   it.each([2n ** 63n - 1n, -(2n ** 63n), 2 ** 53 - 1, -(2 ** 52)])("keeps the long %s", (value) => {
@@ -190,14 +190,24 @@ describe("JSON Schema", () => {
     )
   })
 
-  // re2js 2.14 changes each of these verdicts, and stored schemas must keep theirs.
+  // `RE2JS.translateRegExp` would change each of these verdicts, and stored schemas must keep theirs.
   it.each([
     ["^[[:alnum:]\\s]+$", "abc def"],
     ["^[^[:cntrl:]\\s]+$", "abc"],
     ["^\\QC:\\share\\E$", "C:\\share"],
-    ["(?i)^\\S+$", "a\u00a0b"]
+    ["(?i)^\\S+$", "a\u00a0b"],
+    ["^(?<n>a)\\k<n>$", "ak<n>"]
   ])("keeps the meaning of RE2's own syntax in %s", (pattern, text) => {
     expect(check({ pattern }, JSON.stringify(text))).not.toThrow()
+  })
+
+  it.each([
+    ["^\\cJ\\u00e9\\u{1F600}\\x41$", "\n\u00e9\u{1F600}A"],
+    ["^(?<year>\\d+)/\\y$", "1/y"],
+    ["^(?i)[^]a|[]$", "\nA"]
+  ])("reads JavaScript's spelling in %s", (pattern, text) => {
+    expect(check({ pattern }, JSON.stringify(text))).not.toThrow()
+    expect(check({ pattern }, '"other"')).toThrow("must match pattern")
   })
 
   it("takes counts above 1,000, and bounds the work of lookaround", () => {
@@ -252,7 +262,7 @@ describe("Protobuf", () => {
     service Shop { rpc Place(stream Order) returns (Order.Line); }`
   const order = { order_id: "a", count: 0, numbers: [-1, 2], lines: { 7: { price: 5 } }, state: "PAID", cash: 1.5 }
 
-  it("writes and reads the bytes of protobufjs", () => {
+  it("writes and reads the bytes of protobufjs", async () => {
     const { root } = protobuf.parse(text, { keepCase: true })
     root.addJSON(protobuf.common.get("google/protobuf/timestamp.proto")?.nested ?? {})
     const [ours, theirs] = [parse("PROTOBUF", text), root.lookupType("Order")]
@@ -260,7 +270,7 @@ describe("Protobuf", () => {
     expect(ours.decode(bytes, 0, false)).toEqual({ ...order, token: null, at: null, next: null })
     expect(theirs.toObject(theirs.decode(ours.encode(order, false)), { longs: Number, enums: String })).toEqual(order)
     expect(ours.decode(Buffer.from([4, 0, 0]), 0, true)).toEqual({ price: 0 })
-    refusesOnlyWithPayloadError(ours)
+    await refusesOnlyWithPayloadError(ours)
   })
 
   it("is the same schema as text, in normal form and as a descriptor", () => {

@@ -31,6 +31,32 @@ const forRe2 = (pattern: string): string =>
         token.startsWith("[") ? token.replace(/\\./gs, (one) => insideClass[one] ?? one) : (outsideClass[token] ?? token)
       )
 
+/** The escapes and brackets that may need another spelling in RE2. */
+const spellingSyntax = /\\(?:c[a-zA-Z]|[ux]\{[\da-fA-F]+\}|u[\da-fA-F]{4}|x[\da-fA-F]{2}|.)|\[\^?\]|\(\?<(?=[^=!>)])|[[\]/]/gsu
+
+const escapeInRe2 = (token: string): string => {
+  if (/^\\c./s.test(token)) return `\\x${(token.charCodeAt(2) % 32).toString(16).padStart(2, "0")}`
+  if (/^\\u./s.test(token)) return `\\x{${token.slice(2).replace(/[{}]/g, "")}}`
+  // JavaScript reads an escaped letter without a meaning as the letter, and RE2 refuses it.
+  return /^\\(?![nrtafvdDsSwWbBpPAzQE])[a-zA-Z89]$/.test(token) ? token[1] : token
+}
+
+/**
+ * Spells escapes, empty classes and named groups as RE2 does. `RE2JS.translateRegExp` has the same purpose, but its results change between
+ * releases, and a stored schema must keep its verdicts.
+ */
+const inRe2Syntax = (pattern: string): string => {
+  let isInClass = false
+  return pattern.replace(spellingSyntax, (token) => {
+    if (token.startsWith("\\")) return escapeInRe2(token)
+    if (token === "/") return "\\/"
+    if (token === "(?<") return isInClass ? token : "(?P<"
+    const isEmptyClass = token.length > 1 && !isInClass
+    isInClass = token === "["
+    return isEmptyClass ? `[${token === "[]" ? "^" : ""}\\x00-\\x{10FFFF}]` : token
+  })
+}
+
 /** From the positions at which a part of the pattern may begin, to those at which it can end. */
 type Advance = (text: string, from: Iterable<number>) => ReadonlySet<number>
 
@@ -186,22 +212,13 @@ export class Pattern {
     // A class of Unicode is one instruction, but takes long to build.
     let instructions = source.length + 100 * (source.match(/\\p/gi)?.length ?? 0) + 10_000 * foldedRangesIn(source)
     if (instructions <= instructionsLeft)
-      instructions += this.isTooLarge() ? Infinity : (this.program ??= this.compile()).instructions
+      instructions += expandsTooFar(this.translated()) ? Infinity : (this.program ??= this.compile()).instructions
     if (instructions <= instructionsLeft) return instructions
     throw new InvalidSchema(`the patterns of a schema compile to at most ${limits.patternInstructionsMax} instructions`)
   }
 
   private translated(): string {
-    return libraries.re2().RE2JS.translateRegExp(forRe2(this.source))
-  }
-
-  private isTooLarge(): boolean {
-    try {
-      return expandsTooFar(this.translated())
-    } catch {
-      // `compile` handles a pattern that cannot be translated.
-      return false
-    }
+    return inRe2Syntax(forRe2(this.source))
   }
 
   private compile(): Program {
