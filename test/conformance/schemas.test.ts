@@ -237,22 +237,22 @@ describe("a typed topic", () => {
     ))
 
   const Text = Schema.String
-  const values: Record<string, readonly [Schema.Codec<any, any>, unknown]> = {
+  const values: Record<string, readonly [Schema.Codec<unknown, unknown>, unknown]> = {
     "a decimal multiple": [Schema.Number.check(Schema.isMultipleOf(0.01)), 19.99],
     "a pattern that ignores case": [Text.check(Schema.isPattern(/^[a-z]+$/i)), "Berlin"],
     "a pattern of several lines": [Text.check(Schema.isPattern(/^b$/m)), "a\nb"],
     "a lookahead": [Text.check(Schema.isPattern(/^(?=.*\d)\w+$/)), "a1"],
     "a space beyond ASCII": [Text.check(Schema.isPattern(/^a\sb$/)), "a\u00a0b"],
     "a pattern that counts code units": [Text.check(Schema.isPattern(/^.{2}$/)), "\u{1F44D}"],
-    "a length in code units": [Text.pipe(Schema.length(2)), "\u{1F44D}"],
-    "a ULID in lower case": [Schema.Array(Schema.ULID), ["01h4pgggjvn2dkp2k1h7eh996v"]],
-    "a UUID in upper case": [Schema.UUID, "123E4567-E89B-12D3-A456-426614174000"],
-    "a trimmed string": [Schema.NonEmptyTrimmedString, "\u{1F44D}"],
-    "a template literal": [Schema.TemplateLiteral("id-", Schema.Number, "-", Text), "id-1e3-\n"],
+    "a length in code units": [Text.check(Schema.isBetweenLength(2, 2)), "\u{1F44D}"],
+    "a ULID in lower case": [Schema.Array(Text.check(Schema.isULID())), ["01h4pgggjvn2dkp2k1h7eh996v"]],
+    "a UUID in upper case": [Text.check(Schema.isUUID()), "123E4567-E89B-12D3-A456-426614174000"],
+    "a trimmed string": [Schema.Trimmed.check(Schema.isNonEmpty()), "\u{1F44D}"],
+    "a template literal": [Schema.TemplateLiteral(["id-", Schema.Number, "-", Text]), "id-1e3-\n"],
     "an unknown that is undefined": [Schema.Unknown, undefined],
     "an empty struct": [Schema.Struct({}), "text"],
     "fields beside an index signature": [
-      Schema.Struct({ id: Schema.Int }, { key: Schema.TemplateLiteral("x-", Text), value: Text }),
+      Schema.StructWithRest(Schema.Struct({ id: Schema.Int }), [Schema.Record(Schema.TemplateLiteral(["x-", Text]), Text)]),
       { id: 1 }
     ]
   }
@@ -264,7 +264,7 @@ describe("a typed topic", () => {
 
   it("keeps the keywords that mean the same in JSON Schema", () => {
     const Account = Schema.Struct({
-      id: Schema.UUID,
+      id: Text.check(Schema.isUUID()),
       mail: Text.check(Schema.isPattern(/^[^@]+@[^@]+$/), Schema.isMaxLength(9)),
       even: Schema.Int.check(Schema.isMultipleOf(2))
     })
@@ -298,7 +298,10 @@ describe("a typed topic", () => {
           numbers.subscribe(group, { unacknowledgedMax: 2 }).pipe(
             Stream.tap(({ ack, value }) => (value === unacknowledged ? Effect.void : ack)),
             Stream.take(count),
-            Stream.runFold("", (all, { value }) => all + value)
+            Stream.runFold(
+              () => "",
+              (all, { value }) => all + value
+            )
           )
         expect([yield* read("a", 4, 3), yield* read("a", 2), yield* read("b", 1)]).toEqual(["1234", "34", "1"])
       })

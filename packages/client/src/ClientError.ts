@@ -2,7 +2,7 @@
  * The errors of the client.
  */
 import * as Data from "effect/Data"
-import type { SchemaError as ParseError } from "effect/Schema"
+import type { SchemaError } from "effect/Schema"
 
 interface Details {
   readonly message: string
@@ -30,7 +30,7 @@ export class InvalidRecord extends Data.TaggedError("InvalidRecord")<{
   readonly offset: number
   readonly key: string | undefined
   readonly payload: Buffer
-  readonly cause: ParseError
+  readonly cause: SchemaError
 }> {
   override get message(): string {
     return `the record at offset ${this.offset} of ${this.topic}, partition ${this.partition}, does not decode: ${this.cause.message}`

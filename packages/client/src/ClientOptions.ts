@@ -2,7 +2,7 @@
  * Where the client connects, and how it authenticates.
  */
 import type { ConnectionOptions } from "node:tls"
-import type { Input as DurationInput } from "effect/Duration"
+import type * as Duration from "effect/Duration"
 import type { Effect } from "effect/Effect"
 import type { Redacted } from "effect/Redacted"
 import type { ClientError, SchemaRejected } from "./ClientError.js"
@@ -32,7 +32,7 @@ export interface ClientOptions {
   /** The name under which the broker lists the connections. Default `effectmq-client`. */
   readonly clientId?: string
   /** How long an operation is retried before it fails with `Unavailable`. Default 30 seconds. */
-  readonly timeout?: DurationInput
+  readonly timeout?: Duration.Input
 }
 
 export interface SchemaOptions {

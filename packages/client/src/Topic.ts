@@ -1,9 +1,9 @@
 /**
  * A stored topic whose records a `Schema` describes. It is a Kafka topic with JSON values.
  */
-import type { Input as DurationInput } from "effect/Duration"
+import type * as Duration from "effect/Duration"
 import type { Effect } from "effect/Effect"
-import type { SchemaError as ParseError } from "effect/Schema"
+import type { SchemaError } from "effect/Schema"
 import type { Stream } from "effect/Stream"
 import type { ExternalSpan } from "effect/Tracer"
 import type { ClientError, InvalidRecord } from "./ClientError.js"
@@ -15,7 +15,7 @@ export interface TopicOptions<A> extends SchemaOptions {
   /** Used only if the topic has to be created. Default: the broker's. */
   readonly partitions?: number
   /** Used only if the topic has to be created. Default: the broker's. */
-  readonly retention?: DurationInput
+  readonly retention?: Duration.Input
   /** Further topic configs, such as `cleanup.policy`. Used only if the topic has to be created. */
   readonly configs?: Readonly<Record<string, string>>
 }
@@ -58,9 +58,9 @@ export interface InvalidRecordHandler<E, R> {
 export interface Topic<A> {
   readonly name: string
   /** Completes when the record is durable. Concurrent calls share requests. */
-  readonly publish: (value: A, options?: PublishOptions) => Effect<void, ParseError | ClientError>
+  readonly publish: (value: A, options?: PublishOptions) => Effect<void, SchemaError | ClientError>
   /** Sends nothing unless all values encode. If it fails later, some of the records may be stored. */
-  readonly publishBatch: (values: Iterable<A>, options?: PublishOptions) => Effect<void, ParseError | ClientError>
+  readonly publishBatch: (values: Iterable<A>, options?: PublishOptions) => Effect<void, SchemaError | ClientError>
   /**
    * Delivers at least once. The subscriptions of one group share the partitions. The stream reconnects for as long as it runs, and fails
    * at a record that does not decode unless `onInvalid` is given.

@@ -6,7 +6,6 @@
  * - Groups are cut by the records and the memory budget alone, so the same range gives the same bytes.
  * - A range that cannot be given whole fails: no file ends early and looks complete.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import { hasChange } from "@effectmq/metadata/core/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -16,7 +15,6 @@ import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import * as FileEncoder from "./FileEncoder.js"
@@ -89,12 +87,10 @@ const recordsOf = (topic: Topic, { from, partition, to }: PartitionRange) => {
       ),
       Effect.retry({ schedule: patience, while: (error) => error === blocked })
     )
-  return Removed.unfoldEffect(from, (offset) =>
+  return Stream.unfold(from, (offset) =>
     offset >= to
-      ? Effect.succeedNone
-      : Effect.map(step(offset), ({ nextOffset, records }) =>
-          Option.some([records.filter((one) => one.offset < to), nextOffset] as const)
-        )
+      ? Effect.undefined
+      : Effect.map(step(offset), ({ nextOffset, records }) => [records.filter((one) => one.offset < to), nextOffset] as const)
   )
 }
 
@@ -126,7 +122,8 @@ export const stream = (
         })
       return Stream.fromIterable(ranges).pipe(
         Stream.flatMap((range) => recordsOf(topic, range)),
-        Removed.mapConcat(fullGroups),
+        Stream.map(fullGroups),
+        Stream.flattenIterable,
         Stream.concat(Stream.sync(() => group)),
         Stream.buffer({ capacity: 1 }),
         Stream.mapEffect(encoder.write),

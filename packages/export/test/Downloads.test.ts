@@ -1,9 +1,9 @@
-import * as Latch from "effect/Latch"
-import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { expect, it } from "@effect/vitest"
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
+import * as HttpServerRequest from "effect/http/HttpServerRequest"
+import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
 import { Downloads } from "../src/internal/Downloads.js"
@@ -29,7 +29,7 @@ const start = (downloads: Downloads, tenant: string, client: "reads" | "pauses")
     const fiber = yield* download.pipe(
       Effect.scoped,
       Effect.provideService(HttpServerRequest.HttpServerRequest, request),
-      Effect.forkChild
+      Effect.forkChild({ startImmediately: true })
     )
     return { state, fiber }
   })

@@ -5,7 +5,6 @@
  * - A message must fit every binding that holds for it. Of those it fails, the strictest decides: refuse, dead-letter, count.
  * - While no binding exists, messages skip the pipeline and no schema library is loaded.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import { callerClientId } from "@effectmq/admin/callers/CallerRights"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
@@ -97,11 +96,10 @@ const make = Effect.gen(function* () {
   }
 
   // A composition without these ports has no users, and so no binding with an owner.
-  const rights = yield* Effect.option(
-    Effect.flatMap(
-      Effect.all([Removed.serviceOptional(Authenticator), Removed.serviceOptional(Authorizer)]),
-      ([authenticator, authorizer]) =>
-        actorPorts.pipe(Effect.provideService(Authenticator, authenticator), Effect.provideService(Authorizer, authorizer))
+  const ports = Option.all([yield* Effect.serviceOption(Authenticator), yield* Effect.serviceOption(Authorizer)])
+  const rights = yield* Effect.transposeOption(
+    Option.map(ports, ([authenticator, authorizer]) =>
+      actorPorts.pipe(Effect.provideService(Authenticator, authenticator), Effect.provideService(Authorizer, authorizer))
     )
   )
   const actors = new WeakMap<StoredSchemaBinding, Actor>()

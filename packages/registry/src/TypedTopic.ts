@@ -18,8 +18,7 @@ import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
-import type { SchemaError as ParseError } from "effect/Schema"
-import type * as Schema from "effect/Schema"
+import type { Codec, SchemaError } from "effect/Schema"
 import * as Stream from "effect/Stream"
 import { framed } from "./Frame.js"
 import { ensureTopic, subscription, type TopicSettings } from "./internal/subscription.js"
@@ -59,7 +58,7 @@ export interface SubscribeOptions<E = never> {
    * Handles a record that the Schema refuses, which is acknowledged afterwards. Without it the record's partition waits at that record, so
    * that a subscription with a newer Schema gets it, and the log has an error.
    */
-  readonly onInvalid?: (record: TopicRecord, error: ParseError) => Effect.Effect<void, E>
+  readonly onInvalid?: (record: TopicRecord, error: SchemaError) => Effect.Effect<void, E>
 }
 
 export interface TypedTopic<A> {
@@ -67,7 +66,7 @@ export interface TypedTopic<A> {
   /** The id of this Schema in the registry. */
   readonly schemaId: number
   /** Completes when the message is durable. */
-  publish(value: A): Effect.Effect<void, ParseError | PublishFailed>
+  publish(value: A): Effect.Effect<void, SchemaError | PublishFailed>
   /** Delivers at least once, starting at the group's position. A new group starts at the first record. Tombstones are skipped. */
   subscribe<E = never>(group: string, options?: SubscribeOptions<E>): Stream.Stream<Delivery<A>, E | StorageError | MetadataError>
 }
@@ -77,7 +76,7 @@ type Needs = Metadata | Controller | BrokerPublisher | ShardEngines
 /** Fails with `IncompatibleSchema` where the Schema has changed in a way that the subject does not allow. */
 export const open = <A, I>(
   name: string,
-  schema: Schema.Codec<A, I>,
+  schema: Codec<A, I>,
   options: TypedTopicOptions<A> = {}
 ): Effect.Effect<TypedTopic<A>, RegistryError | MetadataError, Needs> =>
   Effect.gen(function* () {
@@ -113,7 +112,7 @@ export const open = <A, I>(
         })
       )
 
-    const wait = ({ offset, partition }: TopicRecord, { message }: ParseError) =>
+    const wait = ({ offset, partition }: TopicRecord, { message }: SchemaError) =>
       Effect.logError("a record is not of its topic's type; its partition waits for a subscription that can read it").pipe(
         Effect.annotateLogs({ topic: name, partition, offset, reason: message })
       )

@@ -1,4 +1,3 @@
-import * as Removed from "@effectmq/runtime/Removed"
 import { Worker } from "node:worker_threads"
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
@@ -63,7 +62,7 @@ it.each([
 ])("a small node refuses to show a record that becomes %s, and takes the next call", async (_, schema, payload) => {
   Object.assign(processMemory, { limitBytes: 256 * mebibyte, workingBytes: 80 * mebibyte })
   const shown = inThread("show", { ...schema, dependencies: [] }, payload, 0, false, undefined)
-  expect(JSON.stringify(await Effect.runPromise(Removed.merge(shown))).slice(0, 500)).toContain("node.memoryBytes")
+  expect(JSON.stringify(await Effect.runPromise(Effect.catch(shown, Effect.succeed))).slice(0, 500)).toContain("node.memoryBytes")
   await Effect.runPromise(inThread("verify", avro(1)))
 })
 

@@ -1,5 +1,4 @@
 /** The registry's API on a real socket. */
-import * as Latch from "effect/Latch"
 import { once } from "node:events"
 import { createServer, type IncomingMessage, type RequestListener, type ServerResponse } from "node:http"
 import { type AddressInfo, connect } from "node:net"
@@ -9,6 +8,8 @@ import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
 import { emptyImage } from "@effectmq/metadata/core/Image"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
+import * as Scope from "effect/Scope"
 import { expect, it, onTestFinished } from "vitest"
 // The first request would load this module, which is slow from sources.
 import "../src/internal/rest/restApp.js"
@@ -26,7 +27,8 @@ it("ends a request whose client disconnects before its body is read", async () =
     Effect.provideService(Metadata, { image: () => image, sync } as never),
     Effect.provideService(Authenticator, {} as never),
     Effect.provideService(Authorizer, {} as never),
-    Effect.provideService(Bans, {} as never)
+    Effect.provideService(Bans, {} as never),
+    Scope.provide(Scope.makeUnsafe())
   )
   // The request does not get as far as the other services.
   const server = createServer(Effect.runSync(handler as Effect.Effect<RequestListener>)).listen(0, "127.0.0.1")

@@ -4,6 +4,7 @@
 import { createRequire } from "node:module"
 import * as Client from "@effectmq/client/Client"
 import * as Effect from "effect/Effect"
+import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import * as Stream from "effect/Stream"
@@ -43,7 +44,7 @@ it("reads neither offsets nor records from a leader until it has the topic's id"
     const first = yield* Effect.forkChild(Stream.runHead(topic.subscribe("readers")))
     yield* eventually(() => leader.refusedCount > 0, "the leader is asked for the topic's id")
     leader.isLagging = false
-    expect(Option.getOrThrow(yield* first).value).toBe(7)
+    expect(Option.getOrThrow(yield* Fiber.join(first)).value).toBe(7)
     expect(leader.askedWhileLagging).toEqual([])
   }).pipe(onTestBroker)
 })

@@ -19,8 +19,7 @@ const read = <A>(topic: Topic<A>, group: string, count: number, options: Subscri
   topic.subscribe(group, options).pipe(
     Stream.take(count),
     Stream.mapEffect(({ ack, value }) => Effect.as(ack, value)),
-    Stream.runCollect,
-    Effect.map((all) => all)
+    Stream.runCollect
   )
 
 describe.concurrent("a topic", () => {

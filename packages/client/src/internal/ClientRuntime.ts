@@ -4,8 +4,8 @@
  * Timeouts use the global timers and not Effect's `Clock`. They wait for sockets, which a `TestClock` does not drive, and the simulator
  * replaces the global timers.
  */
-import type * as Context from "effect/Context"
 import * as Backoff from "@effectmq/runtime/clock/Backoff"
+import type * as Context from "effect/Context"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import * as Redacted from "effect/Redacted"
@@ -72,7 +72,7 @@ export class ClientRuntime {
     readonly options: ClientOptions,
     /** Workers and subscriptions live in it. It closes first, because they still publish while they end. */
     readonly scope: Scope.Scope,
-    private readonly runtime: Context.Context<never>
+    private readonly context: Context.Context<never>
   ) {
     this.timeoutMs = timerMsOf(options.timeout ?? "30 seconds")
     this.clientId = options.clientId ?? "effectmq-client"
@@ -80,7 +80,7 @@ export class ClientRuntime {
   }
 
   warn(text: string, annotations: Record<string, unknown>): void {
-    Effect.runForkWith(this.runtime)(Effect.annotateLogs(Effect.logWarning(text), annotations))
+    Effect.runForkWith(this.context)(Effect.annotateLogs(Effect.logWarning(text), annotations))
   }
 
   /** Repeats the attempt while it fails as `Unavailable`, until the timeout. `action` completes the sentence "could not ...". */

@@ -1,7 +1,6 @@
 /**
  * Carries the current span to the consumer in the header `traceparent` of W3C Trace Context.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Tracer from "effect/Tracer"
@@ -9,8 +8,8 @@ import * as Tracer from "effect/Tracer"
 const format = /^00-([0-9a-f]{32})-([0-9a-f]{16})-([0-9a-f]{2})$/
 
 /** Empty outside a span, and in a span that is not recorded and therefore has no ids. */
-export const traceHeaders: Effect.Effect<{ readonly traceparent?: string }> = Removed.mapContext((context) => {
-  const span = Context.getOrElse(context, Tracer.ParentSpan, () => undefined)
+export const traceHeaders: Effect.Effect<{ readonly traceparent?: string }> = Effect.map(Effect.context<never>(), (context) => {
+  const span = Context.getOrUndefined(context, Tracer.ParentSpan)
   if (span === undefined) return {}
   const traceparent = `00-${span.traceId}-${span.spanId}-${span.sampled ? "01" : "00"}`
   return format.test(traceparent) ? { traceparent } : {}

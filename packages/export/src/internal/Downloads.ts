@@ -2,7 +2,6 @@
  * Shares a node's exports between tenants and addresses. Each export holds a few groups of records in memory, so their number is limited,
  * and a client that has stopped reading loses its turn.
  */
-import * as Removed from "@effectmq/runtime/Removed"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { addressOf, disconnect } from "@effectmq/admin/callers/AdminGuard"
 import { AdminError } from "@effectmq/admin/http/AdminRequest"
@@ -90,14 +89,14 @@ export class Downloads {
         })
         disconnect(request)
       })
-      yield* Effect.forkScoped(Effect.interruptible(watch))
+      yield* Effect.forkScoped(watch, { startImmediately: true })
       const setIdle = (value: number | undefined) =>
         Effect.sync(() => {
           idleMs = value
         })
       const accepted = Stream.fromEffectDrain(setIdle(undefined))
       return <E>(content: Stream.Stream<Uint8Array, E>): Stream.Stream<Uint8Array, E> =>
-        Stream.flatMap(Removed.mapConcat(content, piecesOf), (piece) =>
+        Stream.flatMap(Stream.flattenIterable(Stream.map(content, piecesOf)), (piece) =>
           Stream.concat(Stream.fromEffect(Effect.as(setIdle(0), piece)), accepted)
         )
     })

@@ -71,11 +71,11 @@ const ask = (call: unknown) =>
 type Inspect = (name: keyof Inspections, given: ReadonlyArray<unknown>) => Effect.Effect<InspectionAnswer>
 
 /** Where inspections run. A simulation has no threads, and provides its own. */
-export class Inspector extends Context.Reference("@effectmq/registry/Inspector", {
+export const Inspector = Context.Reference("@effectmq/registry/Inspector", {
   defaultValue: (): { readonly inspect: Inspect } => ({
     inspect: (name, given) => turns.runForCurrent(Effect.uninterruptible(Effect.promise(() => ask([name, given]))))
   })
-}) {}
+})
 
 export const inThread = <Name extends keyof Inspections>(
   name: Name,

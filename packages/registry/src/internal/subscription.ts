@@ -4,7 +4,6 @@
  * Invariant: a stored position never passes a record that is not acknowledged. Positions are records of the compacted topic
  * `<name>.positions`, written every second and when the stream ends.
  */
-import * as Latch from "effect/Latch"
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
@@ -21,6 +20,7 @@ import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
 import * as Effect from "effect/Effect"
+import * as Latch from "effect/Latch"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 
@@ -190,7 +190,7 @@ export const subscription = <A, E>(
         })
       const save = Effect.forEach(cursors, saveOne, { concurrency: "unbounded", discard: true })
       yield* Effect.addFinalizer(() => save)
-      yield* Effect.forkScoped(Effect.interruptible(save.pipe(repeatEvery(1000))))
+      yield* Effect.forkScoped(save.pipe(repeatEvery(1000)))
       return Stream.mergeAll(
         cursors.map((cursor) => Stream.fromIterableEffectRepeat(cursor.pull(deliver))),
         { concurrency: "unbounded", bufferSize: 1 }

@@ -4,7 +4,7 @@
 import * as JsonCodec from "@effectmq/schemas/record/JsonCodec"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
-import type { Codec as Schema } from "effect/Schema"
+import type { Codec } from "effect/Schema"
 import type { Admin, Message } from "kafkajs"
 import type { ClientError } from "../../ClientError.js"
 import type { PublishOptions, SubscribeOptions, Topic, TopicOptions } from "../../Topic.js"
@@ -36,7 +36,7 @@ const ensureTopic = async <A>(admin: Admin, topic: string, { configs, partitions
 export const openTopic = <A, I>(
   kafka: KafkaConnections,
   name: string,
-  schema: Schema<A, I>,
+  schema: Codec<A, I>,
   options: TopicOptions<A>
 ): Effect.Effect<Topic<A>, ClientError> =>
   Effect.gen(function* () {
