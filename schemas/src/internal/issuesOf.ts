@@ -124,3 +124,5 @@ const flatten = (issue: SchemaIssue.Issue, path: Path): ReadonlyArray<Issue> => 
 }
 
 export const issuesOf = ({ issue }: Schema.SchemaError): ReadonlyArray<Issue> => flatten(issue, [])
+
+export const issueText = ({ message, path }: Issue): string => (path.length === 0 ? message : `${path.join(".")}: ${message}`)

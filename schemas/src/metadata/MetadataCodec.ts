@@ -5,6 +5,7 @@
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
+import { issuesOf, issueText } from "../internal/issuesOf.js"
 import { formOf, isKnownForm } from "./Forms.js"
 import { MetadataCommand } from "./MetadataCommand.js"
 import { MetadataEvent } from "./MetadataEvent.js"
@@ -22,7 +23,7 @@ export interface MetadataCodec<A> {
 
 const codec = <A extends MetadataEvent | MetadataCommand, I>(what: string, schema: Schema.Codec<A, I>): MetadataCodec<A> => {
   const form = plainForm(schema)
-  const decode = Schema.decodeUnknownResult(schema)
+  const decode = Schema.decodeUnknownResult(schema, { reportInput: true })
   const refuse = (message: string) => Result.fail(new MetadataDecodeError({ message: `${what}: ${message}` }))
   return {
     // In the order of stable JSON the version comes first behind the tag.
@@ -46,7 +47,7 @@ const codec = <A extends MetadataEvent | MetadataCommand, I>(what: string, schem
       }
       const read = form.read(parsed)
       if (read !== undefined) return Result.succeed(read)
-      return Result.mapError(decode(parsed), (error) => new MetadataDecodeError({ message: `${what}: ${error.message}` }))
+      return Result.orElse(decode(parsed), (error) => refuse(issuesOf(error).map(issueText).join("; ")))
     }
   }
 }

@@ -35,6 +35,12 @@ describe("the description of the admin API", () => {
       expect(found(body, "$id")).toEqual([])
       const limit = body.paths["/sessions"].get.parameters.find((each: { name: string }) => each.name === "limit")
       expect(limit).toMatchObject({ in: "query", required: false, schema: { type: "integer", maximum: 10_000 } })
+      // A field that may be absent may not be null, and a number is never a string.
+      const user = body.paths["/users/{name}"].put.requestBody.content["application/json"].schema
+      expect(user).toMatchObject({ required: [], additionalProperties: false })
+      expect(user.properties.password).toEqual({ type: "string", minLength: 1, maxLength: 1024 })
+      expect(found(body, "enum").flat()).not.toContain("NaN")
+      expect(found(body, "pattern")).toContain("^[A-Za-z0-9+/]*={0,2}$")
     }).pipe(Effect.provide(wholeServer()))
   )
 

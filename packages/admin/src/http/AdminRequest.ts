@@ -1,7 +1,7 @@
 /**
  * What the resources of the admin API share: reading path, query and body, and answering JSON. Every refusal is an `AdminError`.
  */
-import { issuesOf } from "@effectmq/schemas/internal/issuesOf"
+import { issuesOf, issueText } from "@effectmq/schemas/internal/issuesOf"
 import { retryOnConflict } from "@effectmq/metadata/retryOnConflict"
 import { fingerprintOf } from "@effectmq/metadata/core/preconditions"
 import { isConflict } from "@effectmq/metadata/core/expectationOf"
@@ -102,7 +102,7 @@ const refusalOf = (error: Schema.SchemaError): string => {
     const useful = issues.filter(({ message }) => !/^Expected (undefined|null), actual /.test(message))
     return (useful.length === 0 ? issues : useful)
       .map(({ message, path }) => ({ path, message: message.replace(/^Expected (.*?), actual /s, "expected $1, got ") }))
-      .map(({ message, path }) => (path.length === 0 ? message : `${path.join(".")}: ${message}`))
+      .map(issueText)
       .map((text) => (text.length > issueLengthMax ? `${text.slice(0, issueLengthMax)}...` : text))
       .join("; ")
   } catch {

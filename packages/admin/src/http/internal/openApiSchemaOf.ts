@@ -56,15 +56,20 @@ const ofUnion = ({ types }: AST.Union, unknownFields: UnknownFields): JsonSchema
     (literal) => typeof literal
   )
   const anyOf = [
-    ...Array.from(literalsByType, ([type, values]) => ({ type, enum: values })),
+    ...Array.from(literalsByType, ([type, values]) =>
+      type === "boolean" && values.length === 2 ? { type } : { type, enum: values }
+    ),
     ...members.filter((member) => !AST.isLiteral(member)).map((member) => openApiSchemaOf(member, unknownFields))
   ]
   return anyOf.length === 1 ? anyOf[0] : { anyOf }
 }
 
+/** The decoder lets a field of any value be absent, but the API promises such a field. */
+const isRequired = (field: AST.AST): boolean => !AST.isOptional(field) || AST.isUnknown(field)
+
 const ofObjects = ({ indexSignatures: [index], propertySignatures }: AST.Objects, unknownFields: UnknownFields): JsonSchema => ({
   type: "object",
-  required: propertySignatures.filter(({ type }) => !AST.isOptional(type)).map(({ name }) => name),
+  required: propertySignatures.filter(({ type }) => isRequired(type)).map(({ name }) => name),
   properties: Object.fromEntries(propertySignatures.map(({ name, type }) => [name, openApiSchemaOf(type, unknownFields)])),
   additionalProperties: index === undefined ? unknownFields === "allowed" : openApiSchemaOf(index.type, unknownFields)
 })
