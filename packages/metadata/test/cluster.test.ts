@@ -359,6 +359,9 @@ describe("a silent node", () => {
     const isFenced = (by: RunningNode) => by.metadata.image().nodesById.get(String(gone.nodeId))?.fencedAtMs !== undefined
     await until(() => isFenced(watching))
     expect(isFenced(leader)).toBe(true)
+    // The log reaches the node before its heartbeats reach the leader. Otherwise it may apply the fence and its end as one change.
+    three.raftHub.drops = () => false
+    await until(() => isFenced(gone))
     three.cutOff.clear()
     await until(() => !isFenced(watching))
     await until(() => three.logged.some((line) => line.includes("this node is no longer fenced")))

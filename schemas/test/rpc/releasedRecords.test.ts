@@ -9,7 +9,7 @@ import { CarriedPeers, CarriedSession } from "../../src/rpc/Handover.js"
 const position = `{"offset":9,"startOffset":1,"logId":"7","run":"ab","checksumsFrom":2,"earlier":[{"logId":"6","until":4}],
   "last":{"offset":8,"checksum":3},"isInitial":false,"historyId":5,"passedOnIn":"h"}`
 
-it.each<readonly [string, Schema.Codec<any, any>, string]>([
+it.each<readonly [string, Schema.Codec<unknown, unknown>, string]>([
   [
     "the peers of a shard group",
     CarriedPeers,

@@ -10,7 +10,7 @@
  */
 import { channel } from "node:diagnostics_channel"
 import { nextTick } from "node:process"
-import { globalValue } from "../Removed.js"
+import { processWide } from "../processWide.js"
 import { LinkedList } from "../collections/LinkedList.js"
 
 /** No further step begins once the long work of a turn has taken this long. */
@@ -211,7 +211,7 @@ export const nodeHost: SchedulerHost = {
 }
 
 /** A simulation replaces `current`, because each of its processes has a scheduler of its own. */
-export const processScheduler: { current: () => Scheduler } = globalValue("@effectmq/schemas/Scheduler", () => {
+export const processScheduler: { current: () => Scheduler } = processWide("@effectmq/schemas/Scheduler", () => {
   const scheduler = new Scheduler(nodeHost)
   return { current: () => scheduler }
 })
