@@ -6,6 +6,7 @@ import { pbkdf2, pbkdf2Sync, randomBytes, randomFillSync, randomInt, randomUUID,
 import { lookup } from "node:dns/promises"
 import { EventEmitter } from "node:events"
 import fs from "node:fs"
+import http from "node:http"
 import net from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
@@ -15,6 +16,7 @@ import { setTimeout as sleep } from "node:timers/promises"
 import tls from "node:tls"
 import { promisify } from "node:util"
 import zlib from "node:zlib"
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, onTestFinished } from "vitest"
 import type { Main } from "../src/Application.js"
@@ -167,6 +169,20 @@ describe("a process", () => {
     const { isDone, lines } = await simulate(Effect.delay(Effect.logInfo("hello"), "2 seconds"))
     expect([isDone, lines]).toEqual([true, ["2.0000 job: INFO hello"]])
   })
+})
+
+it("the broker's HTTP client uses the simulated network and clock", async () => {
+  const { lines, violations } = await simulate(async () => {
+    const server = http.createServer(({ url }, response) => url === "/quick" && response.end("answered")).listen(3000)
+    const send = (path: string) =>
+      OutgoingHttp.shared.send({ url: `http://localhost:3000${path}`, answerBytesMax: 100, timeoutMs: 5000, isRepeatable: false })
+    console.log(String((await send("/quick")).body))
+    await send("/silent").catch(({ message }) => console.log(message))
+    server.close()
+  })
+  expect(violations).toEqual([])
+  expect(lines).toContainEqual(expect.stringMatching(/^0\.\d+ job: answered$/))
+  expect(lines).toContainEqual(expect.stringMatching(/^5\.\d+ job: no answer within 5 s$/))
 })
 
 describe("real I/O is an error", () => {

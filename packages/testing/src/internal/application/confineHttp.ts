@@ -1,5 +1,5 @@
 /**
- * Makes Node's HTTP server and its `fetch` repeatable in a simulation. Their connections are simulated like any other.
+ * Makes Node's HTTP server, its `fetch` and `OutgoingHttp.shared` repeatable in a simulation. Their connections are simulated like any other.
  *
  * `fetch` itself is not replaced, so a fake of the test keeps working. Only the dispatcher below it is, whose connection pool and timers all
  * processes would share. A dispatcher that the test has installed, such as undici's `MockAgent`, is left alone.
@@ -12,7 +12,7 @@ import type { Patches } from "./Patches.js"
 
 export const usesSockets = "opened a socket that is not a plain TCP connection. TLS and WebSocket are not simulated"
 
-/** The parts of undici's dispatcher interface that `fetch` uses. */
+/** The parts of undici's dispatcher interface that these clients use. */
 interface DispatchOptions {
   readonly origin: string | URL
   readonly path: string

@@ -24,8 +24,8 @@ const catchUpMs = 2_000
 const looksMax = 15
 /** Nobody trims the topics of the Kafka workloads, and no run lasts as long as their retention. */
 const untrimmedShards = /^\d+\/default\/(orders|audit|payments)\/\d+$/
-/** An auto-delete queue may end while the replicas are compared. */
-const queueShards = /^\d+\/default\/__amqp(-passing)?\./
+/** While the replicas are compared, an auto-delete queue may end, and a node may still be removing the topic that `fillDisks` has deleted. */
+const removableShards = /^\d+\/default\/(__amqp(-passing)?\.|filler\/)/
 
 /** By `<group>/<tenant>/<topic>/<partition>`. A journal's own log differs between replicas. */
 const copiesOn = (nodeId: number) =>
@@ -58,10 +58,10 @@ const read = async (node: ClusterNode) => {
 
 type Stored = Awaited<ReturnType<typeof read>>
 
-/** Leaves out the shards of queues that the node has removed since. One that remains on any replica is still compared. */
-const withoutRemovedQueues = (earlier: Stored, now: Stored): Stored => ({
+/** Leaves out the removable shards that the node has removed since. One that remains on any replica is still compared. */
+const withoutRemovedShards = (earlier: Stored, now: Stored): Stored => ({
   ...earlier,
-  copies: new Map([...earlier.copies].filter(([name]) => !queueShards.test(name) || (now.copies.get(name)?.end ?? 0) > 0))
+  copies: new Map([...earlier.copies].filter(([name]) => !removableShards.test(name) || (now.copies.get(name)?.end ?? 0) > 0))
 })
 
 /** Answers where `later` has not come as far as `earlier` was. */
@@ -86,7 +86,7 @@ export const compareReplicas = async (run: Run): Promise<void> => {
   for (let look = 1; ; look++) {
     await run.world.sleep(catchUpMs)
     const now = await Promise.all(run.nodes.map(read))
-    const remaining = before.map((earlier, index) => withoutRemovedQueues(earlier, now[index] as Stored))
+    const remaining = before.map((earlier, index) => withoutRemovedShards(earlier, now[index] as Stored))
     const [behind] = remaining.flatMap((earlier) => now.flatMap((later) => compare(run, earlier, later)))
     if (behind === undefined) return
     if (look === looksMax) return run.violation(behind)
