@@ -37,7 +37,9 @@ describe("calls", () => {
     // The dashboard runs in a browser. Elsewhere, a file may call a function of its own that has the same name.
     const declaresFetch = /\b(const|function) fetch\b|[(,]\s*fetch: |import \{[^}]*\bfetch\b/
     const among = product.filter(({ path }) => !path.startsWith("services/dashboard/"))
-    const call = /(?<![.\w$#]|async )fetch\((?!\w+: |\s*$)/gm
+    // A method that is declared with this name begins its line, and has a typed parameter or a line break next.
+    const call = /(?<![.\w$#]|async )(?!(?<=^ *)fetch\((\w+: |$))fetch\(/gm
+    expect("await fetch(\nfetch(url)\n  fetch(a: A)\n  fetch(\nlog.fetch(a)".match(call)).toHaveLength(2)
     // These say why they need `node:http`.
     const ownClients = /^(packages\/testing|services\/operator)\/|\/(hdfs\/httpClient|internal\/sendRequest)\.ts$/
     const others = product.filter(({ path }) => !ownClients.test(path))

@@ -36,16 +36,20 @@ export const withCopyRoom = <A, E, R>(
     ? request
     : Effect.suspend(() => {
         let heldBytes = 0
+        let isWaiting = false
         const turn = Latch.makeUnsafe(false)
         const admit = () => {
           heldBytes = copiesOfRecords * recordBytes
           copies.add(job, heldBytes)
           processMemory.backgroundBytes -= heldBytes
-          turn.openUnsafe()
+          // Opening the latch runs a waiting request at once, which must not happen inside another request's `leave`.
+          if (isWaiting) queueMicrotask(() => turn.openUnsafe())
+          else turn.openUnsafe()
         }
         const enter = Effect.suspend(() => {
           waiting.set(admit, job)
           admitWaiting()
+          isWaiting = true
           return turn.whenOpen(request)
         })
         const leave = Effect.sync(() => {

@@ -32,8 +32,9 @@ export const postgres = (job: Job, options: OptionsOf<"postgres">) =>
       const dialing = dialPostgres(options.url, job.name, broken)
       const isEnded = (ended = Latch.makeUnsafe(false))
       const close = () => {
-        isEnded.openUnsafe()
         dialing.close()
+        // The readers ask for their positions at once, so the link must have dropped this connection first.
+        queueMicrotask(() => isEnded.openUnsafe())
       }
       return { ready: dialing.ready.then((client) => prepare(job, client, options)), close }
     })

@@ -73,8 +73,7 @@ const gatherProposals = (access: TableAccess, partitionsOf: (topic: string) => n
         const replaced = waitingByPartition.get(proposal.partition)?.verdict
         if (replaced !== undefined) Deferred.doneUnsafe(replaced, Effect.fail(new Outage("the partition has another owner")))
         waitingByPartition.set(proposal.partition, { proposal, verdict })
-        hasWaiting.openUnsafe()
-        return Deferred.await(verdict)
+        return Effect.andThen(hasWaiting.open, Deferred.await(verdict))
       })
     return propose
   })
