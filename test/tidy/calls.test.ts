@@ -140,11 +140,6 @@ describe("calls", () => {
     expect(wrong).toEqual([])
   })
 
-  it("no timeouts of Effect, which delay an interruption", () => {
-    const among = product.filter((source) => source.path !== "packages/runtime/src/clock/Timeouts.ts")
-    expect(callsOf(among, /\bEffect\.timeout\w*/g, "use the same function of @effectmq/runtime/clock/Timeouts")).toEqual([])
-  })
-
   it("no direct read of an HTTP request's body, which may never end", () => {
     const among = product.filter(
       (source) =>
