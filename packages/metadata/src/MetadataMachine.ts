@@ -236,17 +236,13 @@ export class MetadataMachine implements StateMachine {
       )
       const scope = yield* Effect.scope
       this.limits = yield* MetadataLimits
-      const work = Effect.callback<void>((resume) => {
+      const work = awaitCallback<void>((resume) => {
         if (this.mayTurn()) resume(Effect.void)
         else this.wakeTurn = () => resume(Effect.void)
       })
-      // The yield lets whoever was woken by the last entry, or is about to submit, join the next one.
-      const turns = Effect.forever(
-        Effect.andThen(
-          Effect.andThen(work, Effect.yieldNow),
-          Effect.suspend(() => this.turn(scope))
-        )
-      )
+      // An idle leader decides at once. `forever` yields after each turn, so the commands that arrive meanwhile share the next entry.
+      const turn = Effect.suspend(() => this.turn(scope))
+      const turns = Effect.forever(Effect.andThen(work, turn))
       yield* Effect.forkScoped(turns)
       yield* Effect.forkScoped(this.sweeps.run)
       if (raft.status().fenced !== undefined) this.stop("fenced", raft.status().fenced as string)

@@ -4,6 +4,7 @@
  * Every command is answered, soon after its deadline at the latest: `Lost` where it may have arrived and no answer came, as when
  * another node leads meanwhile.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { SubmitOutcome, SubmittedCommand } from "@effectmq/schemas/rpc/MetadataRpcs"
@@ -85,7 +86,7 @@ export class Forwarder {
 
   /** Runs until it is interrupted; what is not on its way by then goes nowhere, nor does what comes later. */
   run(scope: Scope.Scope): Effect.Effect<never> {
-    const work = Effect.callback<void>((resume) => {
+    const work = awaitCallback<void>((resume) => {
       if (this.mayCall()) resume(Effect.void)
       else this.wakeUp = () => resume(Effect.void)
     })
@@ -104,7 +105,7 @@ export class Forwarder {
       )
     })
     const calls = Effect.whileLoop({ while: () => this.mayCall(), body: () => call, step: () => undefined })
-    const turns = Effect.forever(Effect.andThen(Effect.andThen(work, Effect.yieldNow), calls))
+    const turns = Effect.forever(Effect.andThen(work, calls))
     const notSent = Effect.sync(() => {
       this.isOver = true
       for (const { answer } of this.waiting.splice(0)) answer(notLeader(0, 0))
