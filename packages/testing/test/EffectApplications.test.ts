@@ -64,5 +64,6 @@ it.each<readonly [string, Main]>([
 it("an Effect of Effect 3 is refused where it would be taken for a result", async () => {
   const { violations } = await simulateJob(() => Effect3.sync(failAssertion))
   expect(violations[0]).toContain('the process "job" returned an Effect of Effect 3')
-  expect(() => failureOf("goal", () => Effect3.succeed(false))).toThrow("is asynchronous")
+  const goal: () => void = () => Effect3.succeed(false)
+  expect(() => failureOf("goal", goal)).toThrow("is asynchronous")
 })

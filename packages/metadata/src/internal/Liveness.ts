@@ -109,7 +109,7 @@ export const heartbeats = (parts: HeartbeatParts, options: LivenessOptions): Eff
   Effect.suspend(() => {
     // Before it is registered that is no news.
     const told = { removed: true }
-    return Effect.forever(Effect.andThen(sleepUntilTick(options.heartbeatMs), beat(parts, options, told)))
+    return Effect.forever(Effect.andThen(sleepUntilTick(options.heartbeatMs), beat(parts, options, told)), { disableYield: true })
   })
 
 export interface FencingParts {
@@ -178,6 +178,7 @@ export const fencing = (parts: FencingParts, options: LivenessOptions): Effect.E
       Effect.andThen(
         sleepUntilTick(options.heartbeatMs),
         Effect.catch(looked, (error) => Effect.logDebug(`fencing waits: ${error.message}`))
-      )
+      ),
+      { disableYield: true }
     )
   })

@@ -175,5 +175,5 @@ export const watchMembership = (parts: MembershipWatchParts, lookMs: number): Ef
     membershipState.wasToldWhy(reason)
     raft.fence(reason)
   })
-  return Effect.forever(Effect.tap(look, sleepUntilTick(lookMs)))
+  return Effect.forever(Effect.tap(look, sleepUntilTick(lookMs)), { disableYield: true })
 }

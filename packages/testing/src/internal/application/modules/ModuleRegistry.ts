@@ -159,7 +159,7 @@ export class ModuleRegistry {
     this.importedByPath.set(path, one)
     try {
       if (file?.format === "module") this.linkModule(path, file, one)
-      else if (isBuiltin(path)) evaluate(one)
+      else if (isBuiltin(path)) void evaluate(one)
     } catch (error) {
       one.failure = { error }
       throw error
