@@ -38,7 +38,7 @@ describe("calls", () => {
     const declaresFetch = /\b(const|function) fetch\b|[(,]\s*fetch: |import \{[^}]*\bfetch\b/
     const among = product.filter(({ path }) => !path.startsWith("services/dashboard/"))
     // A method that is declared with this name begins its line, and has a typed parameter or a line break next.
-    const call = /(?<![.\w$#]|async )(?!(?<=^ *)fetch\((\w+: |$))fetch\(/gm
+    const call = /(?<![.\w$#]|async |private )(?!(?<=^ *)fetch\((\w+: |$))fetch\(/gm
     expect("await fetch(\nfetch(url)\n  fetch(a: A)\n  fetch(\nlog.fetch(a)".match(call)).toHaveLength(2)
     // These say why they need `node:http`.
     const ownClients = /^(packages\/testing|services\/operator)\/|\/(hdfs\/httpClient|internal\/sendRequest)\.ts$/

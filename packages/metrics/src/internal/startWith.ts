@@ -1,3 +1,6 @@
+/**
+ * Connects the port `Spans` to a tracer of Effect, for both the built-in exporter and a program's SDK.
+ */
 import * as Context from "effect/Context"
 import * as Exit from "effect/Exit"
 import * as Option from "effect/Option"

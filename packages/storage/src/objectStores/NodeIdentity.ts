@@ -3,7 +3,7 @@
  * Only an administrator of the cluster may let a connector or a mirror use it.
  */
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import * as Config from "effect/Config"
+import { readVariable } from "@effectmq/runtime/readVariable"
 import * as Effect from "effect/Effect"
 import type { S3Credentials } from "./S3Credentials.js"
 
@@ -66,7 +66,7 @@ export const credentialsOf = (settings: Settings, environment: Environment): S3C
 export const nodeCredentials = (settings: Settings): Effect.Effect<S3Credentials, string> =>
   Effect.gen(function* () {
     const environment: Record<string, string | undefined> = {}
-    for (const name of variables) environment[name] = yield* Effect.orElseSucceed(Config.String(name), () => undefined)
+    for (const name of variables) environment[name] = yield* readVariable(name)
     return (
       credentialsOf(settings, environment) ??
       (yield* Effect.fail(

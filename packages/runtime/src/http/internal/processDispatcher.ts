@@ -1,3 +1,6 @@
+/**
+ * Finds the HTTP connections that the whole process shares, without loading the package `undici`.
+ */
 import { runInThisContext } from "node:vm"
 import type { Dispatcher } from "undici"
 

@@ -1,3 +1,6 @@
+/**
+ * Reads the body of an answer into memory, within a size limit.
+ */
 import type { Readable } from "node:stream"
 import { promisify } from "node:util"
 
