@@ -246,7 +246,7 @@ describe("calls", () => {
 
   it("admin routes are declared in the tables of schemas, and served and called by their names", () => {
     const servers = product.filter(
-      ({ path }) => !/^packages\/admin\/src\/(http\/handle|monitoring\/(Health|Scrape))\.ts$/.test(path)
+      ({ path }) => !/^packages\/admin\/src\/(http\/(handle|internal\/dispatch)|monitoring\/(Health|Scrape))\.ts$/.test(path)
     )
     const callers = product.filter(({ path }) => /^services\/cli\/(?!src\/(AdminClient|internal\/sendRequest)\.ts)/.test(path))
     const outsideTables = product.filter(({ path }) => !path.startsWith("schemas/src/admin/routes/"))

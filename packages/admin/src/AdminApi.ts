@@ -2,7 +2,7 @@
  * Everything below `/api/v1`, one resource per file.
  */
 import * as HttpRouter from "effect/http/HttpRouter"
-import { dispatch, type Responder, wrapHandlers } from "./http/dispatch.js"
+import { dispatch, type Responder, wrapHandlers } from "./http/internal/dispatch.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { Metadata } from "@effectmq/metadata/Metadata"

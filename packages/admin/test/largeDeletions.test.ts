@@ -16,7 +16,7 @@ import { AdminCaller } from "../src/callers/AdminCaller.js"
 import { deleteUnusedTenant } from "../src/access/internal/deleteUnusedTenant.js"
 import { granteesOfRole } from "../src/access/internal/granteesOfRole.js"
 import * as RolesResource from "../src/access/RolesResource.js"
-import { dispatch } from "../src/http/dispatch.js"
+import { dispatch } from "../src/http/internal/dispatch.js"
 
 const run = <E>(test: Effect.Effect<void, E, Metadata | Controller>) =>
   Effect.runPromise(Effect.provide(test, MetadataStore.layerMemory()))

@@ -9,7 +9,7 @@ import * as EventsResource from "../src/watches/EventsResource.js"
 import { answerOfBytes, isSameAnswer } from "../src/watches/internal/answerBytes.js"
 import { portionBytes } from "../src/watches/internal/Portion.js"
 import * as Watches from "../src/watches/Watches.js"
-import { dispatch } from "../src/http/dispatch.js"
+import { dispatch } from "../src/http/internal/dispatch.js"
 
 /** The pieces of the first event. */
 const piecesOf = (answer: Watches.Answer) =>

@@ -14,7 +14,7 @@ import { AdminCaller, administrator } from "../src/callers/AdminCaller.js"
 import * as BansResource from "../src/access/BansResource.js"
 import * as ClusterResource from "../src/cluster/ClusterResource.js"
 import * as TenantsResource from "../src/access/TenantsResource.js"
-import { dispatch } from "../src/http/dispatch.js"
+import { dispatch } from "../src/http/internal/dispatch.js"
 
 /** The values need only the members that the route reads. */
 const tableOf = <V>(entries: ReadonlyArray<readonly [string, object]>): Table<V> =>

@@ -1,7 +1,7 @@
 /**
  * Work on a virtual host that takes several turns of the event loop, while the virtual host changes.
  */
-import { dispatch } from "@effectmq/admin/http/dispatch"
+import { dispatch } from "@effectmq/admin/http/internal/dispatch"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"

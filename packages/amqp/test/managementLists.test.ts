@@ -1,7 +1,7 @@
 /**
  * The lists of the management API do a bounded amount of work in each turn of the event loop.
  */
-import { dispatch } from "@effectmq/admin/http/dispatch"
+import { dispatch } from "@effectmq/admin/http/internal/dispatch"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { AdminCaller, administrator } from "@effectmq/admin/callers/AdminCaller"

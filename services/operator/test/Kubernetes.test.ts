@@ -1,22 +1,24 @@
+import { execFileSync } from "node:child_process"
 import { once } from "node:events"
-import { copyFileSync, readFileSync, writeFileSync } from "node:fs"
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs"
 import { createServer } from "node:https"
 import type { AddressInfo } from "node:net"
-import { dirname, join } from "node:path"
+import { tmpdir } from "node:os"
+import { join } from "node:path"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as ConfigProvider from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished } from "vitest"
-import { makeCertificates } from "../../../test/support/Certificates.js"
 import * as Kubernetes from "../src/Kubernetes.js"
 
 it("trusts the service account's authority, also beside the client for the brokers", async () => {
-  const { caFile, certFile, keyFile, remove } = makeCertificates()
-  onTestFinished(remove)
-  const folder = dirname(caFile)
-  copyFileSync(caFile, join(folder, "ca.crt"))
+  const folder = mkdtempSync(join(tmpdir(), "effectmq-account-"))
+  onTestFinished(() => rmSync(folder, { recursive: true }))
+  const [certFile, keyFile] = [join(folder, "ca.crt"), join(folder, "ca.key")]
+  const selfSigned = "req -x509 -newkey rsa:2048 -nodes -subj /CN=test -addext subjectAltName=IP:127.0.0.1".split(" ")
+  execFileSync("openssl", [...selfSigned, "-keyout", keyFile, "-out", certFile], { stdio: "ignore" })
   writeFileSync(join(folder, "namespace"), "brokers")
   writeFileSync(join(folder, "token"), "t")
   const server = createServer({ cert: readFileSync(certFile), key: readFileSync(keyFile) }, async (request, response) => {

@@ -14,7 +14,7 @@
  *
  * The node that receives a request authenticates its caller, and passes the identity on. A node that does not answer is left out of a list: see `untilComplete`.
  */
-import type { Responder } from "../http/dispatch.js"
+import type { Responder } from "../http/internal/dispatch.js"
 import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
 import { brokerGroups } from "@effectmq/messaging/BrokerNodes"

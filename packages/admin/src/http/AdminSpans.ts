@@ -1,7 +1,7 @@
 /**
  * Spans of admin calls, by OpenTelemetry's conventions for HTTP servers. They name the route, never the path or the query.
  */
-import type { Responder } from "./dispatch.js"
+import type { Responder } from "./internal/dispatch.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { formatTraceparent, parseTraceparent, traceparentName } from "@effectmq/metrics/core/Traceparent"
 import { CurrentSpan, traced } from "@effectmq/metrics/Spans"

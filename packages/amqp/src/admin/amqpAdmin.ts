@@ -1,7 +1,7 @@
 /**
  * AMQP's part in the admin API.
  */
-import { wrapHandlers } from "@effectmq/admin/http/dispatch"
+import { wrapHandlers } from "@effectmq/admin/http/internal/dispatch"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { Homes, ProtocolAdmin } from "@effectmq/admin/Protocol"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"

@@ -1,7 +1,7 @@
 /**
  * Kafka's part in the admin API.
  */
-import { wrapHandlers } from "@effectmq/admin/http/dispatch"
+import { wrapHandlers } from "@effectmq/admin/http/internal/dispatch"
 import { by } from "@effectmq/admin/forwarding/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
 import type * as Groups from "@effectmq/schemas/admin/Groups"

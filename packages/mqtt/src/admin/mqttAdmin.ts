@@ -1,7 +1,7 @@
 /**
  * MQTT's part in the admin API.
  */
-import { wrapHandlers } from "@effectmq/admin/http/dispatch"
+import { wrapHandlers } from "@effectmq/admin/http/internal/dispatch"
 import { by, byClientId } from "@effectmq/admin/forwarding/ListOrder"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"

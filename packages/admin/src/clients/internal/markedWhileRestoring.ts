@@ -1,7 +1,7 @@
 /**
  * Marks an answer as stale if it depends on the subscriptions or backlogs of MQTT sessions that are not all rebuilt yet.
  */
-import type { Responder } from "../../http/dispatch.js"
+import type { Responder } from "../../http/internal/dispatch.js"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"

@@ -5,7 +5,7 @@ import * as NodeHttpServer from "@effect/platform-node/NodeHttpServer"
 import * as Effect from "effect/Effect"
 import * as HttpMiddleware from "effect/http/HttpMiddleware"
 import * as Scope from "effect/Scope"
-import type { Responder } from "../dispatch.js"
+import type { Responder } from "./dispatch.js"
 
 /**
  * The requests run in a scope that is never closed. The caller's scope would interrupt them before the server has given them time to finish,

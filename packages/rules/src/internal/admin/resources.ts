@@ -1,7 +1,7 @@
 /**
  * Rules and connectors in the admin API. Only administrators say where messages go.
  */
-import { wrapHandlers } from "@effectmq/admin/http/dispatch"
+import { wrapHandlers } from "@effectmq/admin/http/internal/dispatch"
 import { summedWithHistories } from "@effectmq/admin/monitoring/LagHistories"
 import type { Resources } from "@effectmq/admin/Protocol"
 import type * as Rules from "@effectmq/schemas/admin/Rules"
