@@ -81,7 +81,7 @@ export const mutants = {
     path: election,
     find: "const free = raft.votedFor === request.from || (raft.votedFor === 0 && raft.leaderId === 0)",
     replace: "const free = true",
-    seed: 9
+    seed: 1
   },
   "a vote for a log that lacks entries": {
     path: election,
@@ -199,7 +199,7 @@ export const mutants = {
     path: registers,
     find: "if (last === undefined || last.number < number) {",
     replace: "if (last === undefined || last.number <= number) {",
-    seed: 1
+    seed: 2
   },
   "answered before it is applied": {
     path: registers,
@@ -323,7 +323,7 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "majorityOf(replicas.length) + 1",
     replace: "majorityOf(replicas.length)",
-    seed: 4
+    seed: 2
   },
   "a new owner opens although a replica is ahead": {
     suite: "journal",
@@ -344,21 +344,21 @@ export const mutants = {
     path: "packages/journal/src/core/Quorum.ts",
     find: "next === undefined ? (end?.index ?? -1) : next.index - 1",
     replace: "end?.index ?? -1",
-    seed: 5
+    seed: 17
   },
   "a replica acknowledges before it has synced": {
     suite: "journal",
     path: "packages/journal/src/internal/JournalStore.ts",
     find: 'durability: "fsync", cleanup: "delete"',
     replace: 'durability: "os", cleanup: "delete"',
-    seed: 3
+    seed: 4
   },
   "a lost disk answers that it is empty": {
     suite: "journal",
     path: "packages/journal/src/Replica.ts",
     find: ": formerEnd,",
     replace: ": (formerEnd ?? noCopy.applied),",
-    seed: 7
+    seed: 4
   },
   "entries are applied before they are committed": {
     suite: "journal",
@@ -372,14 +372,14 @@ export const mutants = {
     path: "packages/journal/src/internal/ShardSet.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
-    seed: 5
+    seed: 3
   },
   "a replica forgets its promise in a restart": {
     suite: "journal",
     path: "packages/cluster/src/MovingGroups.ts",
     find: "yield* persist(metadata.sync)",
     replace: "",
-    seed: 13
+    seed: 10
   },
   "a replica takes entries of an older epoch": {
     suite: "journal",
@@ -387,7 +387,7 @@ export const mutants = {
     find: "group?.epoch === epoch && group.primary === primary &&",
     replace: "group !== undefined &&",
     also: { path: "packages/journal/src/Replica.ts", find: "writer.epoch < this.promised", replace: "false" },
-    seed: 2
+    seed: 11
   },
   "a returning replica cuts back to what it knew as committed": {
     suite: "journal",
@@ -419,7 +419,7 @@ export const mutants = {
     path: "packages/cluster/src/internal/Tenure.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
-    seed: 10
+    seed: 12
   },
   "a Fetch names aborted ranges whose marker was compacted": {
     suite: "kafka",
