@@ -16,7 +16,7 @@ import { isExtendedRun, isExtendedSuite, isFull, isQuickSuite, isSafetyRun, safe
 
 const root = fileURLToPath(new URL(".", import.meta.url))
 const isCompiled = process.env.TEST_COMPILED === "1"
-const conditions = [...(isCompiled ? [] : ["source"]), "module", "node", "development|production"]
+const conditions = [...(isCompiled ? [] : ["source"]), "node", "development|production"]
 
 /** Resolves a test's relative import of a source file to the compiled file, so that each module is loaded once. */
 const compiledFiles: Plugin = {
