@@ -119,7 +119,8 @@ it("records when it was last complete, refuses impossible answers, and can fail 
   await target.admin("PUT", "mirrors/old", { brokers: [`127.0.0.1:${port}`], topics: ["*"] })
   await until(async () => (await target.offset("orders", 0, -1).catch(() => 0)) === first + 3, "the batch is copied")
   const copiedAtMs = Date.now()
-  await until(() => log.configRequestCount > 1, "the mirror's slowest job has run again")
+  // The first request is for the topic's configs, and the comparison of both sides makes one for the broker's.
+  await until(() => log.configRequestCount > 2, "the mirror's slowest job has run again")
   log.batches.push(batchAt(2 ** 52))
   await target.shows("old", /too far ahead/)
   log.batches.pop()
