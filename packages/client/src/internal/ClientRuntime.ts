@@ -120,7 +120,7 @@ export class ClientRuntime {
           }
         )
       this.operations++
-      run(0)
+      void run(0)
       return Effect.sync(() => end())
     })
   }
