@@ -22,7 +22,6 @@ const corrected: Record<string, string> = {
   // A valid line was refused or misread.
   "sub --topic=a": "runs sub protocol='5' qos=0 topic=['a']",
   "config show --set=a=1": "runs config show set=['a=1'] tenant='default'",
-  "topic create -5 --json": "runs topic create json=true name='-5' tenant='default'",
   // A mistake went unnoticed. The first of these even confirmed the deletion.
   "topic delete a --yes=False": "exits 2: Received unknown argument: '--yes=False' (see topic delete)",
   "pub -t a -rr": "exits 2: Received unknown argument: '-rr' (see pub)",

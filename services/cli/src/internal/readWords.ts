@@ -4,6 +4,7 @@
  * Scripts depend on these rules, which differ from Effect's own:
  * - The word after an option is its value, even if it begins with a dash.
  * - Any other word that names no option is an operand, even if it begins with a dash. So is the repetition of a single option.
+ * - Single options after a first operand that begins with a dash are operands too. A misspelled option is thus rarely taken for a name.
  * - The values of a repeatable option are trimmed, and empty ones are left out.
  * - An option that is written in another case is accepted, and has no effect.
  */
@@ -67,7 +68,8 @@ export const readWords = (command: CommandInfo, words: ReadonlyArray<string>): R
     }
     const exact = findOption(command, name)
     const option = exact ?? findInAnyCase(command, name)
-    const value = option === undefined || seen.has(option) ? undefined : takeValue(option, attached, rest)
+    const isClosed = option === undefined || seen.has(option) || (!option.isRepeatable && operands[0]?.startsWith("-"))
+    const value = isClosed ? undefined : takeValue(option, attached, rest)
     if (option === undefined || value === undefined) {
       operands.push(word)
       continue
