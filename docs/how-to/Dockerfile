@@ -1,5 +1,5 @@
 # Build it in a folder with the tarball of effectmq: see container.md.
-FROM node:26-slim
+FROM node:26.15-slim
 WORKDIR /opt/effectmq
 COPY effectmq-*.tgz ./
 RUN npm install --omit=dev ./effectmq-*.tgz && rm effectmq-*.tgz

@@ -18,6 +18,7 @@ export const toolsOfManual = [
   "@types/node@26.6.13",
   "vitest@5.1.2",
   "fast-check@5.0.1",
+  "@opentelemetry/api@1",
   "amqplib@2.4.6",
   "kafkajs@2.2.4"
 ]

@@ -10,7 +10,7 @@ const run = (module: string) => {
   const script = `(function (built) {
     var __esm = (modules) => Object.values(modules)[0];
     function Struct(name, fields) { built.push(name); return { name, fields } }
-    var init_Schema = __esm({ "node_modules/effect/dist/esm/Schema.js"() {} });
+    var init_Schema = __esm({ "node_modules/effect/dist/Schema.js"() {} });
     var Id, User, api, init_Ours = __esm({ "schemas/dist/Ours.js"() { Id = Struct("Id"); ${module} } });
     init_Ours();
     return api

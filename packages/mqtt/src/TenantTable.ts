@@ -11,7 +11,6 @@ import { sameData } from "@effectmq/schemas/config/Live"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import { fixed, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import { thresholds } from "@effectmq/runtime/Thresholds"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Deferred from "effect/Deferred"
@@ -263,7 +262,7 @@ export class TenantTable {
       ({ registry }) => Effect.callback<void>((resume) => registry.whenWillsPublished(() => resume(Effect.void))),
       { discard: true }
     )
-  ).pipe(Effect.interruptible, Timeouts.timeoutOption(willsTimeout), (wait) =>
+  ).pipe(Effect.interruptible, Effect.timeoutOption(willsTimeout), (wait) =>
     Effect.gen({ self: this }, function* () {
       // This number rises when a will is finished, and does not change when one begins.
       const progress = () => this.sum(({ publishingCount, willsPublished }) => willsPublished - publishingCount)
@@ -296,7 +295,7 @@ export class TenantTable {
       ),
     // It runs as the scope ends, where nothing is interrupted by itself.
     Effect.interruptible,
-    (save) => Effect.suspend(() => Timeouts.timeoutOption(save, saveMsMax + saveMsPerSession * this.sum(({ size }) => size))),
+    (save) => Effect.suspend(() => Effect.timeoutOption(save, saveMsMax + saveMsPerSession * this.sum(({ size }) => size))),
     Effect.flatMap((saved) => (saved._tag === "None" ? this.endLateSave() : Effect.void))
   )
 

@@ -9,7 +9,6 @@
 import assert from "node:assert"
 import { randomBytes } from "node:crypto"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Option from "effect/Option"
@@ -133,7 +132,7 @@ export const make = ({ directory }: DiskKeyringOptions) =>
       decrypt,
       share: (store) =>
         Effect.gen(function* () {
-          const found = yield* Effect.option(Timeouts.timeout(store.list, sharedWaitMsMax))
+          const found = yield* Effect.option(Effect.timeout(store.list, sharedWaitMsMax))
           yield* Effect.forEach(
             Option.getOrElse(found, () => []),
             loadShared

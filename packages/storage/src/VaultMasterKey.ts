@@ -7,7 +7,6 @@ import { setTimeout as delay } from "node:timers/promises"
 import type { HttpAnswer } from "@effectmq/runtime/http/HttpMessages"
 import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { MasterKey, type MasterKeyService } from "./encryption/MasterKey.js"
@@ -106,7 +105,7 @@ export const make = (options: VaultMasterKeyOptions): MasterKeyService => {
     return Effect.tryPromise({
       try: (signal) => post(action, body, field, signal),
       catch: (cause) => failure((cause as Error).message || String((cause as NodeJS.ErrnoException).code))
-    }).pipe(Timeouts.timeoutFail({ duration: timeoutMs, onTimeout: () => failure(`no answer in ${timeoutMs} ms`) }))
+    }).pipe(Effect.timeoutOrElse({ duration: timeoutMs, orElse: () => Effect.fail(failure(`no answer in ${timeoutMs} ms`)) }))
   }
 
   const recognizes = (wrapped: string) => wrapped.startsWith("vault:")

@@ -5,7 +5,6 @@ import { HttpClient } from "effect/http/HttpClient"
 import { ClusterStatus } from "@effectmq/schemas/admin/Cluster"
 import type { AnswerOf } from "@effectmq/schemas/admin/RouteCall"
 import { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { tokenOfPod } from "./core/AdminTokens.js"
@@ -53,7 +52,7 @@ export const soundIdsOf = (pods: ReadonlyArray<Pod>): Effect.Effect<ReadonlyArra
         Effect.flatMap((response) => response.json),
         withAnswerLimit,
         Effect.flatMap(Schema.decodeUnknownEffect(Health)),
-        Timeouts.timeout(healthTimeoutMs),
+        Effect.timeout(healthTimeoutMs),
         Effect.match({
           onFailure: () => false,
           onSuccess: ({ degraded, fault, status }) => status === "serving" && (fault === undefined || degraded !== undefined)

@@ -1,7 +1,6 @@
 /**
  * Leader election: runs an effect while this operator holds the namespace's Lease, and interrupts it before another may take that.
  */
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
@@ -51,9 +50,9 @@ export const whileLeading = <R>(
         }
       })
 
-    const renew = Timeouts.timeoutTo(
+    const renew = Effect.timeoutOrElse(
       attemptUntil((isHeld) => isHeld !== undefined),
-      { duration: renewDeadlineMs, onSuccess: (isHeld) => isHeld, onTimeout: () => false }
+      { duration: renewDeadlineMs, orElse: () => Effect.succeed(false) }
     )
     const untilLost = Effect.repeat(Effect.delay(renew, renewMs), { while: (isHeld) => isHeld === true })
     const release = read.pipe(

@@ -31,7 +31,6 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { RouteNotFound } from "effect/http/HttpServerError"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import type { Scope } from "effect/Scope"
@@ -179,7 +178,7 @@ export const make = (
       )
     })
     const within = (waitMsMax: number, answer: Effect.Effect<Answered | undefined>) =>
-      Effect.map(Timeouts.timeoutOption(answer, waitMsMax), Option.getOrUndefined)
+      Effect.map(Effect.timeoutOption(answer, waitMsMax), Option.getOrUndefined)
     /** Returns the first portion of the answer, for a caller that only passes it on. */
     const begin = (target: NodeTarget, asked: Asked) =>
       Effect.flatMap(currentTraceparent, (traceparent) => send(target, { ...asked, traceparent }))

@@ -6,7 +6,6 @@ import type { Responder } from "./internal/dispatch.js"
 import type { AdminError } from "./AdminRequest.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type { RouteNotFound } from "effect/http/HttpServerError"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -22,7 +21,7 @@ export const make: Effect.Effect<Whole, never, Scope> = Effect.gen(function* () 
   const changes = yield* FiberSet.make<unknown, unknown>()
   // The set would keep its first failure for ever, and with the error's stack the whole body of that request.
   yield* Deferred.succeed(changes.deferred, undefined)
-  yield* Effect.addFinalizer(() => FiberSet.awaitEmpty(changes).pipe(Effect.interruptible, Timeouts.timeoutOption(endWait)))
+  yield* Effect.addFinalizer(() => FiberSet.awaitEmpty(changes).pipe(Effect.interruptible, Effect.timeoutOption(endWait)))
   const whole: Whole = (app) =>
     Effect.flatMap(HttpServerRequest.HttpServerRequest, ({ method }) =>
       method === "GET" ? app : Effect.flatMap(FiberSet.run(changes, app), Fiber.join)

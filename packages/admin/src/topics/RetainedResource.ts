@@ -11,7 +11,6 @@ import { findRetained, removeFromOwners } from "@effectmq/messaging/retained/fin
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { filterError, hasWildcard, isNodeFigure } from "@effectmq/messaging/core/TopicFilter"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import { ServerSettings } from "../ServerSettings.js"
 import { AdminError, audited, badRequest, done, notFound, ok, spaceOf, tenant } from "../http/AdminRequest.js"
@@ -40,9 +39,9 @@ export const messageContent = ({ payload, properties = {} }: Message) => {
 
 const unavailable = (message: string) => new AdminError({ status: 503, error: "NodeUnavailable", message })
 
-const inTime = Timeouts.timeoutFail({
+const inTime = Effect.timeoutOrElse({
   duration: "10 seconds",
-  onTimeout: () => unavailable("a shard group that owns retained messages does not answer")
+  orElse: () => Effect.fail(unavailable("a shard group that owns retained messages does not answer"))
 })
 
 const find = (space: TenantSpace, filter: string, countMax: number) =>

@@ -8,7 +8,6 @@ import type { PeekedMessage } from "@effectmq/queues/Queue"
 import { shownBytesMax } from "@effectmq/schemas/admin/Records"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { mayUseName } from "@effectmq/security/Authorizer"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import { nameRights } from "../access/NameRights.js"
 import { sendBack } from "../publishing/internal/sendBack.js"
@@ -36,7 +35,7 @@ const peek = handle(amqpRoutes, "GET /amqp/queues/:name/messages", function* (re
   const { queue } = yield* readableQueue(yield* knownTenant(wished.tenant))
   const peeked = yield* asked<ReadonlyArray<PeekedMessage> | undefined>((done) =>
     queue.peek?.(wished.limit, (messages) => done(undefined, messages))
-  ).pipe(Timeouts.timeoutTo({ duration: peekMsMax, onSuccess: (messages) => messages, onTimeout: () => undefined }))
+  ).pipe(Effect.timeoutOrElse({ duration: peekMsMax, orElse: () => Effect.undefined }))
   if (peeked === undefined) return yield* unavailable(`the queue ${queue.name} does not answer: try again later`)
   const { ready } = queue.counts()
   const [skipped, bytesMax] = wished.whole === undefined ? [0, shownBytesMax] : [wished.limit - 1, Number.POSITIVE_INFINITY]

@@ -6,7 +6,6 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import { addressOf, disconnect } from "@effectmq/admin/callers/AdminGuard"
 import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { currentRequester, FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
@@ -72,7 +71,7 @@ export class Downloads {
       const turn = Effect.interruptible(this.queue.hold({ ...(yield* currentRequester), tenant }))
       yield* Effect.acquireUseRelease(
         add(this.waitingByTenant, tenant, 1),
-        () => Timeouts.timeoutFail(turn, { duration: waitMsMax, onTimeout: () => this.busy() }),
+        () => Effect.timeoutOrElse(turn, { duration: waitMsMax, orElse: () => Effect.fail(this.busy()) }),
         () => add(this.waitingByTenant, tenant, -1)
       )
       yield* Effect.acquireRelease(add(this.runningByTenant, tenant, 1), () => add(this.runningByTenant, tenant, -1))

@@ -27,7 +27,6 @@ import {
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { fetchLimits, fetchWaitMsMax, topicPartitions } from "@effectmq/topics/TopicPartitions"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -261,7 +260,7 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
         const image = metadata.image()
         const ids = sharesPartitions(image) ? generalGroupsOf(image).map(({ groupId }) => groupId) : [0]
         const asked = ids.map((shardGroupId) =>
-          Timeouts.timeout(once("Unresolved", shardGroupId, { tenant, shardGroupId, producers }), 3000)
+          Effect.timeout(once("Unresolved", shardGroupId, { tenant, shardGroupId, producers }), 3000)
         )
         return Effect.map(Effect.partition(asked, Effect.sandbox, { concurrency: "unbounded" }), ([found]) => found.flat())
       },

@@ -2,7 +2,6 @@
  * Lets a send that is under way finish when its reader is stopped. The target may already have the records, and would otherwise get them again
  * from the reader's successor.
  */
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 
@@ -17,5 +16,5 @@ export const finishFirst = <A, E>(send: Effect.Effect<A, E>, isPointless: () => 
   Effect.acquireUseRelease(Effect.forkDetach(send, { startImmediately: true }), Fiber.join, (sending) => {
     if (sending.pollUnsafe() !== undefined) return Effect.void
     if (isPointless()) return Fiber.interrupt(sending)
-    return Effect.andThen(Timeouts.timeoutOption(Fiber.await(sending), finishMsMax), Fiber.interrupt(sending))
+    return Effect.andThen(Effect.timeoutOption(Fiber.await(sending), finishMsMax), Fiber.interrupt(sending))
   })

@@ -3,7 +3,6 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { EndsOfMany } from "@effectmq/schemas/rpc/PartitionRpcs"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import type { ShardEnds } from "../RemoteShard.js"
@@ -94,7 +93,7 @@ export const detailedEnds = <E>(
           const topics = [{ tenant: topic.tenant, topic: topic.name, topicId: topic.topicId, partitions: some }]
           const answer = call(groupId, { topics, withDetails: true })
           if (answer === undefined) return
-          const { committedOffsets, details, refusals, startOffsets } = yield* Timeouts.timeout(answer, callMsMax)
+          const { committedOffsets, details, refusals, startOffsets } = yield* Effect.timeout(answer, callMsMax)
           if (details === undefined) return
           for (const [at, partition] of some.entries()) {
             endsByPartition.set(partition, {

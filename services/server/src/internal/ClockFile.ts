@@ -12,7 +12,6 @@ import { repeatOnTicks } from "@effectmq/runtime/clock/Ticks"
 import type { ClockState } from "@effectmq/runtime/clock/AgreedClock"
 import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import { Disk, type DiskService, readFully, readWhole, replaceWhole } from "@effectmq/storage/disk/Disk"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -103,7 +102,7 @@ export const layer = (live: Live<Settings>): Layer.Layer<never, never, Alarms> =
           stopSettings()
           release()
           return saving
-        }).pipe(Effect.interruptible, Timeouts.timeoutOption(lastSaveMsMax))
+        }).pipe(Effect.interruptible, Effect.timeoutOption(lastSaveMsMax))
       )
       yield* repeatOnTicks(checkMs, () => save(false))
       yield* (yield* Alarms).watch({ name: "clock-wrong", check: () => clock.problem() })

@@ -11,7 +11,6 @@ import { NodeTransport } from "@effectmq/network/NodeTransport"
 import { type BackupFindings, BackupRefused, BackupRpcs, backupChannel } from "@effectmq/schemas/rpc/BackupRpcs"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -121,7 +120,10 @@ const make = Effect.gen(function* () {
       )
       const onTimeout = () => unavailable(`the backup was not captured within ${captureMsMax / 1000} s`)
       const captured = Effect.gen(function* () {
-        const findings = yield* Timeouts.timeoutFail(Deferred.await(request.findings), { duration: captureMsMax, onTimeout })
+        const findings = yield* Effect.timeoutOrElse(Deferred.await(request.findings), {
+          duration: captureMsMax,
+          orElse: () => Effect.fail(onTimeout())
+        })
         if (request.collect === undefined) return yield* Effect.fail(notRequested)
         return { ...(yield* Effect.mapError(request.collect, refused)), findings }
       })

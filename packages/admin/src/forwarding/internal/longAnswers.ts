@@ -9,7 +9,6 @@
  * its client does. So an answer that finds no room gets a spare slot, and is refused only if it turns out to be long.
  */
 import { randomUUID } from "node:crypto"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { AdminAnswerPart, AdminRequest } from "@effectmq/schemas/rpc/AdminRpcs"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -161,7 +160,7 @@ export class HeldAnswers {
 
   private polled<A>(answer: Fiber.Fiber<A>): Effect.Effect<A | "pending"> {
     return Effect.map(
-      Timeouts.timeoutOption(Fiber.join(answer), this.pollMs),
+      Effect.timeoutOption(Fiber.join(answer), this.pollMs),
       Option.getOrElse(() => "pending" as const)
     )
   }

@@ -5,7 +5,6 @@ import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
 import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { type NodeTarget, NodeTransport } from "@effectmq/network/NodeTransport"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import { type AdminRequest, AdminRpcs, adminChannel } from "@effectmq/schemas/rpc/AdminRpcs"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
@@ -69,10 +68,10 @@ export const nodeRequests = (nodes: BrokerNodes, importBytesMax: number, answer:
       const peer = peers.at(target)
       const reply =
         asked.method === "GET"
-          ? Timeouts.timeout(peer.AdminRequest({ ...asked, takesParts: true, takesStream: true }), answerMsMax)
+          ? Effect.timeout(peer.AdminRequest({ ...asked, takesParts: true, takesStream: true }), answerMsMax)
           : peer.AdminRequest(mayHaveLongAnswer(asked) ? { ...asked, takesParts: true } : asked)
       return Effect.flatMap(reply, (first) =>
-        fetchedAnswer(first, (wanted) => Timeouts.timeout(peer.AdminAnswerPart(wanted), answerMsMax))
+        fetchedAnswer(first, (wanted) => Effect.timeout(peer.AdminAnswerPart(wanted), answerMsMax))
       )
     }
     return (target: NodeTarget, asked: Asked): Effect.Effect<Answered | undefined> => {

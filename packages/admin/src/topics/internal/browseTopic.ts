@@ -10,7 +10,6 @@ import type { BrowseQuery } from "@effectmq/schemas/admin/Queries"
 import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import type { BrowsedRecord, RecordPage } from "@effectmq/schemas/admin/Records"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import { makePause, pauseOf, Steps } from "@effectmq/runtime/scheduler/Steps"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import * as Effect from "effect/Effect"
@@ -172,7 +171,7 @@ export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs |
           size = Math.max(1, Math.floor(Math.min(4 * size, fitting)))
         }
       }).pipe(
-        Timeouts.timeoutFail({ duration: partitionMsMax, onTimeout: () => ({ message: "it did not answer in time" }) }),
+        Effect.timeoutOrElse({ duration: partitionMsMax, orElse: () => Effect.fail({ message: "it did not answer in time" }) }),
         Effect.catch(({ message }) =>
           Effect.sync(() => void unavailable.push({ partition, reason: message || "its oldest records were just deleted" }))
         )

@@ -7,7 +7,6 @@ import { activeMirrorOf } from "@effectmq/metadata/MirroredTopics"
 import type { TopicDetails } from "@effectmq/schemas/admin/Topics"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { Cache } from "@effectmq/runtime/caches/Cache"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { forEachInSteps, slicesOf } from "@effectmq/runtime/scheduler/inSteps"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -84,7 +83,7 @@ const measure = (topics: ReadonlyArray<Topic>) =>
         : Effect.map(service.sizesOf(some), (found) => {
             for (const [at, ends] of found.entries()) add(some[at], ends)
           })
-    yield* Timeouts.timeoutOption(
+    yield* Effect.timeoutOption(
       forEachInSteps("admin.list-topic-details", slicesOf(wanted, partitionsPerStep), step),
       measureMsMax
     )

@@ -1,5 +1,4 @@
 /** Lets an answer of the admin API wait for the counts of its queues, and opens those that open on demand. */
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { HostedQueue } from "../../exchanges/Topology.js"
 import { hasCounts } from "../../cluster/internal/knownCounts.js"
@@ -16,5 +15,5 @@ export const awaitCounts = (queues: ReadonlyArray<HostedQueue>): Effect.Effect<v
     Effect.callback<void>((resume) =>
       queue.whenCurrent === undefined ? resume(Effect.void) : queue.whenCurrent(() => resume(Effect.void))
     )
-  return Effect.asVoid(Timeouts.timeoutOption(Effect.forEach(unknown, ask, { concurrency: queuesAtOnce }), waitMsMax))
+  return Effect.asVoid(Effect.timeoutOption(Effect.forEach(unknown, ask, { concurrency: queuesAtOnce }), waitMsMax))
 }

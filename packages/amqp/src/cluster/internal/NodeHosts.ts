@@ -33,7 +33,6 @@ import { QueueLinks } from "./QueueLinks.js"
 import { foreignTopicOf } from "../../queue/internal/StreamTopics.js"
 import { scopedTime } from "@effectmq/messaging/groupTime"
 import { systemTime } from "@effectmq/runtime/clock/Time"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import { holdingsChannel } from "@effectmq/schemas/rpc/HostLink"
 import { consumersChannel } from "@effectmq/schemas/rpc/QueueLink"
 import { HomeHost } from "./HomeHost.js"
@@ -282,7 +281,7 @@ export class NodeHosts extends VirtualHosts {
         }
         if (nodeMirrors.get(tenant) !== undefined) yield* this.firstGroup?.openTopics(tenant) ?? Effect.void
       })
-      yield* Timeouts.timeoutOption(opened, mirrorMsMax)
+      yield* Effect.timeoutOption(opened, mirrorMsMax)
       return nodeMirrors.get(tenant)
     })
   }

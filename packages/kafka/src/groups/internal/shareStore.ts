@@ -31,7 +31,7 @@ const newestCallsByGroup = new WeakMap<object, Map<string, { readonly token: str
 /** Shorter than the 30 seconds that clients wait for an answer. */
 export const callTimeoutMs = 20_000
 
-/** Answers "unavailable" if `work` has not answered in time. `Timeouts.timeout` would fork two fibers, which costs more than the call. */
+/** Answers "unavailable" if `work` has not answered in time. `Effect.timeout` would fork two fibers, which costs more than the call. */
 const inTime = <A>(work: (answer: (result: A) => void) => void): Effect.Effect<A | "unavailable"> =>
   Effect.callback((resume) => {
     const stop = systemTime.after(callTimeoutMs, () => resume(Effect.succeed("unavailable")))

@@ -10,7 +10,6 @@ import * as NodeRpc from "@effectmq/network/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
 import { NodeTransport } from "@effectmq/network/NodeTransport"
 import { versionHas } from "@effectmq/schemas/Features"
-import { timeoutOption } from "@effectmq/runtime/clock/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { KafkaForwardRpcs, kafkaForwardChannel } from "@effectmq/schemas/rpc/internal/KafkaForwardRpcs"
 import * as Effect from "effect/Effect"
@@ -35,7 +34,7 @@ export const makeForwardBarrier = Effect.fnUntraced(function* (forwarder: BatchF
   const handlers = yield* Layer.build(
     KafkaForwardRpcs.toLayer({
       FinishForwarding: ({ partitions }) =>
-        Effect.asVoid(timeoutOption(Effect.interruptible(forwarder.finish(partitions)), waitMsMax))
+        Effect.asVoid(Effect.timeoutOption(Effect.interruptible(forwarder.finish(partitions)), waitMsMax))
     })
   )
   const peers = yield* Effect.provide(NodeRpc.serve(KafkaForwardRpcs, kafkaForwardChannel), handlers).pipe(

@@ -19,7 +19,6 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
 import { TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { ProducerSnapshot } from "../ProducerRecords.js"
@@ -142,7 +141,7 @@ const replayFrom = (recovery: Recovery, from: number): Effect.Effect<Recovered, 
     const transactions = restoreIndex(recovery, from)
     const read: Shard["read"] = (offset, options) =>
       offset < localStartOf(shard)
-        ? Timeouts.timeoutFail(shard.read(offset, options), { duration: tierReadMsMax, onTimeout: () => slowTier })
+        ? Effect.timeoutOrElse(shard.read(offset, options), { duration: tierReadMsMax, orElse: () => Effect.fail(slowTier) })
         : shard.read(offset, options)
     let endOffset = from
     let lastGapEnd: number | undefined

@@ -9,7 +9,6 @@ import { kafkaListener } from "@effectmq/metadata/core/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { BoundListener } from "@effectmq/network/Listener"
 import type { NodeAddress } from "@effectmq/schemas/metadata/Node"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import { Broker } from "../../Broker.js"
 import type { AdvertisedAddress } from "../../KafkaOptions.js"
@@ -62,7 +61,7 @@ export const advertise = (listeners: ReadonlyArray<BoundListener>) =>
       if (node === undefined) return Effect.void
       return Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "RegisterNode", ...stamped, ...node }))
     }).pipe(Effect.ignoreCause({ log: "Debug" }), Effect.interruptible)
-    if ((yield* ClusterContext).transport !== undefined) yield* Timeouts.timeoutOption(tell, firstTryMsMax)
+    if ((yield* ClusterContext).transport !== undefined) yield* Effect.timeoutOption(tell, firstTryMsMax)
     const untilChanged = sleepUntilDue(againMs, () => newRegistration() !== undefined)
     yield* Effect.forkScoped(Effect.andThen(whenShared(metadata), Effect.forever(Effect.andThen(untilChanged, tell))))
   })

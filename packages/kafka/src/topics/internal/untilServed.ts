@@ -8,7 +8,6 @@ import { type Image, topicOf } from "@effectmq/metadata/core/Image"
 import { sharesPartitions } from "@effectmq/metadata/core/Placement"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { TenantTopics } from "../TenantTopics.js"
 
 const pause = Effect.callback<void>((resume) => Effect.sync(systemTime.after(20, () => resume(Effect.void))))
@@ -40,5 +39,5 @@ export const untilServed = (metadata: Pick<MetadataService, "image">, topics: To
   const wait = Effect.gen(function* () {
     while (performance.now() < untilMs && (isWaiting() || !(yield* answers(topics, name)))) yield* pause
   })
-  return isWaiting() ? Effect.asVoid(Timeouts.timeoutOption(wait, Math.max(0, untilMs - performance.now()))) : Effect.void
+  return isWaiting() ? Effect.asVoid(Effect.timeoutOption(wait, Math.max(0, untilMs - performance.now()))) : Effect.void
 }

@@ -4,7 +4,6 @@
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { SettleCall } from "@effectmq/schemas/rpc/TransactionRpcs"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { TenantTopics } from "../../topics/TenantTopics.js"
 import type { Written } from "../../internal/CoordinatorLog.js"
@@ -72,7 +71,7 @@ const settleGroup = (here: Participants, call: SettleCall, groupId: string, isLe
     // Pending offsets know their serial. The fence is told for those that are still on their way here.
     fence.admitsMarker(producerId, serial)
     return written((done) => pending.settle(groupId, producerId, serial, isCommit ? commit : undefined, done)).pipe(
-      Timeouts.timeoutTo({ duration: answerMsMax, onSuccess: (reason) => reason, onTimeout: () => "the group does not answer" })
+      Effect.timeoutOrElse({ duration: answerMsMax, orElse: () => Effect.succeed("the group does not answer") })
     )
   })
 }

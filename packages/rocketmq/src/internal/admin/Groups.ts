@@ -7,7 +7,6 @@ import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import { offsetAfterReset } from "@effectmq/schemas/admin/internal/offsetReset"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import type { Broker } from "../Broker.js"
 
@@ -20,7 +19,7 @@ export const viewOf = ({ consumers, rules }: Broker, tenant: string, group: stri
     const queues = yield* Effect.forEach(
       cursors,
       ({ offset, partition, pending, topic, topicId }) =>
-        Effect.match(Timeouts.timeout(consumers.Read({ tenant, topic, topicId, partition, ...endsOnly }), 1000), {
+        Effect.match(Effect.timeout(consumers.Read({ tenant, topic, topicId, partition, ...endsOnly }), 1000), {
           onFailure: () => ({ topic, partition, offset, lag: null }),
           onSuccess: ({ endOffset, startOffset }) => ({
             topic,

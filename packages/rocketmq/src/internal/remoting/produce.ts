@@ -3,7 +3,6 @@
  */
 import { placeOf } from "../../consumers/ConsumerPorts.js"
 import { recordAt, recordOf } from "@effectmq/topics/LogRecord"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
@@ -149,7 +148,7 @@ export const sendBack: Handler = (request) =>
     if (isGivenUp) {
       // Without the group's pass, a repeat cannot be told from a record that the group reads again after a reset.
       // While the group's coordinator is down, the dead letter is therefore stored without a source id.
-      const describe = Timeouts.timeout(broker.consumers.Describe({ tenant: client.tenant, group }), describeMsMax)
+      const describe = Effect.timeout(broker.consumers.Describe({ tenant: client.tenant, group }), describeMsMax)
       const described = yield* Effect.orElseSucceed(describe, () => undefined)
       const pass = described?.cursors.find((one) => one.topicId === topic.topicId && one.partition === partition)?.pass
       const sourceId = pass === undefined ? undefined : deadLetterIdOf(topic, { partition, offset, pass }, record)

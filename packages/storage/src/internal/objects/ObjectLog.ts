@@ -7,7 +7,6 @@
  * - An object is removed only after what is stored says that nobody needs it.
  */
 import { type ShardId, shardIdFromString, shardIdToString } from "@effectmq/schemas/ShardId"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import { keyProblem, type ObjectVersion } from "../../ObjectStore.js"
 import type { ReadOptions, ReadResult, ShardOptions } from "../../Shard.js"
@@ -488,7 +487,7 @@ export class ObjectLog implements ShardHost, GroupHost, RenewalHost {
       await this.checkpoint().catch(() => {})
       await putSeal(this.calls, writer.log, writer.committedEnd, writer.log)
     })
-    await Effect.runPromise(Timeouts.timeoutOption(end, timeoutMs).pipe(Effect.catchCause(() => Effect.void)))
+    await Effect.runPromise(Effect.timeoutOption(end, timeoutMs).pipe(Effect.catchCause(() => Effect.void)))
     this.calls.stop()
     for (const { done } of this.renewals.take()) guard(() => done(closedError(), -1))
     // An object whose put was not answered may be in the store, where the next owner finds it.

@@ -4,7 +4,6 @@
  *
  * While the store is down a read starts a probe, one at a time, and fails unless that succeeds at once.
  */
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -53,7 +52,7 @@ export class StoreAvailability {
       const nowMs = yield* Clock.currentTimeMillis
       const { outcome, startedAtMs } = yield* Effect.uninterruptible(Effect.suspend(() => this.runningProbe(nowMs)))
       const duration = Math.min(waitMs, startedAtMs + waitMs - nowMs)
-      yield* Timeouts.timeoutFail(Effect.interruptible(Deferred.await(outcome)), { duration, onTimeout: late })
+      yield* Effect.timeoutOrElse(Effect.interruptible(Deferred.await(outcome)), { duration, orElse: () => Effect.fail(late()) })
     })
   }
 

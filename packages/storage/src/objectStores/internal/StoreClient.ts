@@ -6,7 +6,6 @@
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import { Disk, readWhole } from "../../disk/Disk.js"
 import { ObjectStoreError, type ObjectStoreService, type ObjectVersion } from "../../ObjectStore.js"
@@ -154,7 +153,10 @@ export abstract class StoreClient<Options extends RetryOptions> {
     const bytes = (request.body?.length ?? 0) + (request.expectedBytes ?? 0)
     const limitMs = this.options.timeoutMs + bytes / bytesPerMsMin
     return Effect.tryPromise({ try: (signal) => this.once(request, signal), catch: (cause) => cause }).pipe(
-      Timeouts.timeoutFail({ duration: limitMs, onTimeout: () => new Error(`no answer within ${Math.round(limitMs)} ms`) })
+      Effect.timeoutOrElse({
+        duration: limitMs,
+        orElse: () => Effect.fail(new Error(`no answer within ${Math.round(limitMs)} ms`))
+      })
     )
   }
 

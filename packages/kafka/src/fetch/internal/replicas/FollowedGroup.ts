@@ -4,7 +4,6 @@
  */
 import * as Latch from "effect/Latch"
 import type { ReplicaView } from "@effectmq/cluster/ShardGroups"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type WantedPartition, type WatermarksAnswer, watermarksPerCallMax } from "@effectmq/schemas/rpc/WatermarkRpcs"
 import { forEachInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
@@ -81,7 +80,7 @@ export class FollowedGroup {
     const untilMs = performance.now() + sweepMs
     for (let leftMs = sweepMs; leftMs > 0; leftMs = untilMs - performance.now()) {
       this.hasDue.closeUnsafe()
-      yield* this.due.size > 0 ? this.call : Timeouts.timeoutOption(this.hasDue.await, Math.ceil(leftMs))
+      yield* this.due.size > 0 ? this.call : Effect.timeoutOption(this.hasDue.await, Math.ceil(leftMs))
     }
     const open: Array<FollowedPartition> = []
     yield* visitInSteps("kafka.followed-group", this.partitionsByKey, ([key, partition]) => {
@@ -110,7 +109,7 @@ export class FollowedGroup {
     // A shard that is not opened in time has no copy, which closes its partition.
     const unopened = asked.filter(({ source }) => source === undefined)
     const open = ({ id, topic }: FollowedPartition) => Effect.ignore(host.replica.open(topic.engine, id))
-    if (unopened.length > 0) yield* Timeouts.timeoutOption(forEachInSteps("kafka.followed-group", unopened, open), lagMsMax)
+    if (unopened.length > 0) yield* Effect.timeoutOption(forEachInSteps("kafka.followed-group", unopened, open), lagMsMax)
     const callNumber = ++this.callCount
     const answer = yield* host.askOwner(
       asked.map(({ index, leaderEpoch, topic }) => [topic.tenant, topic.topicId, index, leaderEpoch])

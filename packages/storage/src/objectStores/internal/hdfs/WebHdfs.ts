@@ -7,7 +7,6 @@
 import * as HttpBody from "effect/http/HttpBody"
 import type * as HttpClient from "effect/http/HttpClient"
 import * as HttpClientRequest from "effect/http/HttpClientRequest"
-import * as Timeouts from "@effectmq/runtime/clock/Timeouts"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { ObjectStoreError, type ObjectStoreErrorReason } from "../../../ObjectStore.js"
@@ -121,9 +120,9 @@ export class WebHdfs {
         }))
       ),
       Effect.mapError((cause) => failed("unreachable", `${what}: ${cause.message}`, cause)),
-      Timeouts.timeoutFail({
+      Effect.timeoutOrElse({
         duration: timeoutMs,
-        onTimeout: () => failed("unreachable", `${what}: no answer in ${timeoutMs} ms`)
+        orElse: () => Effect.fail(failed("unreachable", `${what}: no answer in ${timeoutMs} ms`))
       })
     )
   }
