@@ -1,6 +1,7 @@
 /**
  * An answer that is still to come, without the cost of an Effect: what a handler of the hot path returns.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 
 export interface AnswerListener<A> {
@@ -39,7 +40,7 @@ export class PendingAnswer<A> {
 
   /** The same as an Effect. */
   get effect(): Effect.Effect<A | undefined> {
-    return Effect.callback<A | undefined>((resume) => {
+    return awaitCallback<A | undefined>((resume) => {
       this.listen({ answered: (answer) => resume(Effect.succeed(answer)) })
       return Effect.sync(() => this.cancel())
     })

@@ -7,6 +7,7 @@ import { Slices } from "@effectmq/messaging/core/Slices"
 import { makeSlicesOf } from "@effectmq/messaging/makeSlices"
 import type { SpaceHolder } from "@effectmq/messaging/SpaceHolder"
 import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { sameData } from "@effectmq/schemas/config/Live"
 import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import { fixed, type TenantQuotasService } from "@effectmq/security/TenantQuotas"
@@ -259,7 +260,7 @@ export class TenantTable {
   readonly willsPublished: Effect.Effect<void> = Effect.suspend(() =>
     Effect.forEach(
       this.tenantsByName.values(),
-      ({ registry }) => Effect.callback<void>((resume) => registry.whenWillsPublished(() => resume(Effect.void))),
+      ({ registry }) => awaitCallback<void>((resume) => registry.whenWillsPublished(() => resume(Effect.void))),
       { discard: true }
     )
   ).pipe(Effect.interruptible, Effect.timeoutOption(willsTimeout), (wait) =>
@@ -276,7 +277,7 @@ export class TenantTable {
     Effect.forEach(
       this.tenantsByName.values(),
       ({ registry, store, space }) =>
-        Effect.callback<void>((resume) => {
+        awaitCallback<void>((resume) => {
           const savesAll = registry.persistentCount <= savedSessionsMax
           registry.visitAll(
             (session) => session.durable && (savesAll || session.droppedCount > 0) && store.progressMoved(session),
@@ -301,7 +302,7 @@ export class TenantTable {
 
   /** The shards still get the rest of a round that has begun, because they may write it before they close. */
   private endLateSave(): Effect.Effect<void> {
-    const encoded = ({ store }: OpenTenant) => Effect.callback<void>((resume) => store.whenEncoded(() => resume(Effect.void)))
+    const encoded = ({ store }: OpenTenant) => awaitCallback<void>((resume) => store.whenEncoded(() => resume(Effect.void)))
     return Effect.andThen(
       Effect.logWarning("sessions could not be saved in time"),
       Effect.forEach(this.tenantsByName.values(), encoded, { discard: true })

@@ -6,6 +6,7 @@
  * - A publish that is in flight when the link ends is sent again before any later one. Its source id makes the queue store it once.
  * - `counts` are those of the last answer, so they are exact in the callback of `whenCurrent`.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { thresholds } from "@effectmq/runtime/Thresholds"
 import { isSourceId } from "@effectmq/eventsource/SourceId"
 import { type LinkedQueueState, type QueueNotice, QueueSettlement } from "@effectmq/schemas/rpc/QueueLink"
@@ -300,7 +301,7 @@ export class RemoteQueue implements Queue, LinkedQueue, PublishingQueue {
     const { ready } = this.state.counts
     const { isAttached, manager } = this
     this.close("deleted")
-    const removed = Effect.callback<void>((resume) =>
+    const removed = awaitCallback<void>((resume) =>
       this.link.call({ is: "remove", id: this.id }, 0, (answer) =>
         resume(isAttached && answer !== undefined ? Effect.void : (manager?.whenLeftOver ?? Effect.void))
       )

@@ -6,6 +6,7 @@
  * lanes have changed, they are written over several ticks.
  */
 import type { Time } from "@effectmq/runtime/clock/Time"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
@@ -167,7 +168,7 @@ export class SettledJournal {
   readonly close: Effect.Effect<void, StorageError> = Effect.gen({ self: this }, function* () {
     this.isClosed = true
     if (!this.hasBegun) return
-    const isDurable = yield* Effect.callback<boolean>((resume) => this.whenDurable((is) => resume(Effect.succeed(is))))
+    const isDurable = yield* awaitCallback<boolean>((resume) => this.whenDurable((is) => resume(Effect.succeed(is))))
     if (!isDurable || this.isPartial) return
     yield* this.putInSteps(this.closingRecords())
   })
@@ -341,7 +342,7 @@ export class SettledJournal {
   }
 
   private put(records: Records, shard = this.shard): Effect.Effect<void, StorageError> {
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       const builder = new RecordBatchBuilder()
       for (const [key, value] of records) builder.append(this.time.nowMs(), key, value)
       shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))

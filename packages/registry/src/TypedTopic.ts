@@ -5,6 +5,7 @@
  * every protocol are held to the same type.
  */
 import { BrokerPublisher, type PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { TopicRecord } from "@effectmq/topics/TopicReader"
 import type { Controller } from "@effectmq/metadata/Controller"
 import * as Definitions from "@effectmq/metadata/Definitions"
@@ -103,7 +104,7 @@ export const open = <A, I>(
 
     const publish = (value: A) =>
       Effect.flatMap(encode(value), (json) =>
-        Effect.callback<void, PublishFailed>((resume) => {
+        awaitCallback<void, PublishFailed>((resume) => {
           const payload = framing === "id" ? framed(id, json) : json
           const destination = { to: "topic", topic: name, key: key?.(value) } as const
           publisher.publish({ tenant, clientId: "$code" }, destination, { payload, headers: [], isDurable: true }, (failure) =>

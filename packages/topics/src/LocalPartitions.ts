@@ -9,6 +9,7 @@ import { systemTime } from "@effectmq/runtime/clock/Time"
 import { byShardId, byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { WaitingRequests, waitingCallBytes } from "@effectmq/runtime/memory/WaitingRequests"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type Append, type Ends, type EndsOfMany, type Fetch, PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
@@ -45,7 +46,7 @@ const readsAtOnceMax = (): number => Math.max(1, processMemory.capped(64, 1 / 8 
 const waitingFetches = new WaitingRequests()
 
 const whenCommitted = (shard: Shard, isReady: () => boolean, waitMs: number): Effect.Effect<void, StorageError> =>
-  Effect.callback((resume) => {
+  awaitCallback((resume) => {
     if (isReady()) return resume(Effect.void)
     if (waitingFetches.isFull)
       return resume(Effect.fail(definiteError({ reason: "full", message: "the node has no memory for more waiting reads" })))

@@ -6,6 +6,7 @@
  */
 import type { SourceId } from "@effectmq/eventsource/SourceId"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -93,7 +94,7 @@ export class PartitionWriters {
   }
 
   appendOne(topic: Topic, partition: number, record: LogRecord, sourceId?: SourceId): Effect.Effect<void, StorageError> {
-    return Effect.callback((resume) =>
+    return awaitCallback((resume) =>
       this.append(topic, partition, [record], (error) => resume(error === undefined ? Effect.void : Effect.fail(error)), sourceId)
     )
   }

@@ -6,6 +6,7 @@ import { copiedHeader } from "@effectmq/messaging/MessageHeaders"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { PublishFailed } from "@effectmq/registry/TypedTopic"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { isReservedHeader, settableHeaders } from "@effectmq/schemas/record/Headers"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -40,7 +41,7 @@ export const publish = (
     if (reason !== undefined) return Effect.fail(new PublishFailed({ code: "invalid", reason }))
     const headers = Object.entries(options.headers ?? {}).map(([name, value]) => copiedHeader(name, value))
     const content = { payload: Buffer.from(payload), headers, isDurable: options.qos !== 0 }
-    return Effect.callback<void, PublishFailed>((resume) =>
+    return awaitCallback<void, PublishFailed>((resume) =>
       publisher.publish(sender, { to: "mqtt", topic, retain: options.retain === true }, content, (failure) =>
         resume(failure === undefined ? Effect.void : Effect.fail(new PublishFailed(failure)))
       )

@@ -1,6 +1,7 @@
 /**
  * `/retained`: the retained messages of a tenant. A topic is one part of the path, encoded.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { deniesTopic } from "@effectmq/security/Authorizer"
 import { spacesOf } from "../http/AdminRequest.js"
@@ -92,7 +93,7 @@ const deleteRetained = handle(coreRoutes, "DELETE /retained/:topic", function* (
   if (first?.peers?.retained !== undefined && !isNodeFigure(topic)) {
     yield* findOne(first, topic)
     const error = yield* inTime(
-      Effect.callback<StorageError | undefined>(
+      awaitCallback<StorageError | undefined>(
         (resume) => void removeFromOwners(first, topic, (one) => resume(Effect.succeed(one)))
       )
     )

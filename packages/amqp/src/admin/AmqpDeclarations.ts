@@ -2,6 +2,7 @@
  * Exchanges, queues and bindings from JSON, for the admin API and the import. They are checked for what the wire format and the channel
  * would refuse a client.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Field } from "../codec/FieldTable.js"
 import { tableFromJson } from "../codec/JsonTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
@@ -86,7 +87,7 @@ export const bind = (host: VirtualHost, given: AmqpBindingBody, bindersOf: Binde
 
 /** Makes bindings with as few changes of the metadata as possible. Returns those that were not made, for which `bind` tells the reason. */
 export const bindAll = (host: VirtualHost, all: ReadonlyArray<AmqpBindingBody>, bindersOf: BindersOf) =>
-  Effect.callback<ReadonlyArray<AmqpBindingBody>>((resume) => {
+  awaitCallback<ReadonlyArray<AmqpBindingBody>>((resume) => {
     const made = new Set<AmqpBindingBody>()
     const answers = new Gathering(
       all.length + 1,

@@ -1,6 +1,7 @@
 /**
  * DeleteGroups: groups that nobody is in go, with their offsets.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
@@ -26,7 +27,7 @@ const table = new ApiTable({
 const groupsAtOnce = 64
 
 const remove = (groupId: string, call: Call, audit: AuditChange, transactions: TransactionsService): Effect.Effect<number> =>
-  Effect.callback((resume) => {
+  awaitCallback((resume) => {
     const { client } = call
     const refusal = groupProblem(client, groupId, "delete")
     if (refusal !== undefined) return resume(Effect.succeed(refusal))

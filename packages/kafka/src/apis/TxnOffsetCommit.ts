@@ -1,6 +1,7 @@
 /**
  * TxnOffsetCommit: offsets that a group gets if the producer's transaction commits. Sent to the group's coordinator.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
@@ -78,7 +79,7 @@ const store = Effect.fnUntraced(function* (
   const { errorCode, serial } = yield* transactions.enlist(enlisting)
   if (errorCode !== ErrorCode.none) return codeOfCoordinator(errorCode, version)
   // One turn from here to the write, so that neither a marker nor a rebalance comes between.
-  return yield* Effect.callback<number>((resume) => {
+  return yield* awaitCallback<number>((resume) => {
     const answer = (code: number) => resume(Effect.succeed(code))
     if (transactions.hostOf(tenant, groupId) !== host) return answer(ErrorCode.notCoordinator)
     const identity = { memberId, instanceId: groupInstanceId ?? undefined, generation: generationId }

@@ -2,6 +2,7 @@
  * WriteTxnMarkers: a superuser aborts a transaction in a partition past its coordinator, as `kafka-transactions abort` does. That is for
  * one whose coordinator's data are lost. Coordinators use `TransactionRpcs`.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import { apiWith, type Call } from "../Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
@@ -47,7 +48,7 @@ const abort = (marker: Marker, name: string, index: number, call: Call, audit: A
   }
   if (transactionResult) return Effect.succeed(ErrorCode.invalidRequest)
   return Effect.flatMap(openLed(call, client.topics.get(name), index), (partition) =>
-    Effect.callback<number>((resume) => {
+    awaitCallback<number>((resume) => {
       const answer = (errorCode: number) => resume(Effect.succeed(errorCode))
       if (typeof partition === "number") return answer(partition)
       const { sequences, transactions } = partition.producers

@@ -1,6 +1,7 @@
 /**
  * What an operator sees of the groups of a tenant, and does with them, beside the protocol.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Coordinators } from "./internal/Coordinators.js"
 import type { GroupMember, OffsetChange, UnavailablePartition } from "@effectmq/schemas/admin/Groups"
 import { offsetAfterReset } from "@effectmq/schemas/admin/internal/offsetReset"
@@ -173,7 +174,7 @@ export class GroupOperations {
   ): Effect.Effect<void, GroupRefused> {
     return Effect.gen({ self: this }, function* () {
       const { commits } = yield* this.planReset(groupId, topicName, target, partitions)
-      yield* Effect.callback<void, GroupRefused>((resume) => {
+      yield* awaitCallback<void, GroupRefused>((resume) => {
         const done = (error: StorageError | undefined) =>
           resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))
         const found = this.coordinator.group(groupId)
@@ -191,7 +192,7 @@ export class GroupOperations {
 
   /** Deletes a group that nobody is in, and the offsets that open transactions have committed for it. */
   remove(groupId: string): Effect.Effect<void, GroupRefused> {
-    return Effect.callback<void, GroupRefused>((resume) => {
+    return awaitCallback<void, GroupRefused>((resume) => {
       if (this.elsewhere(groupId) !== undefined) return resume(Effect.fail(unknownGroup(groupId)))
       const pending = this.pendingOf(groupId)
       if (pending === "loading") {

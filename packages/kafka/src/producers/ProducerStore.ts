@@ -14,6 +14,7 @@
  */
 import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/replayState"
 import { limits as metadataLimits } from "@effectmq/metadata/core/limits"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
@@ -449,7 +450,7 @@ export class ProducerStore implements ProducerTableHost {
   }
 
   private appendRecord(key: string, value: Uint8Array | undefined): Effect.Effect<void, StorageError> {
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       this.builder.append(this.time.nowMs(), key, value)
       this.shard.append(this.builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
     })

@@ -13,6 +13,7 @@ import { BytesError } from "@effectmq/bytes/BytesError"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -93,7 +94,7 @@ export class StreamPositions {
 
   /** Like `set`, and waits until it is stored. */
   store(topicId: number, partition: number, position: number | undefined, reader?: string): Effect.Effect<void, StorageError> {
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       const done = (error: StorageError | undefined) => resume(error === undefined ? Effect.void : Effect.fail(error))
       this.table.set(keyOf(topicId, partition, reader), position, done)
     })

@@ -13,6 +13,7 @@ import { type Ownership, requireOwnership, soleOwnership } from "@effectmq/clust
 import { sourceIdOf } from "@effectmq/eventsource/SourceId"
 import { topicWithId } from "@effectmq/metadata/core/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import type { KeyName } from "@effectmq/schemas/config/Settings"
 import { FairQueue, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
@@ -141,7 +142,7 @@ export class HeldRecords {
   }
 
   hold(call: CallOf<"Hold">): Effect.Effect<void, ConsumerRefused> {
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       const { dueMs, id, owner, partition, producer, record, topic, topicId, user } = call
       if (call.isNew === true && this.delayed.isAtReserve) return resume(Effect.fail(unavailable(reserveReached)))
       const target: HeldTarget = { topic, topicId, partition, producer, owner }
@@ -248,7 +249,7 @@ export class HeldRecords {
   }
 
   private remove({ id }: DelayedEntry): Effect.Effect<void, ConsumerRefused> {
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       this.checks.delete(id)
       const done = (error: StorageError | undefined) =>
         resume(error === undefined ? Effect.void : Effect.fail(unavailable(error)))

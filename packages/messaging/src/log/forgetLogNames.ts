@@ -4,6 +4,7 @@
  * Other nodes remember how far they have read its MQTT logs, and take what comes with a lower offset for a duplicate. A restored log may be
  * shorter than what they have read, so new messages would be dropped. A log without a name gets a new one (`PeerStore`), and they count anew.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -20,7 +21,7 @@ export const forgetLogNames = (engine: ShardEngineService): Effect.Effect<void, 
       const shard = yield* engine.open(id, { durability: "fsync", cleanup: "compact" })
       const builder = new RecordBatchBuilder()
       builder.append(0, "log", undefined)
-      yield* Effect.callback<void, StorageError>((resume) => {
+      yield* awaitCallback<void, StorageError>((resume) => {
         shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
       })
     }

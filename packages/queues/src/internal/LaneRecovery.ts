@@ -1,6 +1,7 @@
 /**
  * What is done with the shard of a lane before its queue opens.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { forEachRecord, type RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -47,10 +48,10 @@ export const takeStock = (lane: ShardLane, shard: Shard, head: LaneHead | undefi
 export const copyMessages = (source: ShardLane, target: ShardLane): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {
     for (let offset = source.settled.lowest; offset < source.endOffset();) {
-      const [found, nextOffset] = yield* Effect.callback<readonly [ReadonlyArray<StoredMessage>, number]>((resume) =>
+      const [found, nextOffset] = yield* awaitCallback<readonly [ReadonlyArray<StoredMessage>, number]>((resume) =>
         source.read(offset, 1024 * 1024, (...result) => resume(Effect.succeed(result)))
       )
-      const isStored = yield* Effect.callback<boolean>((resume) => {
+      const isStored = yield* awaitCallback<boolean>((resume) => {
         const all = new Gathering(found.length + 1, { settled: (_, accepted) => resume(Effect.succeed(accepted)) }, 0)
         for (const { arrivedAtMs, message } of found) target.append(message, arrivedAtMs, undefined, all, 0)
         all.settled(0, true)

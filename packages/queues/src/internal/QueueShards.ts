@@ -3,6 +3,7 @@
  * these, so one holds no closures and no effects.
  */
 import type { SourceTable } from "@effectmq/eventsource/SourceTable"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
@@ -84,7 +85,7 @@ export class QueueShards implements QueueStorage {
   get remove(): Effect.Effect<void, StorageError> {
     const { declaration, ports, tenant } = this
     const { found, sources } = ports
-    const opened = Effect.callback<void>((resume) => {
+    const opened = awaitCallback<void>((resume) => {
       if (this.openingCount === 0) resume(Effect.void)
       else this.whenOpened = () => resume(Effect.void)
     })

@@ -7,6 +7,7 @@
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
 import { storageOfTopic } from "@effectmq/cluster/storageOfTopic"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { type ReadLimits, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { topicOf } from "@effectmq/metadata/core/Image"
@@ -176,7 +177,7 @@ export const subscription = <A, E>(
       })
       /** After a failure it is written the next time. */
       const saveOne = (cursor: Cursor) =>
-        Effect.callback<void>((resume) => {
+        awaitCallback<void>((resume) => {
           const { key, position } = cursor
           if (position === cursor.saved) return resume(Effect.void)
           const content = { payload: Buffer.from(String(position)), headers: [], isDurable: true }

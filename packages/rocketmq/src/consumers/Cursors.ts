@@ -6,6 +6,7 @@
  */
 import type { StateCodec } from "@effectmq/eventsource/StateCodec"
 import { StateTable } from "@effectmq/eventsource/StateTable"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { CursorState } from "@effectmq/schemas/state/CursorState"
 import type { Leases, LeasesState } from "@effectmq/queues/core/Leases"
@@ -158,7 +159,7 @@ export class Cursors {
 
   /** Waits until these cursors are stored as they are now, or later. */
   save(cursors: Iterable<Cursor>): Effect.Effect<void, ConsumerRefused> {
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       let left = 0
       const done: Done = (error) => {
         if (error !== undefined) resume(Effect.fail(unavailable(error)))

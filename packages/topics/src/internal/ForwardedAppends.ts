@@ -6,6 +6,7 @@
  */
 import { DeduplicatingShard, type SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
 import { isSourceId } from "@effectmq/eventsource/SourceId"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import type { Append } from "@effectmq/schemas/rpc/PartitionRpcs"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
@@ -33,7 +34,7 @@ const appendAll = (
   { batches, sourceIds }: Forwarded,
   stored: ReadonlyArray<number | undefined> = []
 ): Effect.Effect<ReadonlyArray<number>, StorageError> =>
-  Effect.callback((resume) => {
+  awaitCallback((resume) => {
     const baseOffsets = batches.map((_, index) => stored[index] ?? -1)
     const indexes = [...batches.keys()].filter((index) => stored[index] === undefined)
     if (indexes.length > 0 && isAtReserve(shard)) return resume(Effect.fail(reserveReached))

@@ -3,6 +3,7 @@
  * themselves while they are open, so `afterScrub` decides what follows from damage.
  */
 import { Meters } from "@effectmq/metrics/Meters"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { makeRatePause } from "@effectmq/runtime/scheduler/makeRatePause"
@@ -47,7 +48,7 @@ export const scrubStores = (passesByStore: ReadonlyMap<string, Pass>, live: Live
           }
         })
       )
-    const settingsChange = Effect.callback<false>((resume) => {
+    const settingsChange = awaitCallback<false>((resume) => {
       const stop = live.onChange(() => {
         stop()
         resume(Effect.succeed(false))

@@ -3,6 +3,7 @@
  *
  * Invariant: one append at a time, and the head is read anew whenever the shard does not end where this left it.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { chained } from "@effectmq/schemas/AuditChain"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -71,7 +72,7 @@ export class AuditPartition {
         hash = record.hash
       }
       if (endOffset === head.endOffset) return
-      yield* Effect.callback<void, StorageError>((resume) => {
+      yield* awaitCallback<void, StorageError>((resume) => {
         shard.append(builder.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
       })
       if (head.nextByWriter.size >= writersMax) head.nextByWriter.clear()

@@ -1,4 +1,5 @@
 /** Lets an answer of the admin API wait for the counts of its queues, and opens those that open on demand. */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import type { HostedQueue } from "../../exchanges/Topology.js"
 import { hasCounts } from "../../cluster/internal/knownCounts.js"
@@ -12,7 +13,7 @@ export const awaitCounts = (queues: ReadonlyArray<HostedQueue>): Effect.Effect<v
   const unknown = queues.length > queuesMax ? [] : queues.filter(({ queue }) => !hasCounts(queue))
   if (unknown.length === 0) return Effect.void
   const ask = ({ queue }: HostedQueue) =>
-    Effect.callback<void>((resume) =>
+    awaitCallback<void>((resume) =>
       queue.whenCurrent === undefined ? resume(Effect.void) : queue.whenCurrent(() => resume(Effect.void))
     )
   return Effect.asVoid(Effect.timeoutOption(Effect.forEach(unknown, ask, { concurrency: queuesAtOnce }), waitMsMax))

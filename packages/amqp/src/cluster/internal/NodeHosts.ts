@@ -3,6 +3,7 @@
  * use the mirrors of the node.
  */
 import type { Queue } from "@effectmq/queues/Queue"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { forEachInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import * as FixedPlacement from "@effectmq/cluster/FixedPlacement"
@@ -127,7 +128,7 @@ const activate = (
         )
       )
     // The connections need the links to other groups to give their unacknowledged messages back, so they end first.
-    yield* Effect.addFinalizer(() => Effect.callback<void>((resume) => spread.leave(new Set(), () => resume(Effect.void))))
+    yield* Effect.addFinalizer(() => awaitCallback<void>((resume) => spread.leave(new Set(), () => resume(Effect.void))))
     hosts.expiry.pause()
     yield* spanning?.openMirrored ?? Effect.void
     yield* openOwn

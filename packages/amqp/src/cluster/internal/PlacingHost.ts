@@ -4,6 +4,7 @@
 import { randomUUID } from "node:crypto"
 import { groupOf, isOffline } from "@effectmq/metadata/core/Groups"
 import { hostGroupOf } from "@effectmq/metadata/core/Placement"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { QueueDefinition } from "../../hosts/Definitions.js"
@@ -95,9 +96,7 @@ export class PlacingHost extends VirtualHost {
     const unanswered = (silent: number) =>
       new AmqpError("resourceError", `shard group ${silent}, which is to have queue '${name}', does not answer`)
     const ask = (asked: number, waitMs: number) =>
-      Effect.callback<boolean>((resume) =>
-        placing.prepare(asked, tenant, name, waitMs, (isDone) => resume(Effect.succeed(isDone)))
-      )
+      awaitCallback<boolean>((resume) => placing.prepare(asked, tenant, name, waitMs, (isDone) => resume(Effect.succeed(isDone))))
     return Effect.gen(function* () {
       if (group !== undefined) {
         if (yield* ask(group, isRequired ? prepareMs.required : prepareMs.chosen)) return group

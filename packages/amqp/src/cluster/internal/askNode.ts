@@ -4,6 +4,7 @@
 import { canServe } from "@effectmq/metadata/core/Groups"
 import type { NodeTransportService, NodeUnreachable } from "@effectmq/network/NodeTransport"
 import { Wire } from "@effectmq/queues/Wire"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { type Feature, versionHas } from "@effectmq/schemas/Features"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import * as Effect from "effect/Effect"
@@ -45,7 +46,7 @@ export const askNode = <Request, Answer>(
   { nodeId, rpcAddress: address = "" }: NodeState,
   { channel, request, schema, take }: Question<Request, Answer>
 ) =>
-  Effect.callback<Outcome>((resume) => {
+  awaitCallback<Outcome>((resume) => {
     let wire: Wire<Request, Answer> | undefined
     let silenceMs = 0
     let isDone = false

@@ -2,6 +2,7 @@
  * The committed changes that open virtual hosts have yet to apply. A host is behind from a large change until it has applied that change
  * and all later ones, in their order. A small change counts as large if the host has long work to do before it.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { inSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
@@ -107,7 +108,7 @@ export class ChangeBacklog<Host extends ChangedHost> {
   /** Waits until the host has applied the changes that were added so far. */
   whenApplied(host: Host): Effect.Effect<void> {
     return Effect.suspend(() =>
-      this.isBehind(host) ? Effect.callback<void>((resume) => this.afterApplied(host, () => resume(Effect.void))) : Effect.void
+      this.isBehind(host) ? awaitCallback<void>((resume) => this.afterApplied(host, () => resume(Effect.void))) : Effect.void
     )
   }
 

@@ -2,6 +2,7 @@
  * Gives a virtual host its stored definitions in order, with pauses. Each is applied completely before the next begins.
  * Nearly all are applied at once, and those run no effect, because the effects would cost more than the definition.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { nextTurnOf, untilShortTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { pauseOf, Steps } from "@effectmq/runtime/scheduler/Steps"
 import * as Effect from "effect/Effect"
@@ -33,7 +34,7 @@ export const applyStored = Effect.fnUntraced(function* (host: RestoredHost, defi
       wake?.()
     })
     if (isApplied) continue
-    yield* Effect.callback<void>((resume) => {
+    yield* awaitCallback<void>((resume) => {
       wake = () => resume(Effect.void)
       if (isApplied) wake()
     })

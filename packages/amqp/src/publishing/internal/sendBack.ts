@@ -7,6 +7,7 @@
  * - Gets and confirms that are answered after the request was interrupted are still settled.
  */
 import type { Delivery, GetCallback, Queue } from "@effectmq/queues/Queue"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { AmqpSentBack } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import type { AmqpMessage } from "../../messages/AmqpMessage.js"
@@ -28,7 +29,7 @@ interface Letter {
 }
 
 const called = <A>(call: (callback: (value: A) => void) => void) =>
-  Effect.callback<A>((resume) => call((value) => resume(Effect.succeed(value))))
+  awaitCallback<A>((resume) => call((value) => resume(Effect.succeed(value))))
 
 const current = (queue: Queue) => called<void>((done) => (queue.whenCurrent === undefined ? done() : queue.whenCurrent(done)))
 

@@ -5,6 +5,7 @@
 import { checkNotDenied, deniesWriting } from "@effectmq/admin/callers/CallerRights"
 import { AdminError, audited, badRequest, done, notFound, tenant } from "@effectmq/admin/http/AdminRequest"
 import { handle } from "@effectmq/admin/http/handle"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
 import { outcomeOf } from "@effectmq/storage/shards/WriteOutcome"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -40,7 +41,7 @@ export const handlers = [
     const elsewhere = notFound(`partition ${index} of ${name} has no leader at the moment: try again`)
     if (!topics.leads(topic, index)) return yield* elsewhere
     const partition = yield* Effect.mapError(topics.open(topic, index), storageFailure)
-    yield* Effect.callback<void, AdminError>((resume) =>
+    yield* awaitCallback<void, AdminError>((resume) =>
       partition.confirmLeader((error) => resume(error === undefined ? Effect.void : Effect.fail(elsewhere)))
     )
     const { producers, shard } = partition

@@ -1,6 +1,7 @@
 /**
  * What ConsumerGroupHeartbeat and ShareGroupHeartbeat have in common: rights, the way to the coordinator, and the answer.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
@@ -120,7 +121,7 @@ export const answerHeartbeat = (
   given: Omit<HeartbeatRequest, "clientHost" | "clientId">,
   heartbeatIntervalMs: number
 ): Effect.Effect<Response> =>
-  Effect.callback<HeartbeatResult | Refusal>((resume) => {
+  awaitCallback<HeartbeatResult | Refusal>((resume) => {
     const { client, clientId, session } = call
     const request = { ...given, clientId, clientHost: `/${session.connection.remoteAddress}` }
     client.groups.modernHeartbeat(groupId, request, (result) => resume(Effect.succeed(result)))

@@ -6,6 +6,7 @@
  */
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import { systemTime } from "@effectmq/runtime/clock/Time"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { LoadedShare, LoadShareCall, StoredShare, StoreShareCall } from "@effectmq/schemas/rpc/ShareRpcs"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
@@ -33,7 +34,7 @@ export const callTimeoutMs = 20_000
 
 /** Answers "unavailable" if `work` has not answered in time. `Effect.timeout` would fork two fibers, which costs more than the call. */
 const inTime = <A>(work: (answer: (result: A) => void) => void): Effect.Effect<A | "unavailable"> =>
-  Effect.callback((resume) => {
+  awaitCallback((resume) => {
     const stop = systemTime.after(callTimeoutMs, () => resume(Effect.succeed("unavailable")))
     work((result) => {
       stop()

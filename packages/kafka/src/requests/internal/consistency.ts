@@ -4,6 +4,7 @@
  * for its coordinator or leader again.
  */
 import { type Confirmed, type Consistency, needsProof, type Ownership } from "@effectmq/cluster/Ownership"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import type { Answer, Api, Call } from "../../Api.js"
 import { ErrorCode } from "../../codec/ErrorCode.js"
@@ -30,7 +31,7 @@ const asEffect = <A>(answer: Answer<A>): Effect.Effect<A | undefined> =>
   answer instanceof PendingAnswer ? answer.effect : Effect.isEffect(answer) ? answer : Effect.succeed(answer)
 
 const isProven = (call: Call, prove: (done: Confirmed) => void): Effect.Effect<boolean> =>
-  Effect.callback((resume) =>
+  awaitCallback((resume) =>
     prove((error) => {
       if (error !== undefined)
         call.log("info", "refused a Kafka request, because another node may have taken over", { error: error.message })

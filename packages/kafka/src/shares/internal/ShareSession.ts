@@ -3,6 +3,7 @@
  * with its connection at the latest, the records are given out again.
  */
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { Call } from "../../Api.js"
@@ -137,7 +138,7 @@ export class ShareSession {
 
   /** Closes it, and waits until other members can acquire its records. */
   closeAndWait(): Effect.Effect<void> {
-    return Effect.callback((resume) => this.close(() => resume(Effect.void)))
+    return awaitCallback((resume) => this.close(() => resume(Effect.void)))
   }
 
   private *leaveAll(entered: ReadonlyArray<SharePartition>, done: (() => void) | undefined): Generator<void> {

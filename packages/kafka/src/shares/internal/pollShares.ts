@@ -3,6 +3,7 @@
  */
 import { LargeSet } from "@effectmq/messaging/core/LargeSet"
 import { systemTime } from "@effectmq/runtime/clock/Time"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { ShareRefusal } from "@effectmq/schemas/rpc/ShareRpcs"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
@@ -141,7 +142,7 @@ export const pollShares = (session: ShareSession, poll: Poll, settings: ShareSet
       return isDue
     })
 
-    const wait = Effect.callback<void>((resume) => {
+    const wait = awaitCallback<void>((resume) => {
       const stop = systemTime.after(deadlineMs - performance.now(), () => wake())
       wake = () => {
         wake = () => {}

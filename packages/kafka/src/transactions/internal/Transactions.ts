@@ -2,6 +2,7 @@
  * Transactions on this node, as the handlers use them. A transactional id has a slot as a consumer group of its name would, and its
  * coordinator is in the shard group of that slot. docs/architecture/transactions.md has the whole way.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { clusterHas } from "@effectmq/schemas/Features"
 import { type Activations, register } from "@effectmq/cluster/ShardGroups"
 import type { Image } from "@effectmq/metadata/core/Image"
@@ -93,7 +94,7 @@ const make = (live: Live<KafkaOptions>) =>
         if (command.kind !== "end" && !hasTransactions(metadata.image())) return Effect.succeed("coordinatorNotAvailable")
         return Effect.matchEffect(host.open(tenant), {
           onSuccess: ({ coordinator }) =>
-            Effect.callback<Reply>((resume) =>
+            awaitCallback<Reply>((resume) =>
               coordinator.submit(id, command, connectionId, (reply) => resume(Effect.succeed(reply)))
             ),
           onFailure: (error) =>

@@ -2,6 +2,7 @@
  * The receiving side of an outcome: appends markers to this node's partitions, and commits or drops the pending offsets of its groups.
  */
 import type { MetadataService } from "@effectmq/metadata/Metadata"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { SettleCall } from "@effectmq/schemas/rpc/TransactionRpcs"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -31,7 +32,7 @@ const elsewhere = "it has another leader"
 const answerMsMax = 20_000
 
 const written = (write: (done: Written) => void): Settling =>
-  Effect.callback((resume) => write((error) => resume(Effect.succeed(error?.message ?? null))))
+  awaitCallback((resume) => write((error) => resume(Effect.succeed(error?.message ?? null))))
 
 const settlePartition = (
   here: Participants,
@@ -45,7 +46,7 @@ const settlePartition = (
   if (topic === undefined || !topics.leads(topic, index)) return Effect.succeed(elsewhere)
   const opened = topics.opened(name, index)
   return Effect.flatMap(opened === undefined ? topics.open(topic, index) : Effect.succeed(opened), (partition) =>
-    Effect.callback((resume) => {
+    awaitCallback((resume) => {
       if (partition.isClosed || !isLeader()) resume(Effect.succeed(elsewhere))
       else if (!fence.admitsMarker(call.producerId, call.serial)) resume(Effect.succeed(null))
       // The transactions of a mirrored topic are ended by the source's markers, or by its promotion.

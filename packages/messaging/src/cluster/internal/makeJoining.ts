@@ -5,6 +5,7 @@
  * that is missing in them.
  */
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { Time } from "@effectmq/runtime/clock/Time"
@@ -44,6 +45,6 @@ export const makeJoining = (
       holds.add(release)
       return release
     },
-    join: Effect.callback<void>((resume) => whenReleased(() => peers.restored(() => resume(Effect.void))))
+    join: awaitCallback<void>((resume) => whenReleased(() => peers.restored(() => resume(Effect.void))))
   })
 }

@@ -1,6 +1,7 @@
 /**
  * Sending and transactions.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { keyPartition } from "@effectmq/topics/keyPartition"
 import * as Effect from "effect/Effect"
 import { allFromGrpc } from "../codec/GrpcMessage.js"
@@ -25,7 +26,7 @@ export const SendMessage: Method = ({ messages: given = [] }, { broker, client }
     messageGroup === undefined ? turn++ % topic.partitions : keyPartition(Buffer.from(messageGroup), topic.partitions)
   const producer = () => client.produces("topic", topic.name)
   const unpackedBytes = messages.reduce((sum, { body }, at) => (body === given[at]?.body ? sum : sum + body.length), 0)
-  const sending = Effect.callback<Sent, Refusal>((resume) =>
+  const sending = awaitCallback<Sent, Refusal>((resume) =>
     broker.sender.send({ client, topic, partition, messages, unpackedBytes, producer }, (sent) =>
       resume(sent instanceof Refusal ? Effect.fail(sent) : Effect.succeed(sent))
     )

@@ -7,6 +7,7 @@
  * - Segments are in offset order and do not overlap; all but the last are sealed. Where retention, compaction or trimming took
  *   records, there are gaps, also within a segment.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import { type ShardId, shardIdToString } from "@effectmq/schemas/ShardId"
 import { batchBaseOffset, batchEndOffset, batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
@@ -242,7 +243,7 @@ export class FileShard extends BaseShard implements Shard {
   }
 
   trim(offset: number, options?: TrimOptions): Effect.Effect<void, StorageError> {
-    return Effect.callback<void, StorageError>((resume) => {
+    return awaitCallback<void, StorageError>((resume) => {
       const error = this.host.refusal()
       if (error !== undefined && error.reason !== "full") return resume(Effect.fail(error))
       const done: AppendCallback = (failure) =>

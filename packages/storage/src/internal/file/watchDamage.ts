@@ -3,6 +3,7 @@
  * the members of the engine's port that concern damage.
  */
 import type { MetersService } from "@effectmq/metrics/Meters"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Live } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import { makeRatePause } from "@effectmq/runtime/scheduler/makeRatePause"
@@ -79,7 +80,7 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
         if (rate() > 0) yield* pauseAfter(Math.max(step.value, stepBytesMinOf(log)), rate())
       }
     })
-    const optionsChange = Effect.callback<false>((resume) => {
+    const optionsChange = awaitCallback<false>((resume) => {
       const stop = options.onChange(() => {
         stop()
         resume(Effect.succeed(false))

@@ -7,6 +7,7 @@
  * - What a seal keeps from being committed is handed back whole and in order: nobody was told that it is stored.
  */
 import { backoffMs } from "@effectmq/runtime/clock/Backoff"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
 import type { AppendCallback } from "../../Shard.js"
 import { encodeLogObject, type GatheredPart, type LogPart, readLogHead } from "./LogObject.js"
@@ -305,7 +306,7 @@ export class GroupWriter {
   }
 
   /** Resolves once nothing waits and nothing is on its way. */
-  readonly idle: Effect.Effect<void> = Effect.callback<void>((resume) => {
+  readonly idle: Effect.Effect<void> = awaitCallback<void>((resume) => {
     this.whenIdle.push(() => resume(Effect.void))
     this.dueCount = this.pending.length
     this.flush()

@@ -10,6 +10,7 @@
  * - A run that one manifest has dropped is in no later manifest, even if the outcome of the first is unknown. Another node's sweep may have
  *   read the first, and deleted the run's object.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { batchMaxTimestampMs } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import * as Effect from "effect/Effect"
@@ -232,7 +233,7 @@ export class ObjectShard extends BaseShard implements Shard {
   }
 
   trim(offset: number): Effect.Effect<void, StorageError> {
-    return Effect.callback<void, StorageError>((resume) =>
+    return awaitCallback<void, StorageError>((resume) =>
       this.moveStart(offset, (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
     )
   }

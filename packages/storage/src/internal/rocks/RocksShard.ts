@@ -5,6 +5,7 @@
  * - tailStart and startOffset <= committedOffset <= endOffset. The tail holds exactly the batches from tailStart on.
  * - `runs` say what is committed, in offset order; they change only between two writes of the database.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -134,7 +135,7 @@ export class RocksShard extends BaseShard implements Shard {
   }
 
   trim(offset: number): Effect.Effect<void, StorageError> {
-    return Effect.callback<void, StorageError>((resume) => {
+    return awaitCallback<void, StorageError>((resume) => {
       this.moveStart(offset, (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))
     })
   }

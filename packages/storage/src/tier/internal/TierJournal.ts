@@ -4,6 +4,7 @@
  *
  * An object is named before it is stored and until it is removed: what a crash left is found by its name.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { parseChecked } from "@effectmq/schemas/CheckedJson"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
@@ -52,7 +53,7 @@ export class TierJournal {
   /** Resolves once the changes are durable, all of them at once. */
   write(changes: ReadonlyArray<Change>): Effect.Effect<void, StorageError> {
     if (changes.length === 0) return Effect.void
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       const batch = new RecordBatchBuilder({ sizeBytes: 512 })
       for (const { key, value } of changes) batch.append(this.now(), key, value)
       this.shard.append(batch.finish(), (error) => resume(error === undefined ? Effect.void : Effect.fail(error)))

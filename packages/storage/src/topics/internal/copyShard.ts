@@ -1,6 +1,7 @@
 /**
  * Copies batches from one shard to another, offsets and all. A copy that was broken off goes on where the other shard ends.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { denseBatches } from "../../batches/denseBatches.js"
 import * as Effect from "effect/Effect"
 import type { AppendCallback, Shard } from "../../Shard.js"
@@ -12,7 +13,7 @@ import { definiteError } from "../../shards/WriteOutcome.js"
 const readBytesMax = 8 * 1024 * 1024
 /** Appends all, in order; stops at the first that is refused. */
 const appendAll = (shard: Shard, batches: ReadonlyArray<Buffer>): Effect.Effect<void, StorageError> =>
-  Effect.callback((resume) => {
+  awaitCallback((resume) => {
     let waiting = 1
     let failure: StorageError | undefined
     const done: AppendCallback = (error) => {

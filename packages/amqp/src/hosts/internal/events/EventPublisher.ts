@@ -4,6 +4,7 @@
  * Events wait for a later turn, because they arise in the middle of changes to connections and virtual hosts.
  */
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
@@ -78,7 +79,7 @@ export class EventPublisher implements EventSink {
       while (this.waiting.length > 0) {
         yield* nextTurnOf("amqp.event-publisher")
         const host = yield* this.ports.host
-        yield* Effect.callback<void>((resume) => this.routeBatch(host, () => resume(Effect.void)))
+        yield* awaitCallback<void>((resume) => this.routeBatch(host, () => resume(Effect.void)))
       }
     }).pipe(Effect.ensuring(Effect.sync(() => Object.assign(this, { isDraining: false }))))
   }
