@@ -83,3 +83,20 @@ it("a leader keeps a returning consumer for a second, and ever longer while it m
   expect([0, 4, 4, 4, 4, 4, 4, 4, 4, 9, 9].map(heldSeconds)).toEqual([0, 1, 5, 10, 20, 40, 80, 160, 300, 1, 5])
   expect(warn).toHaveBeenCalledOnce()
 })
+
+it("asks about all partitions of one fetch in one call", async () => {
+  const askedCounts: Array<number> = []
+  const group = new FollowedGroup({
+    replica: { appliedIndex: () => 0, isFollowedBy: () => false, open: () => Effect.void, copyOf: () => undefined },
+    askOwner: (partitions) =>
+      Effect.andThen(
+        Effect.sync(() => askedCounts.push(partitions.length)),
+        Effect.never
+      ),
+    isCurrent: () => true
+  })
+  const fiber = Effect.runFork(group.round)
+  onTestFinished(async () => void (await Effect.runPromise(Fiber.interrupt(fiber))))
+  for (const index of [0, 1, 2]) group.mustWait(group.partitionOf(topic, index, 0), call)
+  await eventually(() => askedCounts).toEqual([3])
+})

@@ -159,21 +159,18 @@ export class TenantTable {
 
   /** The tenant, opened on first use. */
   open(tenant: string): Effect.Effect<OpenTenant, StorageError> {
-    return Effect.suspend(() => {
+    return Effect.uninterruptibleMask((restore) => {
       const opened = this.tenantsByName.get(tenant)
       if (opened !== undefined) return Effect.succeed(opened)
       const opening = this.openingByName.get(tenant)
-      if (opening !== undefined) return Deferred.await(opening)
+      if (opening !== undefined) return restore(Deferred.await(opening))
       const made = Deferred.makeUnsafe<OpenTenant, StorageError>()
       this.openingByName.set(tenant, made)
       // Others wait for it: it goes on when the client that was first has gone.
-      return this.make(tenant).pipe(
-        Effect.onExit((exit) => {
-          this.openingByName.delete(tenant)
-          return Deferred.done(made, exit)
-        }),
-        Effect.uninterruptible
-      )
+      return Effect.onExit(this.make(tenant), (exit) => {
+        this.openingByName.delete(tenant)
+        return Deferred.done(made, exit)
+      })
     })
   }
 

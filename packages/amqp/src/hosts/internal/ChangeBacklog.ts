@@ -77,7 +77,8 @@ export class ChangeBacklog<Host extends ChangedHost> {
       yield* this.largeChanges.withPermits(1)(
         Effect.andThen(nextTurnOf("amqp.change-backlog"), this.applyInSteps(host, changes, openings))
       )
-      for (const opened of openings) yield* opened.await
+      // A latch resumes this fiber inside the opening of the queue, which must end before the next change is applied.
+      for (const opened of openings) yield* Effect.andThen(opened.await, Effect.yieldNow)
     })
     this.addJob(host, job)
   }

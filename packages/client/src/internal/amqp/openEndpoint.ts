@@ -4,6 +4,7 @@
  * A request is the JSON of its `Schema`. A reply is `{"_tag": "Success", "value"}`, `{"_tag": "Failure", "error"}` or
  * `{"_tag": "Defect", "message"}`, with the request's correlation id.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as JsonCodec from "@effectmq/schemas/record/JsonCodec"
 import type { Channel, ConfirmChannel, ConsumeMessage, Options } from "amqplib"
 import * as Effect from "effect/Effect"
@@ -38,7 +39,7 @@ class Caller {
   }
 
   call(payload: Buffer, headers: Options.Publish["headers"], timeoutMs: number): Effect.Effect<Buffer, ClientError> {
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       const correlationId = String(++this.calls)
       const forget = () => {
         clearTimeout(timer)

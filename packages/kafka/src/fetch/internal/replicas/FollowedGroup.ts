@@ -34,6 +34,8 @@ export class FollowedGroup {
   private readonly partitionsByKey = new Map<string, FollowedPartition>()
   private readonly due = new Set<FollowedPartition>()
   private readonly hasDue = Latch.makeUnsafe()
+  /** The latch resumes its fiber inside the first `request`. The other partitions of that fetch must get into the same call. */
+  private readonly untilDue = Effect.andThen(this.hasDue.await, Effect.yieldNow)
   private target = { appliedIndex: 0, atMs: 0 }
   private sweepCount = 0
   private callCount = 0
@@ -80,7 +82,7 @@ export class FollowedGroup {
     const untilMs = performance.now() + sweepMs
     for (let leftMs = sweepMs; leftMs > 0; leftMs = untilMs - performance.now()) {
       this.hasDue.closeUnsafe()
-      yield* this.due.size > 0 ? this.call : Effect.timeoutOption(this.hasDue.await, Math.ceil(leftMs))
+      yield* this.due.size > 0 ? this.call : Effect.timeoutOption(this.untilDue, Math.ceil(leftMs))
     }
     const open: Array<FollowedPartition> = []
     yield* visitInSteps("kafka.followed-group", this.partitionsByKey, ([key, partition]) => {
