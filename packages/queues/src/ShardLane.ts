@@ -5,12 +5,14 @@
  * - All messages of a tick make one batch, unless it grows too large. Offsets are known before: nobody else appends to the shard.
  * - When a batch is refused, so is everything appended after it: the shard gives their offsets to others.
  * - A `SplitMessage` is committed when its last part is.
+ * - The shard gets each batch in memory that it reuses, so the lane keeps no reference to an appended batch.
  * - `unsettledBytes` counts bodies from the lowest unsettled message to the end.
  */
 import type { DestinationSources } from "@effectmq/eventsource/DestinationSources"
 import type { SourceTable } from "@effectmq/eventsource/SourceTable"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import type { ReadResult, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
@@ -274,7 +276,7 @@ export class ShardLane implements LaneStore, TickWriter {
       if (this.waitsForEngine) return
       outgoing.shift()
       this.outgoingCount -= count
-      shard.append(encode(), (error) => {
+      shard.append(asLent(encode(), shard), (error) => {
         if (batch?.sourced !== undefined) this.destination?.end(batch.sourced, error, baseOffset + count)
         if (error !== undefined) this.refuse(batch, shard.committedOffset())
         else if (batch !== undefined) this.stored(batch)

@@ -8,6 +8,7 @@ import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
 import type { SourceId } from "@effectmq/eventsource/SourceId"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
+import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
 import { compressBatch, type TopicCompression } from "@effectmq/storage/topics/internal/TopicCompression"
@@ -220,8 +221,9 @@ export class StreamQueue implements Queue, TurnTaker {
         for (const reader of this.readers) reader.nextOffset &&= Math.min(reader.nextOffset, this.committedOffset())
       tell(error === undefined)
     }
-    if (sourceIds === undefined) this.shard.append(batch, done)
-    else this.shard.append(batch, done, sourceIds)
+    const lent = asLent(batch, this.shard)
+    if (sourceIds === undefined) this.shard.append(lent, done)
+    else this.shard.append(lent, done, sourceIds)
   }
 
   wake(): void {

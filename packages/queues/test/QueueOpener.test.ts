@@ -15,7 +15,7 @@ it("a queue that needs no storage opens in the same turn of the event loop, with
   const open = (host: QueueHost) =>
     Effect.sync(() => new MessageQueue(declaration, host, turns, new MemoryBudget(), noStorage, plainFormats))
   const opening = new QueueOpener(time, pressure).open(
-    { tenant: "t", declaration, open, discard: Effect.void },
+    { tenant: "t", declaration, foreignTopic: undefined, open, discard: Effect.void },
     { deadLetter: () => {}, ended: () => {} }
   )
   expect(Effect.runFork(opening).pollUnsafe()).toMatchObject({ value: expect.any(MessageQueue) })
