@@ -43,7 +43,7 @@ class Node<V> {
   }
 }
 
-/** Measured on Node 20: a node with its level and its share of its parent's map, and a map with few entries. */
+/** Checked on Node 26: a node with its level and its share of its parent's map, and a map with few entries. */
 const nodeBytes = 96
 const mapBytes = 160
 

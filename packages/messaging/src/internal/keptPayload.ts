@@ -6,7 +6,7 @@ import type { Message, MessageProperties } from "../Message.js"
 
 /** A payload up to this size is kept as Latin-1 text, which has less overhead than a buffer. Larger ones stay outside of the heap. */
 const textBytesMax = 256
-/** Measured on Node 20: a buffer of its own, and an object of properties. */
+/** Checked on Node 26: a buffer of its own, and an object of properties. */
 export const keptBufferBytes = 256
 export const keptPropertiesBytes = 96
 

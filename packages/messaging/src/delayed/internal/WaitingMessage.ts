@@ -22,7 +22,7 @@ interface Extras {
 
 const noExtras: Extras = { properties: undefined, expiresAtMs: 0, sourceId: undefined, external: undefined }
 
-/** Measured on Node 20: this object with its times and the headers of its strings, and its places in the map and in the heap. */
+/** Checked on Node 26: this object with its times and the headers of its strings, and its places in the map and in the heap. */
 const entryBytes = 320
 const extrasBytes = 128
 

@@ -5,7 +5,7 @@ import { Message, type MessageProperties, type QoS } from "../../Message.js"
 import type { RetainedEntry } from "../RetainedEntry.js"
 import { keptBufferBytes, keptPayloadOf, keptPropertiesBytes, keptPropertiesOf } from "../../internal/keptPayload.js"
 
-/** Measured on Node 20: this object with its time and the headers of its strings. */
+/** Checked on Node 26: this object with its time and the headers of its strings. */
 const entryBytes = 176
 
 export class KeptMessage implements RetainedEntry {
