@@ -23,6 +23,7 @@ import { protocolsOf, settingsOf } from "./internal/embedded/listeners.js"
 import { Reporter } from "./internal/embedded/Reporter.js"
 import { waitingInterceptor } from "./internal/embedded/waitingInterceptor.js"
 import { LocalSubscription, refusalOf } from "./internal/LocalSubscription.js"
+import * as YoungCollections from "./internal/memory/youngCollections.js"
 import * as Presets from "./internal/protocolPresets.js"
 import { awaitStop } from "./internal/withStopDeadline.js"
 import * as LocalMessages from "./LocalMessages.js"
@@ -57,7 +58,7 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
   const interceptor = intercept === undefined ? Layer.empty : Layer.succeed(Waiting, waitingInterceptor(intercept))
   const runtime = Presets.protocols(...(await protocolsOf(options, inlet))).pipe(
     Layer.provide([access.layer(started.await), clients.watcher(), interceptor]),
-    Layer.provide([Presets.allowAll, Presets.minimal]),
+    Layer.provide([Presets.allowAll, Presets.minimal, YoungCollections.layer]),
     Layer.provideMerge(await storageOf(options)),
     Layer.provide(logger),
     ManagedRuntime.make

@@ -8,6 +8,7 @@ import * as NameReuse from "@effectmq/cluster/NameReuse"
 import * as ShardLifecycle from "@effectmq/cluster/ShardLifecycle"
 import * as Groups from "./Groups.js"
 import * as MemoryBudget from "./internal/memory/memoryBudget.js"
+import * as YoungCollections from "./internal/memory/youngCollections.js"
 import * as MemoryMeters from "./internal/MemoryMeters.js"
 import * as Mirrors from "./internal/Mirrors.js"
 import { resolve } from "node:path"
@@ -244,7 +245,7 @@ export const layer = <P extends ServerProtocol = (typeof allProtocols)[number]>(
     Layer.provideMerge(SchemaAdmin.layer),
     Layer.provideMerge(afterTurn(roles(serverSettings, replaced, protocols))),
     Layer.provideMerge(Layer.merge(admin(settings, serverSettings.live), ProcessMeters.layer())),
-    Layer.provide([MemoryBudget.layer(serverSettings.live), watchOpenFiles]),
+    Layer.provide([MemoryBudget.layer(serverSettings.live), YoungCollections.layer, watchOpenFiles]),
     Layer.provideMerge(afterTurn(common(serverSettings))),
     // Before the first port is bound: a second start on the same data is told so, and not that a port is taken.
     Layer.provideMerge(

@@ -67,9 +67,9 @@ const processorMs = (): number => {
 }
 
 /**
- * V8's optimising compilers run in the background, so no measurement can foresee their memory. The HTTP parser of `fetch` is WebAssembly,
- * and optimising it takes 30 MiB. A small process therefore leaves WebAssembly as the baseline compiler makes it, and inlines no more than V8 does by default.
- * It also does without the baseline compiler of JavaScript, whose code grows to 10 MiB as features are used, and is never freed.
+ * V8's optimising compilers run in the background, so no measurement can foresee their memory. A small process therefore leaves WebAssembly
+ * as the baseline compiler makes it, and inlines no more than V8 does by default. It also does without the baseline compiler of JavaScript,
+ * which doubles the memory for code.
  */
 const spareCompilerMemory = (): void => {
   if (processMemory.limitBytes >= smallBelowBytes || tunedByOriginal.has("--wasm-tier-up")) return
@@ -78,8 +78,8 @@ const spareCompilerMemory = (): void => {
 }
 
 /**
- * V8 counts new buffers as growth of the heap, and may let the heap grow by as little as a tenth. At 100 MB a second from sockets that makes up
- * to ten full collections a second. With more room, buffers die young.
+ * V8 counts the buffers that outlive the young generation as growth of the heap, and may let the heap grow by as little as a tenth.
+ * With more room, messages that wait for a disk or a consumer cause fewer full collections.
  */
 const leaveRoomForBuffers = Effect.gen(function* () {
   let [usedMs, busyShare, percent] = [processorMs(), 1, 0]
@@ -111,11 +111,11 @@ export const tuneV8: Effect.Effect<void, never, Scope.Scope> = Effect.gen(functi
   // The main heap keeps the sizes that it was created with. If the flags stayed set, they would override the `resourceLimits` of worker threads.
   unsetFlag("--max-old-space-size")
   unsetFlag("--min-semi-space-size")
-  // The way of a message is a chain of small functions. Inlined whole, it takes a tenth to a fifth less time.
+  // The way of a message is a chain of small functions. Inlined whole, it takes about a twentieth less time.
   setFlag(inlinedBytesFlag, 3500, inlinedBytesDefault)
   // On one core the helper threads of a young collection cannot run beside the main thread, which then waits for each to be scheduled.
   if (availableParallelism() === 1 && !isGiven("--parallel-scavenge")) change("--parallel-scavenge", "--no-parallel-scavenge")
-  // A small buffer keeps its whole block of Node's pool alive. Node 24 has enlarged these blocks to 64 KiB, which an idle connection could pin.
+  // A small buffer keeps its whole block of Node's pool alive. An idle connection could pin a block, which has 64 KiB by default.
   Buffer.poolSize = Math.min(Buffer.poolSize, poolBytesMax)
   yield* Effect.forkScoped(leaveRoomForBuffers)
 })

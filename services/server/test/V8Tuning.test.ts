@@ -44,7 +44,6 @@ const burstScript = `
   import { tuneV8 } from "@effectmq/server/V8Tuning"
   import * as Effect from "effect/Effect"
   import * as TestClock from "effect/testing/TestClock"
-  import * as TestContext from "effect/TestContext"
   let latest
   v8.setFlagsFromString = (flag) => (latest = flag)
   v8.getHeapStatistics = () => ({ used_heap_size: 30_000_000 })

@@ -12,7 +12,7 @@ import { setFlagsFromString, writeHeapSnapshot } from "node:v8"
 import { runInNewContext } from "node:vm"
 import { isMainThread } from "node:worker_threads"
 
-/** The debugger indexes the lines of each script. Without that index, a snapshot on Node 20 scans the whole bundle for each function. */
+/** The debugger indexes the lines of each script. Without that index, a snapshot can scan the whole bundle for each function. */
 const indexLines = () => {
   const session = new Session()
   session.connect()

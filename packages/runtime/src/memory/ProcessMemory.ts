@@ -80,6 +80,9 @@ class ProcessMemory {
   /** `onBurst` is called once when this many bytes have been allocated. */
   bytesUntilBurst = Number.POSITIVE_INFINITY
   onBurst: () => void = () => {}
+  /** `onStep` is called when this many bytes have been allocated, and sets the next step. It paces the young collections. */
+  bytesUntilStep = Number.POSITIVE_INFINITY
+  onStep: () => void = () => {}
 
   /** With a budget of 2 GiB or more, or none, the bounds that only a small node needs are off, at least until memory is short. */
   get isAmple(): boolean {
@@ -164,6 +167,8 @@ class ProcessMemory {
       this.bytesUntilBurst = Number.POSITIVE_INFINITY
       this.onBurst()
     }
+    this.bytesUntilStep -= bytes
+    if (this.bytesUntilStep <= 0) this.onStep()
     if (this.uncheckedBytesLeft <= 0) this.check()
   }
 

@@ -8,6 +8,9 @@ export type Collector = (options?: { readonly type: "minor" | "major"; readonly 
 
 /** Returns undefined if another thread has changed the flag at the same moment. */
 export const exposeCollector = (): Collector | undefined => {
+  // The process may have been started with the flag, which must then stay set.
+  const { gc: given } = globalThis as { gc?: Collector }
+  if (given !== undefined) return given
   setFlagsFromString("--expose-gc")
   const exposed = runInNewContext("globalThis.gc") as Collector | undefined
   setFlagsFromString("--no-expose-gc")

@@ -23,7 +23,7 @@ export const heapFlag = (userOptions: string, processes = 1, memoryBytes = avail
 }
 
 /**
- * V8 shrinks the young generation of an idle process to 1 MiB, which the broker's timers fill within seconds. Every young collection visits
+ * V8 shrinks the young generation of an idle process to 2 MiB, which the broker's timers fill within seconds. Every young collection visits
  * each page of the old generation, so with a large heap these collections would be most of an idle node's work. A small machine has no such heap.
  */
 const youngFlag = (userOptions: string, memoryBytes: number): string =>

@@ -23,20 +23,20 @@ const collectAndCompact = (gc: Collector): void => {
 }
 
 /**
- * From Node 22 on, V8 keeps the pages that a collection has freed, and only a collection of last resort returns them. That takes two to three
+ * V8 keeps the pages that a collection has freed, and only a collection of last resort returns them. That takes two to three
  * times as long, so it runs only if the heap has not grown back into those pages.
  */
 const shouldReturnPages = (): boolean => {
   const heapBytes = getHeapStatistics().total_physical_size
   const hasUnused = largestHeapBytes - heapBytes >= Math.max(pooledBytesMin, heapBytes / 8)
   largestHeapBytes = hasUnused ? 0 : Math.max(largestHeapBytes, heapBytes)
-  return hasUnused && !process.versions.node.startsWith("20.")
+  return hasUnused
 }
 
 export const collectGarbage = (): void => {
-  const { Bun, gc: given } = globalThis as { Bun?: { gc(isSynchronous: boolean): void }; gc?: Collector }
+  const { Bun } = globalThis as { Bun?: { gc(isSynchronous: boolean): void } }
   if (Bun !== undefined) return Bun.gc(true)
-  collector ??= given ?? exposeCollector()
+  collector ??= exposeCollector()
   if (collector === undefined) return
   if (shouldReturnPages()) collector({ type: "major", flavor: "last-resort" })
   else collectAndCompact(collector)

@@ -13,7 +13,7 @@ import type { MemoryProbe } from "./MemoryWatch.js"
 const runtimeBytes = 24 * 1024 * 1024
 
 /** The limit of the container, or else the memory of the machine. */
-export const machineBytes = (): number => Math.min(totalmem(), process.constrainedMemory?.() || Number.POSITIVE_INFINITY)
+export const machineBytes = (): number => Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY)
 
 export const isInContainer = (): boolean => machineBytes() < totalmem()
 
