@@ -7,9 +7,10 @@ import * as ConfigProvider from "effect/ConfigProvider"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 
-/** Undefined if the variable is absent or empty. */
+/** Undefined if the variable is absent. An empty variable of the environment is returned as it is, because a secret may be empty. */
 export const readVariable = (name: string): Effect.Effect<string | undefined> =>
   Effect.flatMap(Effect.service(ConfigProvider.ConfigProvider), (provider) => {
     const isDefault = provider === Context.get(Context.empty(), ConfigProvider.ConfigProvider)
-    return Effect.orElseSucceed(Config.String(name).parse(isDefault ? ConfigProvider.fromEnv() : provider), () => undefined)
+    const source = isDefault ? ConfigProvider.fromEnv({ preserveEmptyStrings: true }) : provider
+    return Effect.orElseSucceed(Config.String(name).parse(source), () => undefined)
   })

@@ -7,12 +7,13 @@ import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
+import { defaults } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
-import { expect, it, onTestFinished } from "vitest"
+import { expect, it, onTestFinished, vi } from "vitest"
 import { Disk } from "../src/disk/Disk.js"
 import * as NodeDisk from "../src/NodeDisk.js"
 import { ObjectStore, type ObjectStoreError, type ObjectStoreService } from "../src/ObjectStore.js"
-import { azureProblem } from "../src/objectStores/internal/AzureCredentials.js"
+import { azureProblem, nodeAzureCredentials } from "../src/objectStores/internal/AzureCredentials.js"
 import * as AzureObjectStore from "../src/objectStores/internal/AzureObjectStore.js"
 import { EntraToken } from "../src/objectStores/internal/azure/EntraToken.js"
 
@@ -107,4 +108,14 @@ it("renews an access token before it expires, and keeps it while the renewal fai
   await expect.poll(() => token.get()).toBe("t2")
   ;[nowMs, isDown] = [200_000, true]
   await expect(token.get()).rejects.toThrow("down")
+})
+
+it("finds a workload identity whose variables are set after an earlier look", async () => {
+  onTestFinished(() => void vi.unstubAllEnvs())
+  const find = () => Effect.runPromise(nodeAzureCredentials(defaults))
+  for (const name of ["AZURE_AUTHORITY_HOST", "AZURE_TENANT_ID", "AZURE_FEDERATED_TOKEN_FILE"]) vi.stubEnv(name, "given")
+  vi.stubEnv("AZURE_CLIENT_ID", "")
+  await expect(find()).rejects.toContain("no Azure identity")
+  vi.stubEnv("AZURE_CLIENT_ID", "client")
+  expect(await find()).toMatchObject({ source: "workload-identity", clientId: "client" })
 })

@@ -1,9 +1,9 @@
 /**
  * Reads a secret that a connector or a mirror refers to, from where this node's settings allow. No error repeats a value.
  */
+import { readVariable } from "@effectmq/runtime/readVariable"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { FolderFiles } from "@effectmq/storage/disk/FolderFiles"
-import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
 
 export const readSecret = (
@@ -12,7 +12,9 @@ export const readSecret = (
 ): Effect.Effect<string, string> => {
   if (source === "env") {
     if (!settings["connectors.secrets.variables"].includes(name)) return Effect.fail("not listed in connectors.secrets.variables")
-    return Effect.mapError(Config.String(name), () => "the variable is not set on this node")
+    return Effect.flatMap(readVariable(name), (value) =>
+      value === undefined ? Effect.fail("the variable is not set on this node") : Effect.succeed(value)
+    )
   }
   const folder = settings["connectors.secrets.folder"]
   if (folder === undefined) return Effect.fail("connectors.secrets.folder is not set")

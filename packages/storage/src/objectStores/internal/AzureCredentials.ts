@@ -1,9 +1,9 @@
 /**
  * The credentials for Azure Blob Storage, and the node's own ones. The engine, the tier, backups and connectors all find those here.
  */
+import { readVariable } from "@effectmq/runtime/readVariable"
 import { isPrivateUrl } from "@effectmq/schemas/config/AuthContradictions"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import * as Config from "effect/Config"
 import * as Effect from "effect/Effect"
 
 export type AzureCredentials =
@@ -49,12 +49,14 @@ export const ownAzureCredentials = ({
   return sasToken === undefined ? undefined : { source: "sas", sasToken }
 }
 
+const required = (name: string) => Effect.flatMap(readVariable(name), (value) => Effect.fromNullishOr(value || undefined))
+
 /** The webhook of Azure's workload identity sets all four variables. */
-const workloadIdentity = Config.all({
-  authorityUrl: Config.NonEmptyString("AZURE_AUTHORITY_HOST"),
-  tenantId: Config.NonEmptyString("AZURE_TENANT_ID"),
-  clientId: Config.NonEmptyString("AZURE_CLIENT_ID"),
-  tokenPath: Config.NonEmptyString("AZURE_FEDERATED_TOKEN_FILE")
+const workloadIdentity = Effect.all({
+  authorityUrl: required("AZURE_AUTHORITY_HOST"),
+  tenantId: required("AZURE_TENANT_ID"),
+  clientId: required("AZURE_CLIENT_ID"),
+  tokenPath: required("AZURE_FEDERATED_TOKEN_FILE")
 })
 
 /** A key or a SAS token in the settings, or else a workload identity from the `ConfigProvider`. Fails with an explanation. */
