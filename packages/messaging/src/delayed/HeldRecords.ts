@@ -212,14 +212,11 @@ export class HeldRecords {
   private commit(message: Message): Effect.Effect<void, ConsumerRefused> {
     const bytes = Math.max(message.sizeBytes, commitBytesMin)
     // The bytes count as soon as the turn is given, because the queue then asks whether the next commit may start too.
-    const turn = Effect.callback<() => void>((resume) => {
-      let hasWaited = false
+    const turn = awaitCallback<() => void>((resume) => {
       const leave: () => void = this.commits.enter({ tenant: this.tenant }, () => {
         this.committing.add(bytes)
-        // Without the yield, commits that fail at once would each run within the end of the one before.
-        resume(Effect.as(hasWaited ? Effect.yieldNow : Effect.void, () => leave()))
+        resume(Effect.succeed(() => leave()))
       })
-      hasWaited = true
     })
     const end = (leave: () => void) =>
       Effect.sync(() => {

@@ -6,6 +6,7 @@
  * - A record that is given up is settled only once its dead letter is stored.
  * - Leases follow a planned move. After a failover all that is not settled is given out again, with the deliveries that had failed.
  */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { type DeliveredRun, Leases } from "@effectmq/queues/core/Leases"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { CallOf, ConsumerRefused, Receipt } from "@effectmq/schemas/rpc/ConsumerRpcs"
@@ -165,7 +166,7 @@ export class SharedReader {
   }
 
   private sleep(wakeCount: number, untilMs: number): Effect.Effect<void> {
-    return Effect.callback((resume) => {
+    return awaitCallback((resume) => {
       if (wakeCount !== this.wakeCount) return resume(Effect.void)
       const stop = () => {
         stopTimer()
@@ -173,8 +174,7 @@ export class SharedReader {
       }
       const wake = () => {
         stop()
-        // A resumed fiber runs within this call. A receiver that finds records wakes the next one, so the calls would nest without bound.
-        resume(Effect.yieldNow)
+        resume(Effect.void)
       }
       const atMs = Math.min(untilMs, ...this.allLeases().map(({ wakeMs }) => wakeMs))
       const stopTimer = systemTime.after(Math.ceil(atMs - uptimeMs()), wake)
