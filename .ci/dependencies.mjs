@@ -19,7 +19,7 @@ export const say = (text) => process.stderr.write(`setup: ${text}\n`)
 /** All output goes to stderr: scripts read the name of the tarball from the stdout of `npm pack`. */
 export const run = (command, args, options = {}) => spawnSync(command, args, { cwd: root, stdio: ["ignore", 2, 2], ...options })
 
-export const isWindows = process.platform === "win32"
+const isWindows = process.platform === "win32"
 
 /** The program and the arguments that run npm. On Windows it is a batch file, which only the command interpreter starts. */
 export const npm = (...args) => (isWindows ? [process.env.ComSpec ?? "cmd.exe", ["/d", "/c", "npm", ...args]] : ["npm", args])

@@ -68,6 +68,6 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   const declarations = copyDeclarations(target)
   writeNotices(target, [...bundleInputs(), ...(await dashboardInputs()), ...libraryInputs, ...declarations])
   for (const name of ["launcher.js", "heapFlag.js", "lifeline.js"]) cpSync(join(made, "internal", name), join(target, name))
-  cpSync(join(root, ".ci", "packaged", "requireNode.mjs"), join(target, "requireNode.js"))
+  cpSync(join(root, "services", "cli", "bin", "requireNode.js"), join(target, "requireNode.js"))
   writeFileSync(join(target, "effectmq.js"), entry, { mode: 0o755 })
 }

@@ -4,14 +4,13 @@
  *
  * `npm start` and `npm test` run it first. The Debian packages and the build do not depend on each other, so they overlap.
  */
-import "./packaged/requireNode.mjs"
+import "../services/cli/bin/requireNode.js"
 import { existsSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { bundle } from "./bundle.mjs"
 import { buildDashboard } from "./dashboard.mjs"
-import { compile, installPackages, isWindows, linkFolder, root, say, start } from "./dependencies.mjs"
+import { compile, installPackages, linkFolder, root, say, start } from "./dependencies.mjs"
 import { publicLibraries } from "./manifests.mjs"
-import { writeWindowsCommand } from "./windowsCommand.mjs"
 
 /**
  * In a clone, `node_modules/effectmq` is the workspace of the command line. These links give it the libraries, as the installed package has them,
@@ -47,5 +46,4 @@ const testTools = process.argv.includes("--test-tools") && start(process.execPat
 installPackages()
 // `checks.mjs` checks the sources on the core that the build leaves idle.
 if (process.connected) process.send("installed")
-if (isWindows) writeWindowsCommand(root)
 await Promise.all([build(), testTools])

@@ -31,7 +31,7 @@ const member = { nodeId: 4, address: "four:7400" }
 const unavailable = new Errors.MetadataUnavailable({ reason: "no-leader", message: "m" })
 
 /** Request, answer, failure; in the order of the lines. */
-const samples: ReadonlyArray<readonly [what: string, schema: Schema.Codec<any, any>, value: unknown]> = [
+const samples: ReadonlyArray<readonly [what: string, schema: Schema.Codec<unknown, unknown>, value: unknown]> = [
   ["Submit", Rpcs.Submit.payloadSchema, { term: 3, commands: [{ line: "{}", basisVersion: 7, attempt: 1 }], waitMsMax: 5000 }],
   [
     "Submit answers",

@@ -50,7 +50,7 @@ export const mutants = {
     path: commit,
     find: "if (reached <= log.commitIndex || log.termAt(reached) !== raft.term) return",
     replace: "if (reached <= log.commitIndex) return",
-    seed: 244
+    seed: 2
   },
   "committed entries are applied twice": {
     path: driver,
@@ -87,7 +87,7 @@ export const mutants = {
     path: election,
     find: "&& raft.log.isReachedBy(request.lastIndex, request.lastTerm)",
     replace: "",
-    seed: 9
+    seed: 2
   },
   "a late message cuts the log": {
     path: replication,
@@ -124,7 +124,7 @@ export const mutants = {
     path: quorum,
     find: "return isJoint(membership) ? Math.min(incoming, majorityIndex(membership.outgoingVoters, indexOf)) : incoming",
     replace: "return incoming",
-    seed: 9
+    seed: 2
   },
   "a joint membership commits by its old half": {
     path: quorum,
@@ -161,13 +161,13 @@ export const mutants = {
     path: proposals,
     find: "if (memberships.currentIndex > log.commitIndex || isJoint(memberships.current)) {",
     replace: "if (isJoint(memberships.current)) {",
-    seed: 304
+    seed: 43
   },
   "a new leader answers reads before it knows what is committed": {
     path: reads,
     find: "reads.wait({ from, requestId }, raft.committedInTerm)",
     replace: "reads.wait({ from, requestId }, true)",
-    seed: 3445
+    seed: 2
   },
   "a read leans on an answer from before it came": {
     path: reads,
@@ -186,7 +186,7 @@ export const mutants = {
     find: "&& raft.log.isReachedBy(request.lastIndex, request.lastTerm)",
     replace: "&& (request.transfer || raft.log.isReachedBy(request.lastIndex, request.lastTerm))",
     also: { path: leadership, find: "if (progress.matchIndex !== raft.log.lastIndex) return", replace: "" },
-    seed: 3369
+    seed: 4
   },
   "a follower commits what the leader did not send": {
     path: replication,
@@ -302,7 +302,7 @@ export const mutants = {
     path: driver,
     find: "if (ready.write !== undefined) yield* persist(store, meters, ready.write, this.noSpace)",
     replace: "if (ready.write !== undefined) yield* Effect.ignore(persist(store, meters, ready.write, this.noSpace))",
-    seed: 6
+    seed: 14
   },
   "a node that is heard of again stays fenced": {
     suite: "metadata",
@@ -468,6 +468,6 @@ export const mutants = {
     path: "packages/cluster/src/internal/LocalGroup.ts",
     find: 'found.incarnation === "" ? 0 : 1',
     replace: "0",
-    seed: 17
+    seed: 2
   }
 }

@@ -46,7 +46,7 @@ export const announce = (nodeId: number): Layer.Layer<never, never, Metadata | C
         const [image, { wrapped }] = [metadata.image(), keyring.current()]
         const isKnown = Definitions.get(image, encryptedNodes, defaultTenant, name)?.value.wrapped === wrapped
         if (isKnown || metadata.isStale() || !image.nodesById.has(name)) return Effect.void
-        return Effect.ignore(Definitions.change(defaultTenant, [Definitions.put(encryptedNodes, name, { wrapped })]), {
+        return Effect.ignoreCause(Definitions.change(defaultTenant, [Definitions.put(encryptedNodes, name, { wrapped })]), {
           log: "Debug"
         })
       })
@@ -69,7 +69,7 @@ export const keyCheck: Layer.Layer<never, never, Keyring | MasterKey> = Layer.ef
         const problem = `this node's master key is not that of the encrypted cluster: ${unwrapped.failure.message}`
         // Release 0.6.0 let each node have a master key of its own.
         if (standing === "plain") return yield* Effect.logWarning(problem)
-        yield* Effect.ignore(keyring.discardUnused ?? Effect.void, { log: "Debug" })
+        yield* Effect.ignoreCause(keyring.discardUnused ?? Effect.void, { log: "Debug" })
         return yield* new InvalidMembership({ nodeId, reason: problem })
       })
     return check

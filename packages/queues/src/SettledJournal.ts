@@ -215,7 +215,7 @@ export class SettledJournal {
     for (const lane of changed) {
       lane.isChanged = false
       this.add(lane, refused)
-      if (lane.wantsTrim()) this.run(Effect.ignore(lane.trim, { log: "Debug" }))
+      if (lane.wantsTrim()) this.run(Effect.ignoreCause(lane.trim, { log: "Debug" }))
       const drop = lane.takeDrop()
       if (drop !== undefined) drops.push(drop)
     }

@@ -134,7 +134,7 @@ export class StoredQueues {
     for (const name of this.unopenedSources) this.sources.remove(name)
     this.unopenedSources.clear()
     const shards = this.found.takeAllTransient()
-    if (shards.length > 0) this.options.run(Effect.ignore(this.found.remove(shards), { log: "Debug" }))
+    if (shards.length > 0) this.options.run(Effect.ignoreCause(this.found.remove(shards), { log: "Debug" }))
   }
 
   /** Without it the next start counts as one after a crash. */

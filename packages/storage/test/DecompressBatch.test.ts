@@ -9,6 +9,7 @@ import {
   validateBatch
 } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
+import { Decoder, Encoder } from "@toondepauw/node-zstd"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { decompressBatch, unpackedBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
 import { codecOf } from "../src/batches/internal/Codecs.js"
@@ -79,6 +80,14 @@ describe("zstd", () => {
   const textOf = (words: number) => Buffer.from(Array.from({ length: words }, (_, at) => `v${(at * at) % 977} `).join(""))
   const text = textOf(20_000)
   const frame = zstd.packNow(text)
+
+  // A cluster can go back to 0.10.0, which reads and writes its batches with this library.
+  it.each([1, 100, 20_000])("exchanges frames of %i words with the library of 0.10.0", async (words) => {
+    const plain = textOf(words)
+    for (const packed of [zstd.packNow(plain), await zstd.pack(plain)])
+      expect((await new Decoder().decode(packed)).equals(plain)).toBe(true)
+    expect(zstd.unpack(await new Encoder(3).encode(plain), plain.length)?.equals(plain)).toBe(true)
+  })
 
   describe.each([
     ["on the calling thread", async (bytes: Buffer, bytesMax: number) => zstd.unpack(bytes, bytesMax)],

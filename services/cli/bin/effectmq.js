@@ -2,7 +2,7 @@
 /**
  * Starts the command line: its bundle, or the compiled files where there is no bundle or something was compiled since.
  */
-import "../../../.ci/packaged/requireNode.mjs"
+import "./requireNode.js"
 import { existsSync, readdirSync, statSync } from "node:fs"
 import process from "node:process"
 

@@ -24,6 +24,13 @@ const corrected: Record<string, string> = {
   "config show --set=a=1": "runs config show set=['a=1'] tenant='default'",
   // A mistake went unnoticed. The first of these even confirmed the deletion.
   "topic delete a --yes=False": "exits 2: Received unknown argument: '--yes=False' (see topic delete)",
+  // An option in another case had no effect, so the first of these deleted a topic of the default tenant.
+  "topic delete a --Tenant shop": "exits 2: unknown option --Tenant. Did you mean --tenant? (see topic delete)",
+  "topic create a --Partitions 3": "exits 2: unknown option --Partitions. Did you mean --partitions? (see topic create)",
+  "pub -t a --Message b": "exits 2: unknown option --Message. Did you mean --message? (see pub)",
+  "status --JSON": "exits 2: unknown option --JSON. Did you mean --json? (see status)",
+  "pub -t a -R": "exits 2: unknown option -R (see pub)",
+  "sub -t a -c 2": "exits 2: unknown option -c (see sub)",
   "pub -t a -rr": "exits 2: Received unknown argument: '-rr' (see pub)",
   "pub -t a -rx": "exits 2: Received unknown argument: '-rx' (see pub)"
 }

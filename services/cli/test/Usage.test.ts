@@ -2,7 +2,7 @@
  * What the command says and answers without a broker.
  */
 import { spawn } from "node:child_process"
-import { copyFile, cp, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises"
+import { cp, mkdir, mkdtemp, rm, writeFile } from "node:fs/promises"
 import { createServer } from "node:http"
 import type { AddressInfo } from "node:net"
 import { tmpdir } from "node:os"
@@ -29,8 +29,7 @@ describe("a clone", { timeout }, () => {
     const bin = join(directory, "services", "cli", "bin")
     await mkdir(bin, { recursive: true })
     await writeFile(join(bin, "package.json"), '{"type":"module"}')
-    await copyFile(new URL("../bin/effectmq.js", import.meta.url), join(bin, "effectmq.js"))
-    await cp(new URL("../../../.ci/packaged/requireNode.mjs", import.meta.url), join(directory, ".ci/packaged/requireNode.mjs"))
+    await cp(new URL("../bin", import.meta.url), bin, { recursive: true })
     const child = spawn(process.execPath, [join(bin, "effectmq.js"), "cluster", "local"])
     expect(await outcomeOf(child)).toMatchObject({ code: 1, stdout: "", stderr: expect.stringContaining("npm run build") })
   })

@@ -46,7 +46,7 @@ const run = (resource: Resource, admin: AdminCall, step: Step): Effect.Effect<un
         const { message, reason, type } = step
         const time = yield* now
         yield* type === "Normal" ? Effect.logInfo(message) : Effect.logWarning(message)
-        return yield* Effect.ignore(
+        return yield* Effect.ignoreCause(
           kubernetes.save({
             kind: "Event",
             metadata: { name: `${resource.metadata.name.slice(0, 200)}.${randomUUID()}` },

@@ -89,7 +89,7 @@ export class FoundShards {
         tenants,
         shards: ofDeletedHosts.length
       })
-      this.run(Effect.ignore(this.remove(ofDeletedHosts), { log: "Debug" }))
+      this.run(Effect.ignoreCause(this.remove(ofDeletedHosts), { log: "Debug" }))
     })
   }
 

@@ -248,7 +248,7 @@ export class SharedReader {
         else if (leases.acquire(offset, passed, 1, lease, runs) > 0) {
           const { deliveryCount } = runs[0] as DeliveredRun
           if (deliveryCount > deliveryCountMax)
-            this.ports.run(Effect.ignore(this.bury(cursor, leases, offset, record), { log: "Debug" }))
+            this.ports.run(Effect.ignoreCause(this.bury(cursor, leases, offset, record), { log: "Debug" }))
           else {
             const packed = packRecord(record)
             harvest.deliveries.push({ receipt: { partition, offset, deliveryCount, life: this.life }, record: packed })

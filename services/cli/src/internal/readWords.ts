@@ -6,7 +6,6 @@
  * - Any other word that names no option is an operand, even if it begins with a dash. So is the repetition of a single option.
  * - Single options after a first operand that begins with a dash are operands too. A misspelled option is thus rarely taken for a name.
  * - The values of a repeatable option are trimmed, and empty ones are left out.
- * - An option that is written in another case is accepted, and has no effect.
  */
 import { type CommandInfo, findOption, type Parameter } from "../CommandTree.js"
 
@@ -25,9 +24,6 @@ const truthByWord: ReadonlyMap<string | undefined, string> = new Map([
 
 const builtInFlags = ["--version", "--wizard"]
 const builtInOptions = ["--completions", "--log-level"]
-
-const findInAnyCase = ({ options }: CommandInfo, name: string): Parameter | undefined =>
-  options.find((option) => [option.name, ...option.aliases].some((known) => known.toLowerCase() === name.toLowerCase()))
 
 /** The flags of a word such as `-rl`, or undefined for any other word. */
 const clusterOf = (command: CommandInfo, word: string): ReadonlyArray<Parameter> | undefined => {
@@ -66,15 +62,13 @@ export const readWords = (command: CommandInfo, words: ReadonlyArray<string>): R
       }
       continue
     }
-    const exact = findOption(command, name)
-    const option = exact ?? findInAnyCase(command, name)
+    const option = findOption(command, name)
     const isClosed = option === undefined || seen.has(option) || (!option.isRepeatable && operands[0]?.startsWith("-"))
     const value = isClosed ? undefined : takeValue(option, attached, rest)
     if (option === undefined || value === undefined) {
       operands.push(word)
       continue
     }
-    if (exact === undefined) continue
     if (!option.isRepeatable) {
       seen.add(option)
       options.push([option, value])

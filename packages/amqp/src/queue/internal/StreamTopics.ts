@@ -276,6 +276,6 @@ export class StreamTopics {
       const warning = Effect.logWarning("AMQP consumers of a stream read only the first partition of its topic")
       this.run(Effect.annotateLogs(warning, { tenant, name, partitions }))
     }
-    this.run(Effect.ignore(openPartition(this.engines, topic, 0), { log: "Debug" }))
+    this.run(Effect.ignoreCause(openPartition(this.engines, topic, 0), { log: "Debug" }))
   }
 }

@@ -96,7 +96,7 @@ export class Retirement {
     const { metadata, opening } = this.parts
     return this.removeLoneLogs((tenant) => isDeletedTenant(metadata.image(), tenant)).pipe(
       opening,
-      Effect.ignore({ log: "Debug" }),
+      Effect.ignoreCause({ log: "Debug" }),
       Effect.delay(quietMs / 2)
     )
   }
