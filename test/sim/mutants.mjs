@@ -173,7 +173,7 @@ export const mutants = {
     path: reads,
     find: "(raft.progressByNode.get(nodeId)?.readRound ?? -1) >= round",
     replace: "(raft.progressByNode.get(nodeId)?.readRound ?? -1) >= round - 1",
-    seed: 1165
+    seed: 154
   },
   "who is told to lead asks nobody": {
     path: election,
@@ -274,7 +274,7 @@ export const mutants = {
     path: "packages/raft/src/internal/store/StoreFiles.ts",
     find: "testimony !== undefined && testimony.sequence > head.sequence",
     replace: "testimony !== undefined && testimony.sequence > head.sequence + 1_000_000",
-    seed: 53
+    seed: 88
   },
   "a change is answered before it is committed": {
     suite: "metadata",
