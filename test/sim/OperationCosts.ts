@@ -20,8 +20,11 @@ export type OperationCosts = Readonly<
   Record<"connect" | "persistentConnect" | "subscribe" | "sessionMessage" | "retainedPublish", Cost>
 >
 
-/** Operations are so far apart that few of them share a frame or a write, which would hide their cost in a small cluster. */
-const gapMs = 6.5
+/**
+ * Operations are so far apart that few of them share a frame or a write, which would hide their cost in a small cluster. The last of 360
+ * must still end in time if it meets the slowest syncs of the simulated disks, which take about 450 ms.
+ */
+const gapMs = 5.5
 /** Replicas apply an entry, and take their checkpoint, within this time. */
 const settleMs = 2_500
 /** Every count takes this long. The periodic traffic of an idle cluster repeats after it. */

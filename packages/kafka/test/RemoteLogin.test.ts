@@ -1,6 +1,7 @@
 /**
  * The login that mirrors and connectors share: its token, its back-off, and the reason for a refusal.
  */
+import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { table as saslHandshake } from "../src/apis/SaslHandshake.js"
 import type { BrokerConnection } from "../src/client/internal/BrokerConnection.js"
@@ -16,9 +17,11 @@ let refusalOf: (sent: string) => string | undefined
 beforeEach(() => {
   ;[nowMs, secret, tokenStatus, tokenCount, loginCount, refusalOf] = [0, "secret", 200, 0, 0, () => undefined]
   vi.spyOn(performance, "now").mockImplementation(() => nowMs)
-  vi.spyOn(globalThis, "fetch").mockImplementation(async () =>
-    Response.json({ access_token: `token-of-this-test-${++tokenCount}`, expires_in: 3600 }, { status: tokenStatus })
-  )
+  vi.spyOn(OutgoingHttp.shared, "send").mockImplementation(async () => ({
+    status: tokenStatus,
+    headers: new Map(),
+    body: Buffer.from(JSON.stringify({ access_token: `token-of-this-test-${++tokenCount}`, expires_in: 3600 }))
+  }))
 })
 afterEach(() => void vi.restoreAllMocks())
 

@@ -1,5 +1,5 @@
 /**
- * @platformatic/kafka, unchanged. On Node 20 it has no zstd.
+ * @platformatic/kafka, unchanged.
  */
 import { readFileSync } from "node:fs"
 import {
@@ -57,7 +57,7 @@ const read = async (consumer: Member, options: Parameters<Member["consume"]>[0],
 
 export const platformaticClient: KafkaClient = {
   name: "@platformatic/kafka",
-  codecs: ["none", "gzip", "snappy", "lz4"],
+  codecs: ["none", "gzip", "snappy", "lz4", "zstd"],
   strategies: ["round robin"],
   produce: async (access, topic, batches) => {
     const producer = new Producer({

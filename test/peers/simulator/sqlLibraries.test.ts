@@ -96,7 +96,13 @@ const withEffect = (url: string): Bank => {
     client`update accounts set cents = cents + ${cents} where id = ${id}`
   return {
     migrate: () =>
-      run((client) => SqlMigrator.make({})({ loader: SqlMigrator.fromRecord({ "1_first": client.unsafe(schema) }) })),
+      run((client) =>
+        SqlMigrator.make({})({
+          loader: SqlMigrator.fromRecord({
+            "1_first": Effect.forEach(schema.split("; "), (statement: string) => client.unsafe(statement))
+          })
+        })
+      ),
     transfer: (between) =>
       run((client) => client.withTransaction(Effect.all([add(client, 1, -1), Effect.sync(between), add(client, 2, 1)]))),
     // A stream reads through a cursor.
