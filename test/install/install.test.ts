@@ -20,7 +20,8 @@ import { checkPromisedPaths } from "./checkPromisedPaths.js"
 import { docBlocks } from "./DocBlocks.js"
 import { compiler, hasRegistry, npm, pnpm, Project, root } from "./Project.js"
 
-const installedBytesMax = 120 * 1024 * 1024
+/** Without `effect`, whose size of about 80 MB we do not control. */
+const installedBytesMax = 80 * 1024 * 1024
 
 /** The sum of the sizes of its files, which does not depend on the block size of the file system. */
 const sizeBytesOf = (folder: string): number =>
@@ -168,7 +169,8 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     const setUp = /```js\n(import \{ after, before, test \}[\s\S]*?)```/.exec(page)?.[1]
     const imported = /import \{ startTestBroker \} from .*/.exec(page)?.[0]
     await project.install("--save-dev", tarball("effectmq"), "mqtt@5")
-    expect(sizeBytesOf(join(project.folder, "node_modules"))).toBeLessThan(installedBytesMax)
+    const modules = join(project.folder, "node_modules")
+    expect(sizeBytesOf(modules) - sizeBytesOf(join(modules, "effect"))).toBeLessThan(installedBytesMax)
     project.write(
       "lamp.test.mjs",
       `${imported}
