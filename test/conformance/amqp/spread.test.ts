@@ -282,15 +282,16 @@ describe("a virtual host over several shard groups", () => {
         () => false
       )
     for (const queue of ["work", "log"]) await until(() => isSent(queue), `${queue} takes messages again`)
-    await expect(tx.commit()).rejects.toThrow("partial tx completion")
+    // The new owner of the queue adopts the open deliveries, so the acknowledgement counts and nothing is delivered twice.
+    await tx.commit()
     await until(
-      () => log.length === 2 && work.length === 4,
+      () => log.length === 2 && texts(work).includes("after"),
       () => `all arrive: ${texts(log)}; ${texts(work)}`
     )
     expect(texts(log)).toEqual(["before", "after"])
     expect(texts(await take(channel, "backlog", 1, { noAck: true }))).toEqual(["kept"])
-    expect(texts(work)).toEqual(["waiting", "held", "waiting", "after"])
-    expect(work.map(({ fields }) => fields.redelivered)).toEqual([false, true, true, false])
+    expect(texts(work)).toEqual(["waiting", "after"])
+    expect(work.map(({ fields }) => fields.redelivered)).toEqual([false, false])
     expect((await cluster.call(home, "GET", `amqp/queues/${exclusive}`)).status).toBe(404)
     await channel.close()
     await cluster.node(third).start()
@@ -308,7 +309,7 @@ describe("a virtual host over several shard groups", () => {
             ({ messageCount }) => messageCount,
             () => -1
           )
-      await until(async () => (await count()) === 3, `node ${nodeId} reaches the queue`)
+      await until(async () => (await count()) === 2, `node ${nodeId} reaches the queue`)
     }
   })
 })
