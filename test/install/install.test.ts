@@ -77,7 +77,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   it.runIf(isFull).each(["3.22.6", "4.1.5"])(
     "beside Effect %s, the brokers work, and the libraries name their release",
     async (version) => {
-      await project.install(`effect@${version}`)
+      await project.install("--save-exact", `effect@${version}`)
       await project.install(tarball("effectmq"))
       expect(await project.serves()).toBe("hello")
       await checkBesideOtherEffect(project)
