@@ -39,6 +39,7 @@ const workingMemory = [
   "Context.freeSmall",
   "Context.freeLarge",
   "RecordBatchBuilder.#writer",
+  "SegmentWriter.#freeSlabs",
   // The sizes of the messages since a link's last credit, and the cached indexes of segments.
   "NodeStream.sizes",
   "SegmentTables.#tableBySegment"

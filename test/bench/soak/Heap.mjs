@@ -21,6 +21,8 @@ export class Heap {
     // The value of a weak map has an edge from its key as well. The edge from the table alone does not keep it alive.
     const isWeak = (node, edge) =>
       meta.edge_types[0][edges[edge]] === "weak" || (this.typeOf(node) === "array" && this.#labelOf(edge) === "(weak map)")
+    // V8 lists its table of internalized strings among the roots, although that table is weak too.
+    const isStringTable = (node) => this.typeOf(node) === "synthetic" && this.nameOf(node) === "(Internalized strings)"
     // The bundler may add an underscore or a number to the name of a class.
     const ignoredLabels = new Set(ignoredFields.map((field) => field.split(".")[1]))
     const isIgnored = (node, edge) =>
@@ -28,6 +30,7 @@ export class Heap {
       ignoredLabels.has(this.#labelOf(edge)) &&
       ignoredFields.includes(`${this.nameOf(node).replace(/^system \/ |^_|\d+$/g, "")}.${this.#labelOf(edge)}`)
     for (const node of this.reached) {
+      if (isStringTable(node)) continue
       for (let edge = firstEdges[node]; edge < firstEdges[node + 1]; edge += 3) {
         const child = edges[edge + 2] / this.width
         if (child === 0 || this.parents[child] !== -1 || isWeak(node, edge) || isIgnored(node, edge)) continue
