@@ -82,13 +82,7 @@ export const bundleInputs = () => JSON.parse(readFileSync(inputsPath, "utf8"))
 const isFresh = () => {
   try {
     const madeAtMs = statSync(inputsPath).mtimeMs
-    const inputs = [
-      ".ci/bundle.mjs",
-      ".ci/lateModules.mjs",
-      ".ci/lazySchemas.mjs",
-      ...Object.values(brokerEntries),
-      ...bundleInputs()
-    ]
+    const inputs = [".ci/bundle.mjs", ".ci/lateModules.mjs", ...Object.values(brokerEntries), ...bundleInputs()]
     return inputs.every((path) => statSync(join(root, path)).mtimeMs < madeAtMs)
   } catch {
     return false
@@ -126,7 +120,7 @@ const writeHelpPages = async () => {
 
 /**
  * Makes one function expression around all modules, whose first parameters are `require`, `bundleUrl` and `bundleFolder`.
- * A module that is imported on demand still runs only then, and each schema is built on first use.
+ * A module that is imported on demand still runs only then.
  */
 const bundleScript = async (build, options, moreParameters = []) => {
   const script = await build({
@@ -142,8 +136,7 @@ const bundleScript = async (build, options, moreParameters = []) => {
     banner: { js: `(function (${["require", "bundleUrl", "bundleFolder", ...moreParameters].join(", ")}) { "use strict";` },
     footer: { js: "})" }
   })
-  const { withLazySchemas } = await import("./lazySchemas.mjs")
-  return { metafile: script.metafile, bytes: Buffer.from(withLazySchemas(script.outputFiles[0].text)) }
+  return { metafile: script.metafile, bytes: Buffer.from(script.outputFiles[0].text) }
 }
 
 /** `loadBroker.cjs` requires the libraries for patterns, so that a program's bundler finds them. */

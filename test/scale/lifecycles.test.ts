@@ -42,7 +42,9 @@ const workingMemory = [
   "SegmentWriter.#freeSlabs",
   // The sizes of the messages since a link's last credit, and the cached indexes of segments.
   "NodeStream.sizes",
-  "SegmentTables.#tableBySegment"
+  "SegmentTables.#tableBySegment",
+  // The remote members of recently used shared subscriptions. This cache is emptied when it has 10,000 entries.
+  "SharedPeers.membersByKey"
 ]
 
 /** Reused scratch objects still name the last few objects that they served. */

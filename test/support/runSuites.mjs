@@ -72,7 +72,7 @@ export const runSuites = async ({ name, words, canRun = () => true }) => {
   Object.assign(process.env, { TEST: "true", VITEST: "true", NODE_ENV: process.env.NODE_ENV ?? "test" })
   const { createVitest, parseCLI } = await import("vitest/node")
   const { filter, options } = parseCLI(["vitest", "run", ...words.filter((word) => word !== "--resume")])
-  const vitest = await createVitest("test", { ...options, config: "vitest.workspace.ts", watch: false })
+  const vitest = await createVitest({ ...options, config: "vitest.workspace.ts", watch: false })
   for (const part of filter) {
     if ((await vitest.globTestSpecifications([part])).length > 0) continue
     process.stderr.write(`no test file has ${part} in its path\n`)
@@ -94,8 +94,7 @@ export const runSuites = async ({ name, words, canRun = () => true }) => {
   const pending = chosen.filter((file) => results.isPending(pathOf(file)))
   const runnable = pending.filter((file) => canRun(pathOf(file)))
   if (runnable.length > 0) {
-    await vitest.init()
-    await vitest.cache.stats.populateStats(root, runnable)
+    await vitest.standalone()
     await vitest.runTestSpecifications(runnable, true)
   }
   if (runnable.length < pending.length) process.exitCode = 1

@@ -10,6 +10,9 @@ declare module "node:zlib" {
   function crc32c(data: Uint8Array, value?: number): number
 }
 
+// Every broker loads this module. A program that embeds one on an older Node must fail now, and not at its first large message.
+if (typeof zlib.crc32c !== "function") throw new Error("EffectMQ needs Node 26.15 or newer")
+
 const nativeBytesMin = 200
 
 /** Eight tables of 256 entries: `tables[256 * k + b]` is the checksum of byte b followed by k zero bytes. */

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import { expect } from "vitest"
 import type { StreamConnection } from "../src/internal/StreamConnection.js"
 import { TcpHandles } from "../src/internal/TcpHandles.js"
-import { isTestedRuntime, passesSelfTest } from "../src/internal/testedHandles.js"
+import { passesSelfTest } from "../src/internal/testedHandles.js"
 import { harnesses } from "./support/Harness.js"
 import { makePeers } from "./support/Peer.js"
 import { until } from "./support/until.js"
@@ -18,7 +18,7 @@ it.live.each(carriers)("$name gets its carrier", (harness) =>
     yield* (yield* harness.start({}, acceptor)).connect
     yield* until("accepted", () => peers.length === 1)
     const { socket } = peers[0].connection as StreamConnection
-    expect(socket instanceof Socket).toBe(harness.name !== "tcp" || !isTestedRuntime(process))
+    expect(socket instanceof Socket).toBe(harness.name !== "tcp" || process.platform !== "linux")
   }).pipe(Effect.provide(harness.layer()))
 )
 
@@ -55,14 +55,6 @@ for (const size of [100, 300_000])
       expect([peers[0].received().equals(sent), peers[0].closeReason]).toEqual([true, "peer-closed"])
     }).pipe(Effect.provide(harness.layer()))
   )
-
-it.each([
-  ["linux", {}, true],
-  ["linux", { bun: "1.3.0" }, false],
-  ["win32", {}, false]
-] as const)("uses handles on %s with %j: %s", (platform, versions, expected) => {
-  expect(isTestedRuntime({ platform, versions: { ...process.versions, ...versions } })).toBe(expected)
-})
 
 it.each(["accept", "detach", "write", "shutDown"])("the self-test fails if %s no longer works", async (method) => {
   const broken = () => {

@@ -14,7 +14,6 @@ import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import type { CliFailure } from "./CliFailure.js"
 import { startFlags, startVariables } from "./internal/heapFlag.js"
-import { refuseDeno } from "./internal/launcher.js"
 import { isWindows, spawnWithLifeline } from "./internal/lifeline.js"
 import { endings, setEnding } from "./internal/runProcess.js"
 import { durableNames } from "./internal/saveFile.js"
@@ -165,7 +164,6 @@ const ended = (node: LocalNode, child: ChildProcess): Effect.Effect<void, CliFai
 export const runLocalNodes = (entry: string, local: LocalNodes): Effect.Effect<never, CliFailure> =>
   Effect.scoped(
     Effect.gen(function* () {
-      refuseDeno()
       yield* setEnding(endings.serving)
       const children = yield* Effect.forEach(
         local.nodes,

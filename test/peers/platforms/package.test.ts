@@ -1,7 +1,7 @@
 /**
- * The packed package on other systems and runtimes: arm64 under qemu, Bun, Deno, and a release of Node that is too old.
+ * The packed package on other systems and runtimes: it runs on arm64 under qemu, and refuses Bun, Deno and an old release of Node.
  */
-import { cpSync, mkdtempSync, rmSync } from "node:fs"
+import { cpSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { connect } from "amqplib"
@@ -102,23 +102,18 @@ it("on this release of Node, a broker survives a kill, and the libraries run", a
   await usesLibraries(project)
 })
 
-it("on Node 24, the command is refused", async () => {
-  const command = new Installation(tarball, { command: [join(installed("node-24"), "bin", "node")] }).effectmq(
-    "start",
-    ...settings
-  )
-  await command.says(/Node 26.15 or newer is needed; this is v24/)
-  expect(await command.exited).toBe(1)
-})
-
-it("on Bun, a broker survives a kill", async () => {
-  const project = new Installation(tarball, { command: [join(installed("bun"), "bin", "bun")], env: { DO_NOT_TRACK: "1" } })
-  await pressCtrlC(project, await survivesKill(project))
-})
-
-it("on Deno, a broker is refused", async () => {
-  const deno = { command: [join(installed("deno"), "deno"), "run", "--allow-all"], env: { DENO_NO_UPDATE_CHECK: "1" } }
-  const broker = new Installation(tarball, deno).effectmq("start", ...settings)
-  await broker.says(/does not run on Deno/)
+it.each([
+  ["v24", [join(installed("node-24"), "bin", "node")]],
+  ["Bun", [join(installed("bun"), "bin", "bun")]],
+  ["Deno", [join(installed("deno"), "deno"), "run", "--allow-all"]]
+])("on %s, the command and the embedded broker are refused", async (name, command) => {
+  const project = new Installation(tarball, { command, env: { DO_NOT_TRACK: "1", DENO_NO_UPDATE_CHECK: "1" } })
+  const broker = project.effectmq("start", ...settings)
+  await broker.says(new RegExp(`Node 26.15 or newer is needed; this is ${name}`))
   expect(await broker.exited).toBe(1)
+  writeFileSync(
+    join(project.folder, "embedded.mjs"),
+    'import { startBroker } from "./node_modules/effectmq/dist/bundle/broker.js"; await startBroker({ protocols: [] })'
+  )
+  await project.run("embedded.mjs").says(/EffectMQ needs Node 26.15 or newer/)
 })

@@ -1,5 +1,5 @@
 /**
- * Decides once for each process whether Node's TCP handles may be used: only with Node on Linux, and only after an exchange over loopback
+ * Decides once for each process whether Node's TCP handles may be used: only on Linux, and only after an exchange over loopback
  * has worked. The handles are internal to Node, so that exchange guards against a release that changes them.
  */
 import { Buffer } from "node:buffer"
@@ -11,9 +11,6 @@ const selfTestMsMax = 5000
 const fillerChunkBytes = 64 * 1024
 const fillerBytesMax = 32 * 1024 * 1024
 const host = "127.0.0.1"
-
-export const isTestedRuntime = ({ platform, versions }: Pick<NodeJS.Process, "platform" | "versions">): boolean =>
-  platform === "linux" && !("bun" in versions || "deno" in versions)
 
 /** The bytes that follow a greeting to fill the system's buffers. */
 interface Filler {
@@ -107,7 +104,7 @@ const decide = async (): Promise<TcpHandles | undefined> => {
   // With this option, Node would warn of the binding, or end the process.
   const options = [process.env["NODE_OPTIONS"], ...process.execArgv].join(" ")
   const warns = /--pending[-_]deprecation/.test(options) || process.env["NODE_PENDING_DEPRECATION"] === "1"
-  if (warns || !isTestedRuntime(process)) return undefined
+  if (warns || process.platform !== "linux") return undefined
   const handles = new TcpHandles()
   return (await passesSelfTest(handles)) ? handles : undefined
 }

@@ -1,6 +1,6 @@
 /**
  * Gives `effectmq start` the sizes of its heap, which Node reads only as it starts. So Node starts again under the same process id.
- * Windows and Bun have no `execve`. There the broker runs as a child, and this process stands in for it.
+ * Windows has no `execve`. There the broker runs as a child, and this process stands in for it.
  *
  * The package ships this module and its two imports beside the entry script. They must not load anything of the broker.
  */
@@ -42,16 +42,8 @@ const runAsChild = (nodeArguments: ReadonlyArray<string>): void => {
   })
 }
 
-/** Deno reports a version of Node, but a broker hangs on it. */
-export const refuseDeno = (): void => {
-  if (process.versions["deno"] === undefined) return
-  process.stderr.write("effectmq: the broker does not run on Deno. Start it with Node 26.15 or newer, or with Bun\n")
-  process.exit(1)
-}
-
 /** Returns `parent` if the broker runs in a child. The caller must then load nothing more. */
 export const launch = (memoryBytes = availableMemoryBytes()): "broker" | "parent" => {
-  refuseDeno()
   const words = process.argv.slice(2).join(" ")
   // An IPC channel, the pipe of a lifeline or another inherited descriptor would not reach the new process.
   const needsDescriptors = process.send !== undefined || hasLifeline() || namesDescriptor(words)

@@ -17,7 +17,7 @@ export const runScript = (url: URL, buildId: string): void => {
   const filename = fileURLToPath(url)
   const isBroker = process.argv[2] === "start"
   // The tag covers the version of V8, its flags and the features of the processor.
-  const tag = "bun" in process.versions ? undefined : attempt(cachedDataVersionTag)
+  const tag = attempt(cachedDataVersionTag)
   const cache = tag === undefined ? undefined : CodeCache.open()
   // V8 compares only the length of the source, so the name must change when the script is patched. Hashing it would slow every start.
   const { ctimeNs, ino } = statSync(filename, { bigint: true })

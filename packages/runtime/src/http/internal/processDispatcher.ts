@@ -11,7 +11,7 @@ let host: typeof globalThis | undefined
 
 /**
  * The global dispatcher of Node's own undici. Node makes it a proxy agent under `NODE_USE_ENV_PROXY`, a program may replace it, and the
- * simulator confines it. Bun has none.
+ * simulator confines it.
  */
 export const processDispatcher = (): Dispatcher | undefined => {
   // Jest runs a test in a context with another global object.

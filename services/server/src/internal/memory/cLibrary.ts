@@ -16,7 +16,7 @@ export const koffiPackage = `@koromix/koffi-linux-${process.arch}`
 const lazily = (declaration: string): (() => Call | undefined) => {
   let call: Call | undefined
   return () => {
-    if (process.platform !== "linux" || "bun" in process.versions || "deno" in process.versions) return undefined
+    if (process.platform !== "linux") return undefined
     try {
       // A failure is not remembered, because the process may only have run out of file descriptors.
       call ??= (createRequire(import.meta.url)(koffiPackage) as Koffi).load("libc.so.6").func(declaration)

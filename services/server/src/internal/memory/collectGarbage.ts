@@ -34,8 +34,6 @@ const shouldReturnPages = (): boolean => {
 }
 
 export const collectGarbage = (): void => {
-  const { Bun } = globalThis as { Bun?: { gc(isSynchronous: boolean): void } }
-  if (Bun !== undefined) return Bun.gc(true)
   collector ??= exposeCollector()
   if (collector === undefined) return
   if (shouldReturnPages()) collector({ type: "major", flavor: "last-resort" })

@@ -5,7 +5,6 @@
  * mark, which is too late. A broker that moves large payloads creates few other objects, so nothing else starts a young collection.
  */
 import { constants, type PerformanceEntry, PerformanceObserver } from "node:perf_hooks"
-import process from "node:process"
 import { clearImmediate, setImmediate } from "node:timers"
 import { getHeapStatistics } from "node:v8"
 import { collectionKindOf } from "@effectmq/runtime/memory/collectionKindOf"
@@ -81,11 +80,11 @@ class YoungCollections {
 let running: YoungCollections | undefined
 let userCount = 0
 
-/** The brokers of one process share the collections. Bun has another collector, which needs none. */
+/** The brokers of one process share the collections. */
 export const layer: Layer.Layer<never> = Layer.effectDiscard(
   Effect.acquireRelease(
     Effect.sync(() => {
-      if (userCount++ === 0 && process.versions["bun"] === undefined) running = new YoungCollections()
+      if (userCount++ === 0) running = new YoungCollections()
     }),
     () =>
       Effect.sync(() => {

@@ -1,1 +1,0 @@
-export function withLazySchemas(script: string): string
