@@ -42,9 +42,7 @@ const workingMemory = [
   "SegmentWriter.#freeSlabs",
   // The sizes of the messages since a link's last credit, and the cached indexes of segments.
   "NodeStream.sizes",
-  "SegmentTables.#tableBySegment",
-  // The remote members of recently used shared subscriptions. This cache is emptied when it has 10,000 entries.
-  "SharedPeers.membersByKey"
+  "SegmentTables.#tableBySegment"
 ]
 
 /** Reused scratch objects still name the last few objects that they served. */
