@@ -57,11 +57,11 @@ it.concurrent.for([1, 3])(
       countPerKind: 18,
       ignoredFields: [...histories, ...workingMemory]
     })
-    for (const { bytesPerObject, largestGrowth, reachable } of results) {
+    for (const { bytesPerObject, largestChanges, reachable } of results) {
       const countAt = (path: string) => new Set(reachable.filter((one) => one.path === path).map(({ name }) => name)).size
       const leaks = reachable.filter(({ path, round }) => round === 1 || countAt(path) > lastUsersMax)
       expect.soft(Object.fromEntries(leaks.map(({ name, path }) => [path, name]))).toEqual({})
-      expect.soft(bytesPerObject, largestGrowth.join("\n")).toBeLessThan(100)
+      expect.soft(bytesPerObject, largestChanges.join("\n")).toBeLessThan(100)
     }
   }
 )

@@ -1,7 +1,7 @@
 export interface NodeResult {
   /** The growth of the heap in the second round. */
   readonly bytesPerObject: number
-  readonly largestGrowth: ReadonlyArray<readonly [path: string, bytes: number]>
+  readonly largestChanges: ReadonlyArray<readonly [path: string, bytes: number]>
   /** The names of removed objects that are in the heap after the second round. */
   readonly reachable: ReadonlyArray<{ readonly name: string; readonly path: string; readonly round: number }>
 }

@@ -35,7 +35,8 @@ export const measureRounds = async ({ countPerKind, ignoredFields, nodeCount }) 
       for (const [path, bytes] of first[at].bytesByPath) growth.set(path, (growth.get(path) ?? 0) - bytes)
       return {
         bytesPerObject: [...growth.values()].reduce((sum, bytes) => sum + bytes, 0) / (kinds.length * countPerKind),
-        largestGrowth: [...growth].sort((left, right) => right[1] - left[1]).slice(0, 15),
+        // Bytes that only have a new shortest path appear twice, with opposite signs.
+        largestChanges: [...growth].sort((left, right) => Math.abs(right[1]) - Math.abs(left[1])).slice(0, 30),
         reachable: names.map(({ match: [name, serial], path }) => ({ name, path, round: Math.floor(serial / countPerKind) }))
       }
     })

@@ -51,6 +51,8 @@ const rankOf = ({ connectedCount, forwarder: { group }, isStalled, isStored }: G
 /** Subscriptions whose members are remembered. */
 const knownMax = 10_000
 
+const noMembers: ReadonlyArray<GroupMembersElsewhere> = []
+
 export class SharedPeers implements RemoteMembers {
   private readonly membersByKey = new Map<string, ReadonlyArray<GroupMembersElsewhere>>()
   private turn = 0
@@ -119,10 +121,13 @@ export class SharedPeers implements RemoteMembers {
     const known = this.membersByKey.get(key)
     if (known !== undefined) return known
     const { forwarders, tables } = this.parts
+    // No change of routes would remove the entry of a subscription that has ended, so the absence of members is not cached.
+    if (!tables.some((table) => table.shared(key) !== undefined)) return noMembers
     const members = membersElsewhere(
       tables.flatMap((table) => table.shared(key) ?? []),
       forwarders
     )
+    if (members.length === 0) return noMembers
     if (this.membersByKey.size >= knownMax) this.membersByKey.clear()
     this.membersByKey.set(key, members)
     return members
