@@ -2,7 +2,7 @@
  * Three real processes under the load of all protocols and of librdkafka, through rounds of faults. Some faults come together, and some outlast
  * the cluster's time-outs. Nothing that was acknowledged is lost, and nothing that is promised once comes twice.
  */
-import { cpSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs"
+import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { setTimeout as lasts } from "node:timers/promises"
 import { SeededRandom } from "@effectmq/testing/SeededRandom"
@@ -98,7 +98,16 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
 
   /** Two segments of a stopped node are damaged. It must repair them although `absent` goes down. */
   const damageSegments = async (victim: number, absent: number) => {
-    const segments = () => filesIn(join(shardsOf(victim), "segments"), ".log").filter((path) => statSync(path).size > 100)
+    /** A running node can delete a segment between the listing and the read. */
+    const holdsLedger = (path: string) => {
+      try {
+        const bytes = readFileSync(path)
+        return bytes.length > 100 && bytes.includes("kafka") && !bytes.includes("/records/")
+      } catch (error) {
+        if ((error as NodeJS.ErrnoException).code === "ENOENT") return false
+        throw error
+      }
+    }
     const repairs = async () => {
       const metrics = await (await fetch(`${node(victim).adminUrl}/metrics`)).text()
       return Number(/^effectmq_storage_damage_repaired_total\S* (\d+)/m.exec(metrics)?.[1])
@@ -110,8 +119,7 @@ it.runIf(hasLibrdkafka("compound faults"))("a cluster loses and duplicates nothi
         () => node(victim).start()
       )
     // The second start after a write moves it to a segment.
-    const ledgers = () =>
-      segments().filter((path) => readFileSync(path).includes("kafka") && !readFileSync(path).includes("/records/"))
+    const ledgers = () => filesIn(join(shardsOf(victim), "segments"), ".log").filter(holdsLedger)
     while (ledgers().length < 2) await restart()
     await restart(() => {
       const [flipped, truncated] = ledgers() as [string, string]

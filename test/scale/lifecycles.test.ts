@@ -34,6 +34,8 @@ const histories = [
 const workingMemory = [
   // The batches of live shards that wait for a checkpoint, which starts only at 1 MiB. A removed shard would itself be counted.
   "BatchTail.#batches",
+  // The read buffer of a scrub that is under way.
+  "Context.runningScrub",
   // Free buffers.
   "Context.freeBySize",
   "Context.freeSmall",

@@ -25,7 +25,7 @@ const publish = async (life, options) => {
   if (!life.isAbrupt) await client.endAsync()
 }
 
-const storedTopic = (use, engine) => resource("/topics", ({ name }) => ({ partitions: 1, mqttFilter: name, engine }), use)
+const storedTopic = (use, options) => resource("/topics", ({ name }) => ({ partitions: 1, mqttFilter: name, ...options }), use)
 
 const queue = (use) => resource("/amqp/queues", () => ({ durable: true }), use)
 
@@ -50,13 +50,16 @@ await once(webhooks.listen(0, "127.0.0.1").unref(), "listening")
 
 const lake = folderUntilExit()
 
-/** A connector that sends a stored topic to the target. */
+/** A connector that sends a stored topic to the target. With several partitions it runs on every node, so that each loads its library early. */
 const connector = (targetOf, deliver) =>
-  storedTopic(resource("/connectors", (life) => ({ ...targetOf(life), topic: life.name, start: "earliest" }), deliver))
+  storedTopic(
+    resource("/connectors", (life) => ({ ...targetOf(life), topic: life.name, start: "earliest" }), deliver),
+    { partitions: 6 }
+  )
 
 export const operatorKinds = {
   "stored-topic": storedTopic(publish),
-  "memory-topic": storedTopic(publish, "memory"),
+  "memory-topic": storedTopic(publish, { engine: "memory" }),
   tenant: async (life) => {
     await life.node.rabbitApi("PUT", `/vhosts/${life.name}`, {})
     await life.node.api("PUT", `/password-policy?tenant=${life.name}`, cheapHashes)

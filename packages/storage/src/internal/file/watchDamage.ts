@@ -68,10 +68,10 @@ export const watchDamage = (log: FileLog, options: Live<ScrubOptions>, meters: M
     const rate = () => options.current.scrubBytesPerSecond ?? 2 * 1024 * 1024
     const pauseAfter = makeRatePause("storage.watch-damage")
     const pass = Effect.gen(function* () {
-      const steps = scrub(log, reports)
+      const runningScrub = scrub(log, reports)
       // The engine's files must not be closed under a read.
       const next = Effect.uninterruptible(
-        Effect.tryPromise({ try: () => steps.next(), catch: (cause) => toStorageError("scrubbing", cause) })
+        Effect.tryPromise({ try: () => runningScrub.next(), catch: (cause) => toStorageError("scrubbing", cause) })
       )
       while (rate() > 0) {
         const step = yield* next
