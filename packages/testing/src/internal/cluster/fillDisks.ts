@@ -95,6 +95,7 @@ export const fillDisks = async (run: Run): Promise<void> => {
   await produce(run, isByProducer ? Number.POSITIVE_INFINITY : someBytes)
   // Large writes may be under way when the space goes. No replica can then store them, and their group waits.
   let isBurstOver = false
+  const sizesBefore = new Map(nodes.map(({ disk }) => [disk, new Map(disk.paths().map((path) => [path, disk.sizeOf(path)]))]))
   const burst = cause === "another program" && random.chance(0.5) ? produce(run, someBytes, () => isBurstOver) : undefined
   if (burst !== undefined) await world.sleep(random.int(5, 25))
   let isTakingSpace = !isByProducer
@@ -120,15 +121,22 @@ export const fillDisks = async (run: Run): Promise<void> => {
   const segments = new Map(nodes.map((node) => [node, topicSegmentsOf(node)]))
   for (const _ of [...segments.values()].flat()) run.count("segments to free")
   await attempt(run, "deletes a topic on full disks", (client) => new KafkaConnection(client).deleteTopic(topic))
-  await run.until("the deletion frees space", () =>
-    [...segments].flatMap(([{ disk, nodeId }, paths]) => {
-      const remaining = disk.paths().filter((path) => paths.includes(path) && disk.sizeOf(path) >= largeSegmentBytes)
-      return remaining.length === 0 ? [] : `node ${nodeId} still has ${remaining.join(", ")}`
+  const remaining = (mayStay: (node: ClusterNode, path: string) => boolean) =>
+    [...segments].flatMap(([node, paths]) => {
+      const { disk, nodeId } = node
+      const left = disk
+        .paths()
+        .filter((path) => paths.includes(path) && disk.sizeOf(path) >= largeSegmentBytes && !mayStay(node, path))
+      return left.length === 0 ? [] : `node ${nodeId} still has ${left.join(", ")}`
     })
-  )
+  // A journal keeps a large batch in the topic's own file. That file stays until the replica has space to apply the entry.
+  const mayHoldEntries = ({ disk }: ClusterNode, path: string) =>
+    burst !== undefined && sizesBefore.get(disk)?.get(path) !== disk.sizeOf(path)
+  await run.until("the deletion frees space", () => remaining(mayHoldEntries))
   run.count("deletions on full disks")
   isTakingSpace = false
   await otherProgram
   // After a producer, the deletion alone must let the other clients continue.
   for (const { disk } of isByProducer ? [] : nodes) disk.foreignBytes = 0
+  await run.until("the last segments are freed", () => remaining(() => false))
 }
