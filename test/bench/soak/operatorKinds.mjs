@@ -29,15 +29,20 @@ const storedTopic = (use, options) => resource("/topics", ({ name }) => ({ parti
 
 const queue = (use) => resource("/amqp/queues", () => ({ durable: true }), use)
 
-/** A response that does not end until its reader goes away. */
-const stream = (pathOf) => async (life) => {
-  const request = get(`http://127.0.0.1:${life.node.adminPort}/api/v1${pathOf(life)}`, { agent: false }).on("error", () => {})
-  life.defer(() => request.destroy())
-  const [[response]] = await Promise.all([once(request, "response"), publish(life)])
-  assert.equal(response.on("error", () => {}).statusCode, 200)
-  // The first client may have finished before the stream began.
-  await publish(life)
-}
+/** A response that does not end until its reader goes away. The reader stays until it has seen `awaited`. */
+const stream =
+  (pathOf, awaited = "") =>
+  async (life) => {
+    const request = get(`http://127.0.0.1:${life.node.adminPort}/api/v1${pathOf(life)}`, { agent: false }).on("error", () => {})
+    life.defer(() => request.destroy())
+    const [[response]] = await Promise.all([once(request, "response"), publish(life)])
+    assert.equal(response.on("error", () => {}).statusCode, 200)
+    let text = ""
+    response.on("data", (chunk) => (text += chunk))
+    // The first client may have finished before the stream began.
+    await publish(life)
+    await eventually(() => assert.ok(text.includes(awaited)))
+  }
 
 const { password } = login
 
@@ -167,6 +172,7 @@ export const operatorKinds = {
     await node.rabbitApi("PUT", `/global-parameters/${name}`, { value: name })
     await node.rabbitApi("DELETE", `/global-parameters/${name}`)
   },
-  trace: stream(({ name }) => `/trace?client=${name}&seconds=60`),
+  // A node loads the decoder of packets when it first shows one.
+  trace: stream(({ name }) => `/trace?client=${name}&seconds=60`, '"type":"PUBLISH"'),
   "event-stream": stream(({ name }) => `/events?watch=${encodeURIComponent(`/sessions?contains=${name}`)}`)
 }
