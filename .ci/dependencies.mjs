@@ -8,7 +8,6 @@ import { existsSync, readdirSync, readFileSync, symlinkSync, writeFileSync } fro
 import { availableParallelism } from "node:os"
 import { dirname, join, relative } from "node:path"
 import { fileURLToPath } from "node:url"
-import { writeForwarders } from "./releasedPaths.mjs"
 
 export const root = dirname(dirname(fileURLToPath(import.meta.url)))
 const modules = join(root, "node_modules")
@@ -35,11 +34,8 @@ export const start = async (command, args) =>
 const checkers = availableParallelism() <= 4 ? ["--checkers", "1"] : []
 
 /** Resolves with whether the sources have compiled. */
-export const compile = async () => {
-  const code = await start(process.execPath, [join(modules, "typescript", "bin", "tsc"), "-b", ...checkers])
-  if (code === 0) writeForwarders()
-  return code === 0
-}
+export const compile = async () =>
+  (await start(process.execPath, [join(modules, "typescript", "bin", "tsc"), "-b", ...checkers])) === 0
 
 /** One hash over everything that decides what npm installs. */
 const dependenciesHash = () => {

@@ -1,17 +1,16 @@
 /**
- * Puts every library into the package `effectmq`, so that `effectmq/server/Presets` is the module `@effectmq/server/Presets`.
+ * Puts the supported modules into the package `effectmq`, so that `effectmq/server/Presets` is the module `@effectmq/server/Presets`.
  *
- * The code is one bundle with an entry for each public module. It contains our dependencies too, because installing them takes far more
+ * The code is one bundle with an entry for each of them. It contains our dependencies too, because installing them takes far more
  * space than the parts that we use. `effect` stays outside: a project must have one copy of it.
  */
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, writeFileSync } from "node:fs"
+import { cpSync, existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs"
 import { createRequire } from "node:module"
 import { dirname, join, relative, sep } from "node:path"
 import { commonOptions, importedOnDemandOnlyModules } from "./bundle.mjs"
 import { root } from "./dependencies.mjs"
 import { checkedEntries, checkOf, entryPointOf } from "./effectCheck.mjs"
-import { libraries, publicLibraries } from "./manifests.mjs"
-import { fileOf, movedPaths } from "./releasedPaths.mjs"
+import { fileOf, supportedPaths, workspaceOf } from "./supportedModules.mjs"
 
 const require = createRequire(import.meta.url)
 
@@ -28,37 +27,8 @@ const withSlashes = (path) => path.replaceAll(sep, "/")
 
 const pathFrom = (file, target) => withSlashes(relative(dirname(file), target)).replace(/^(?!\.\.)/, "./")
 
-/** Folders by the name after `@effectmq/`. */
-const foldersByName = (folders) =>
-  new Map(folders.map((folder) => [require(join(root, folder, "package.json")).name.slice("@effectmq/".length), folder]))
-
-/** Names such as `server/Presets`, with the compiled file without its ending. It reads `src`, because `dist` keeps deleted files. */
-const sourceModules = () =>
-  [...foldersByName(publicLibraries())].flatMap(([name, folder]) =>
-    readdirSync(join(root, folder, "src"), { recursive: true })
-      .map(withSlashes)
-      .filter((file) => file.endsWith(".ts") && !file.endsWith(".d.ts") && !file.split("/").includes("internal"))
-      .map((file) => file.slice(0, -".ts".length))
-      .map((module) => ({ name: `${name}/${module}`, compiled: join(root, folder, "dist", module) }))
-  )
-
-/**
- * The modules that the package has. An old path that leads to the whole of one public module is an alias, which needs only a file of one line.
- * All other paths are entries of the bundle, which list the chunks that they need.
- */
-const publicModules = () => {
-  const [entries, aliases] = [sourceModules(), []]
-  const sourceNames = new Set(entries.map(({ name }) => name))
-  for (const [name, [{ names, target }, ...more]] of movedPaths()) {
-    if (sourceNames.has(target) && names === undefined && more.length === 0) aliases.push({ name, target })
-    else entries.push({ name, compiled: join(root, fileOf(name, "dist", "")) })
-  }
-  return { entries, aliases }
-}
-
-const writeAliases = (folder, aliases, ending) => {
-  for (const { name, target } of aliases) write(join(folder, name + ending), `export * from "${pathFrom(name, target)}.js"\n`)
-}
+/** Names such as `server/Presets`, each with its compiled file without the ending. */
+const modules = supportedPaths.map((name) => ({ name, compiled: join(root, fileOf(name, "dist", "")) }))
 
 const wasmSqlite = "@effect/wa-sqlite/dist/wa-sqlite"
 
@@ -94,7 +64,6 @@ const preambleOf = (file, dist) =>
 /** Writes `dist/lib`, and returns the files that it bundled or copied. */
 export const bundleLibraries = async (dist) => {
   const common = commonOptions()
-  const { aliases, entries: modules } = publicModules()
   const { metafile, outputFiles } = await require("esbuild").build({
     ...common,
     entryPoints: [...modules.map(entryPointOf), checkWorker],
@@ -113,24 +82,21 @@ export const bundleLibraries = async (dist) => {
     const preamble = /\b(bundleUrl|bundleFolder|require)\b/.test(text) ? preambleOf(path, dist) : ""
     write(path, check + preamble + text)
   }
-  writeAliases(join(dist, "lib"), aliases, ".js")
   const loader = require.resolve(`${wasmSqlite}.mjs`)
   for (const name of ["wa-sqlite.mjs", "wa-sqlite.wasm"]) cpSync(join(dirname(loader), name), join(dist, "bundle", name))
   return [...Object.keys(metafile.inputs), loader]
 }
 
-/** Writes `dist/types`: the declarations of the public modules and of all that they refer to, with relative imports. Returns the files that it copied. */
+/** Writes `dist/types`: the declarations of the supported modules and of all that they refer to, with relative imports. Returns the files that it copied. */
 export const copyDeclarations = (dist) => {
-  const folders = foldersByName(libraries())
   const targetOf = (name) => join(dist, "types", `${name}.d.ts`)
-  const { aliases, entries } = publicModules()
-  const sourcesByTarget = new Map(entries.map(({ compiled, name }) => [targetOf(name), `${compiled}.d.ts`]))
+  const sourcesByTarget = new Map(modules.map(({ compiled, name }) => [targetOf(name), `${compiled}.d.ts`]))
   const locate = (specifier, source, target) => {
     const beside = (file) => join(dirname(file), specifier.replace(/\.js$/, ".d.ts"))
     if (specifier.startsWith(".")) return [beside(source), beside(target)]
     const [, library, module] = /^@effectmq\/([^/]+)\/(.+)$/.exec(specifier) ?? []
-    if (folders.has(library))
-      return [join(root, folders.get(library), "dist", `${module}.d.ts`), targetOf(`${library}/${module}`)]
+    if (library !== undefined)
+      return [join(root, workspaceOf(library), "dist", `${module}.d.ts`), targetOf(`${library}/${module}`)]
     // Our types name `jose`, which npm does not install because its code is in the bundle.
     if (specifier === "jose") return [join(root, "node_modules", "jose", "dist", "types", "index.d.ts"), targetOf("jose/index")]
     return undefined
@@ -148,6 +114,5 @@ export const copyDeclarations = (dist) => {
     )
     write(target, text.replace(/^\/\/# sourceMappingURL=.*$/m, ""))
   }
-  writeAliases(join(dist, "types"), aliases, ".d.ts")
   return [...sourcesByTarget.values()]
 }

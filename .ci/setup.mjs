@@ -5,22 +5,21 @@
  * `npm start` and `npm test` run it first. The Debian packages and the build do not depend on each other, so they overlap.
  */
 import "../services/cli/bin/requireNode.js"
-import { existsSync, readFileSync } from "node:fs"
+import { existsSync } from "node:fs"
 import { join } from "node:path"
 import { bundle } from "./bundle.mjs"
 import { buildDashboard } from "./dashboard.mjs"
 import { compile, installPackages, linkFolder, root, say, start } from "./dependencies.mjs"
-import { publicLibraries } from "./manifests.mjs"
+import { supportedPaths, workspaceOf } from "./supportedModules.mjs"
 
 /**
  * In a clone, `node_modules/effectmq` is the workspace of the command line. These links give it the libraries, as the installed package has them,
  * so that tests can run the manual's code in a folder that borrows the clone's `node_modules`.
  */
 const linkLibraries = () => {
-  for (const folder of publicLibraries()) {
-    const { name } = JSON.parse(readFileSync(join(root, folder, "package.json"), "utf8"))
-    const link = join(root, "services", "cli", "dist", name.slice("@effectmq/".length))
-    if (!existsSync(link)) linkFolder(join(root, folder, "dist"), link)
+  for (const library of new Set(supportedPaths.map((path) => path.split("/")[0]))) {
+    const link = join(root, "services", "cli", "dist", library)
+    if (!existsSync(link)) linkFolder(join(root, workspaceOf(library), "dist"), link)
   }
 }
 

@@ -1,1 +1,2 @@
-export const pages: ReadonlyArray<{ readonly modules: ReadonlyArray<readonly [path: string, purpose: string, exports?: RegExp]> }>
+export const supportedPaths: ReadonlyArray<string>
+export function fileOf(path: string, folder: string, ending: string): string

@@ -1,5 +1,5 @@
 /**
- * The modules that users may rely on, by page of the API reference. A module is `[import path, purpose, exports]`.
+ * The modules that the package `effectmq` exports, by page of the API reference. A module is `[import path, purpose, exports]`.
  * Without `exports`, all its exports are supported. With it, the exports that match are, together with the option types that they name.
  */
 const layers = /^(layer|started$)/
@@ -35,12 +35,10 @@ export const pages = [
       ["server/Services", "The server with a single node role."],
       ["server/Main", "Runs the server as the main program of a process.", /^run$/],
       ["server/ConfigFile", "Reads settings from a file, the environment and flags.", /^load$/],
-      [
-        "admin/ServerSettings",
-        "Prepares resolved settings for `Server.layer`. `effectmq/server/ServerSettings` is the same module.",
-        /^make$/
-      ],
+      ["admin/ServerSettings", "Prepares resolved settings for `Server.layer`.", /^make$/],
+      ["server/ServerSettings", "Another path to `effectmq/admin/ServerSettings`."],
       ["schemas/config/Settings", "Resolves and validates settings.", /^(resolve|Sources)$/],
+      ["schemas/Version", "The version of this release.", /^version$/],
       ["mqtt/MqttProtocol", "Adds MQTT to a preset.", registration],
       ["kafka/KafkaProtocol", "Adds Kafka to a preset.", registration],
       ["amqp/AmqpProtocol", "Adds AMQP 0.9.1 and 1.0 to a preset.", registration],
@@ -86,6 +84,7 @@ export const pages = [
       ["storage/DecompressBatch", "Decompresses a record batch."],
       ["storage/KeyPatterns", "Applies the key filter of a read to a batch."],
       ["schemas/ShardId", "The identity of a shard."],
+      ["schemas/record/Headers", "Builds and reads the headers of a record."],
       ["schemas/record/RecordBatch", "Reads and changes the header of a record batch."],
       ["schemas/record/RecordCursor", "Iterates over the records of a batch."]
     ]
@@ -138,3 +137,15 @@ export const pages = [
     ].map(([path, purpose]) => [path, purpose, layers])
   }
 ]
+
+/** The import paths after `effectmq/`, such as `server/Presets`. */
+export const supportedPaths = pages.flatMap(({ modules }) => modules.map(([path]) => path)).sort()
+
+/** The folder of a library's workspace, by the first part of its import paths. */
+export const workspaceOf = (library) => ({ schemas: "schemas", server: "services/server" })[library] ?? `packages/${library}`
+
+/** The file of an import path, relative to the repository: `fileOf("server/Presets", "src", ".ts")`. */
+export const fileOf = (path, folder, ending) => {
+  const [library, ...rest] = path.split("/")
+  return `${workspaceOf(library)}/${folder}/${rest.join("/")}${ending}`
+}

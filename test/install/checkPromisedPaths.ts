@@ -1,13 +1,12 @@
 /**
  * Checks that an installed package `effectmq` has every promised import path, with its values at run time and its types for the compiler.
  *
- * The API reference makes the promise. releasedExports.json keeps it for earlier releases, so it only ever gains names.
+ * The API reference makes the promise. releasedExports.json has the names of the last release, and loses one only if the changelog says so.
  */
 import { readdirSync, readFileSync } from "node:fs"
 import { join } from "node:path"
 import { execPath } from "node:process"
 import { expect } from "vitest"
-import { movedPaths } from "../../.ci/releasedPaths.mjs"
 import { Tool } from "../support/Tool.js"
 import { compiler, type Project, root } from "./Project.js"
 
@@ -37,7 +36,6 @@ const promised = (): ExportsByPath => {
       add(path, keyword === "type" || keyword === "interface" ? "types" : "values", [name])
     }
   }
-  for (const path of movedPaths().keys()) add(path, "values", [])
   return byPath
 }
 

@@ -34,8 +34,7 @@ describe.runIf(hasRegistry())("in an empty project", () => {
   let project: Project
   beforeAll(async () => {
     tarballs = mkdtempSync(join(tmpdir(), "effectmq-tarballs-"))
-    // The packages of the single libraries take minutes to pack.
-    await npm(root, ...(isFull ? ["run", "pack", "--", tarballs] : ["pack", "--pack-destination", tarballs]))
+    await npm(root, "pack", "--pack-destination", tarballs)
   })
   afterAll(() => rmSync(tarballs, { recursive: true, force: true }))
   beforeEach(() => {
@@ -99,13 +98,6 @@ describe.runIf(hasRegistry())("in an empty project", () => {
     expect(await project.serves()).toBe("hello")
     await checkManual(project)
     await checkPromisedPaths(project)
-  })
-
-  it.runIf(isFull)("the packages of the single libraries run the client too", async () => {
-    await project.install(...readdirSync(tarballs).map((file) => join(tarballs, file)), "effect@~4.2.3")
-    const code = docBlocks().find(({ name }) => name.startsWith("docs-how-to-client"))?.code ?? ""
-    project.write("orders.mjs", code.replaceAll('"effectmq/', '"@effectmq/'))
-    expect(await Tool.run(execPath, [join(project.folder, "orders.mjs")])).toContain("ann owes 1200")
   })
 
   it.runIf(isFull)(

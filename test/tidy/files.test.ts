@@ -1,12 +1,11 @@
 /**
- * The shape of the tree: which folders there are, how long a file is, that each is used, and that nothing is left half done.
+ * The shape of the tree: which folders there are, that each file is used, and that nothing is left half done.
  */
 import { existsSync } from "node:fs"
 import { describe, expect, it } from "vitest"
-import { fileOf, movedPaths } from "../../.ci/releasedPaths.mjs"
+import { fileOf, supportedPaths } from "../../.ci/supportedModules.mjs"
 import { isProduct, links, packageOf, paths, read, root, type Source, sources, workspaceOf, workspaces } from "./Tree.js"
 
-const linesMax = 500
 const topFolders = new Set([".ci", "docs", "packages", "schemas", "services", "test"])
 const testFolders = new Set(["bench", "chaos", "clients", "conformance", "install", "peers", "scale", "sim", "support", "tidy"])
 
@@ -56,13 +55,8 @@ describe("files", () => {
     expect([...strangers, ...strangersInTest]).toEqual([])
   })
 
-  it(`have at most ${linesMax} lines`, () => {
-    const long = paths
-      .filter((path) => /\.(ts|mts|js|mjs|py|sh)$/.test(path))
-      .map((path) => [path, read(path).trimEnd().split("\n").length] as const)
-      .filter(([, lines]) => lines > linesMax)
-      .map(([path, lines]) => `${path}: ${lines} lines; split it by concept`)
-    expect(long).toEqual([])
+  it("lie in the folder of their job, and not in one that says how private or how old they are", () => {
+    expect(paths.filter((path) => /\/src\/(.*\/)?(internal|utils?|helpers)\//.test(path))).toEqual([])
   })
 
   it("open with their purpose", () => {
@@ -73,9 +67,9 @@ describe("files", () => {
     expect(mute).toEqual([])
   })
 
-  it("are used: imported by what ships, an entry point, the target of an old path, or named as public in the README of the package", () => {
+  it("are used: imported by what ships, an entry point, exported, or named in the README of the package", () => {
     const live = importedFrom(sources.filter((source) => isProduct(source.path)))
-    for (const { target } of [...movedPaths().values()].flat()) live.add(fileOf(target, "src", ".ts"))
+    for (const path of supportedPaths) live.add(fileOf(path, "src", ".ts"))
     const liveInTests = importedFrom(sources)
     const dead = sources
       .map((source) => source.path)

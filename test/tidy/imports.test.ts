@@ -4,7 +4,6 @@
  * The compiler proves none of this, because all workspaces are hoisted into one node_modules.
  */
 import { describe, expect, it } from "vitest"
-import { movedPaths } from "../../.ci/releasedPaths.mjs"
 import { isProduct, packageOf, read, rootDevDependencies, sources, workspaceOf, workspaces } from "./Tree.js"
 
 const waist = ["cluster", "bytes", "schemas", "eventsource", "topics", "messaging", "storage", "network", "security", "metrics"]
@@ -52,11 +51,6 @@ const imported = product.flatMap((source) =>
     const to = workspaceByPackage.get(packageOf(one.specifier) ?? "")
     return from !== undefined && to !== undefined ? [{ from, to, at: `${source.path}:${one.line}` }] : []
   })
-)
-
-/** The build writes a file at the old path of a moved module, and that file imports the module's present package. */
-const forwards = [...movedPaths()].flatMap(([path, targets]) =>
-  targets.map(({ target }) => ({ from: path.split("/")[0], to: `@effectmq/${target.split("/")[0]}` }))
 )
 
 /** The shortest way from each back to itself, where there is one. */
@@ -117,11 +111,6 @@ describe("imports", () => {
       })
     })
     expect(wrong).toEqual([])
-    const undeclared = forwards.filter(({ from, to }) => {
-      const workspace = workspaces.find(({ name }) => name === from)
-      return workspace?.packageName !== to && workspace?.dependencies.has(to) !== true
-    })
-    expect(undeclared, "an old path leads into a package that is not declared").toEqual([])
   })
 
   it("use every workspace that a package.json declares", () => {
@@ -131,7 +120,6 @@ describe("imports", () => {
         [...workspace.dependencies]
           .filter((name) => workspaceByPackage.has(name))
           .filter((name) => !imported.some(({ from, to }) => from === workspace && to.packageName === name))
-          .filter((name) => !forwards.some(({ from, to }) => from === workspace.name && to === name))
           .map((name) => `${workspace.folder}/package.json declares ${name}, and nothing imports it`)
       )
     expect(wrong).toEqual([])
@@ -145,10 +133,9 @@ describe("imports", () => {
     expect(circlesOf(targets)).toEqual([])
   })
 
-  it("make no circle between the files of messaging, mqtt, queues and amqp, types included", () => {
-    const files = product.filter(({ path }) => /^packages\/(messaging|mqtt|queues|amqp)\//.test(path))
+  it("make no circle between files, types included", () => {
     const targets = new Map(
-      files.map(({ imports, path }) => [
+      product.map(({ imports, path }) => [
         path,
         new Set(
           imports

@@ -1,25 +1,40 @@
 /**
- * What npm packs and installs: the package `effectmq`, which is the root of this repository, and the libraries.
+ * What npm packs and installs: the package `effectmq`, which is the root of this repository.
  */
 import { expect, it } from "vitest"
 import { machineCode } from "../../.ci/machineCode.mjs"
-import { libraries, manifestOf } from "../../.ci/manifests.mjs"
+import { fileOf, supportedPaths } from "../../.ci/supportedModules.mjs"
 import { paths, read } from "./Tree.js"
 
 it("the package effectmq depends on effect and the machine code of all workspaces, and on nothing else: the rest is in its bundles", () => {
   const { dependencies } = JSON.parse(read("package.json")) as { readonly dependencies: unknown }
-  const { effect } = JSON.parse(read("services/server/package.json")).peerDependencies
-  expect(dependencies, 'correct "dependencies" in package.json, then run npm install').toEqual({ ...machineCode(), effect })
+  const { effect } = JSON.parse(read("services/server/package.json")).dependencies
+  expect(dependencies, 'correct "dependencies" in package.json, then run npm install').toEqual({
+    ...machineCode(),
+    effect: `~${effect}`
+  })
 })
 
-it("every library can be installed: its package.json shuts its internal folders, and names its files and effect as a peer", () => {
-  for (const folder of libraries()) {
-    const { found, wanted } = manifestOf(folder)
-    expect(found, `${folder}/package.json: run node .ci/manifests.mjs`).toEqual(wanted)
-  }
+it("the package effectmq exports the supported modules, and no others", () => {
+  const {
+    "./broker": _broker,
+    "./testing": _testing,
+    "./package.json": _manifest,
+    ...modules
+  } = JSON.parse(read("package.json")).exports
+  const entries = supportedPaths.map((path) => [
+    `./${path}`,
+    { types: `./dist/types/${path}.d.ts`, default: `./dist/lib/${path}.js` }
+  ])
+  expect(modules, 'correct "exports" in package.json').toEqual(Object.fromEntries(entries))
+  expect(supportedPaths.filter((path) => !paths.includes(fileOf(path, "src", ".ts")))).toEqual([])
 })
 
 const manifests = paths.filter((path) => /(^|\/)package\.json$/.test(path)).map((path) => ({ path, ...JSON.parse(read(path)) }))
+
+it("only the package effectmq can be published", () => {
+  expect(manifests.filter((manifest) => manifest.private !== true).map(({ path }) => path)).toEqual(["package.json"])
+})
 
 it("every manifest requires the same release of Node", () => {
   expect(manifests.filter(({ engines }) => engines?.node !== ">=26.15").map(({ path }) => path)).toEqual([])
