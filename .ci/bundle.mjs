@@ -29,8 +29,8 @@ const forCommonJs = [
 
 /** These modules load large libraries synchronously on first use. The libraries of each module go into a CommonJS file of their own. */
 const libraryLoaders = [
-  "packages/registry/dist/internal/schemaLibraries.js",
-  "packages/security/dist/internal/patternLibraries.js"
+  "packages/registry/dist/formats/schemaLibraries.js",
+  "packages/security/dist/patterns/patternLibraries.js"
 ]
 const libraryFileOf = (loader) => `${basename(loader, ".js")}.cjs`
 const loadsFromOwnFile = {
@@ -114,7 +114,7 @@ export const commonOptions = () => ({
 })
 
 const writeHelpPages = async () => {
-  const { helpPages } = await import("../services/cli/dist/internal/helpPages.js")
+  const { helpPages } = await import("../services/cli/dist/helpPages.js")
   writeFileSync(join(folder, "help.js"), `export const pagesByCommand = new Map(${JSON.stringify(helpPages)})\n`)
 }
 
@@ -186,7 +186,7 @@ const bundleCommand = async (build, options) => {
   if (!isAscii(bytes)) throw new Error(`${outfile} is read as ASCII: escape the other characters in regular expressions`)
   const buildId = createHash("sha256").update(bytes).digest("hex").slice(0, 16)
   await writeHelpPages()
-  const contents = `import { runScript } from "./services/cli/dist/internal/runScript.js"
+  const contents = `import { runScript } from "./services/cli/dist/launcher/runScript.js"
     const words = process.argv.slice(2)
     const help = words.pop() === "--help" ? await import(new URL("./help.js", import.meta.url).href) : undefined
     const page = help?.pagesByCommand.get(words.join(" "))
@@ -214,10 +214,10 @@ export const bundle = async () => {
     plugins: [...options.plugins, lateModules],
     entryPoints: [
       { in: "services/server/dist/Testing.js", out: "testing" },
-      { in: "packages/export/dist/internal/encoderThread.js", out: "encoderThread" },
-      { in: "packages/raft/dist/internal/store/pageCheckThread.js", out: "pageCheckThread" },
-      { in: "packages/registry/dist/internal/inspectorThread.js", out: "inspectorThread" },
-      { in: "packages/rules/dist/internal/jq/jqThread.js", out: "jqThread" }
+      { in: "packages/export/dist/encoderThread.js", out: "encoderThread" },
+      { in: "packages/raft/dist/stores/sqlite/pageCheckThread.js", out: "pageCheckThread" },
+      { in: "packages/registry/dist/inspection/inspectorThread.js", out: "inspectorThread" },
+      { in: "packages/rules/dist/jq/jqThread.js", out: "jqThread" }
     ],
     logOverride: { "ignored-bare-import": "silent" },
     outdir: folder,

@@ -41,13 +41,13 @@ const wasmBesideBundle = {
     }))
 }
 
-const checkWorker = { in: "packages/testing/dist/internal/application/checkWorker.js", out: "chunks/checkWorker" }
+const checkWorker = { in: "packages/testing/dist/scenarios/checkWorker.js", out: "chunks/checkWorker" }
 
 /** The simulator's worker must share its chunks with the libraries that an application imports. */
 const workerAmongChunks = {
   name: "check-worker",
   setup: (build) =>
-    build.onLoad({ filter: /application.WorkerPool\.js$/ }, ({ path }) => ({
+    build.onLoad({ filter: /scenarios.WorkerPool\.js$/ }, ({ path }) => ({
       contents: readFileSync(path, "utf8").replace(/"[^"]+checkWorker\.js"/, `"../lib/${checkWorker.out}.js"`)
     }))
 }

@@ -67,7 +67,7 @@ if (event !== "postprepare" || (clonedByNpm !== undefined && existsSync(compiler
   const libraryInputs = await bundleLibraries(target)
   const declarations = copyDeclarations(target)
   writeNotices(target, [...bundleInputs(), ...(await dashboardInputs()), ...libraryInputs, ...declarations])
-  for (const name of ["launcher.js", "heapFlag.js", "lifeline.js"]) cpSync(join(made, "internal", name), join(target, name))
+  for (const name of ["launcher.js", "heapFlag.js", "lifeline.js"]) cpSync(join(made, "launcher", name), join(target, name))
   cpSync(join(root, "services", "cli", "bin", "requireNode.js"), join(target, "requireNode.js"))
   writeFileSync(join(target, "effectmq.js"), entry, { mode: 0o755 })
 }

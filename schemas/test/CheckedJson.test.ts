@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
-import { parseChecked, predicateOf, quicklyChecked } from "../src/CheckedJson.js"
+import { parseChecked, predicateOf, quicklyChecked } from "../src/json/CheckedJson.js"
 import { OwnerMessage, ReplicaMessage } from "../src/journal/JournalMessage.js"
 import { PrimaryMessage, RemoteOwnerMessage } from "../src/journal/RemoteShards.js"
 import { DirectoryGrants, DirectoryRequests } from "../src/rpc/ClientDirectory.js"

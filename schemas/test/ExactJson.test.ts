@@ -8,7 +8,7 @@ import {
   parseWithBigInts,
   stringifyExact,
   stringifyWithBigInts
-} from "../src/ExactJson.js"
+} from "../src/json/ExactJson.js"
 
 const tokens = fc.stringMatching(/^-?(0|[1-9]\d{0,25})(\.\d{1,25})?([eE][+-]?\d{1,3})?$/, { size: "medium" })
 

@@ -3,7 +3,7 @@ import { inspect } from "node:util"
 import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import { resolve, type SettingsInput } from "../src/config/Settings.js"
-import { redactText } from "../src/internal/Redaction.js"
+import { redactText } from "../src/config/Redaction.js"
 
 const { privateKey } = generateKeyPairSync("ec", { namedCurve: "P-256" })
 const pem = String(privateKey.export({ type: "pkcs8", format: "pem" }))

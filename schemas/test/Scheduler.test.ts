@@ -2,7 +2,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { beforeEach, expect, it, vi } from "vitest"
 import { type JobStep, nodeHost, processScheduler, Scheduler } from "@effectmq/runtime/scheduler/Scheduler"
-import * as Ticks from "../src/legacy/internal/Ticks.js"
+import * as Ticks from "../src/legacy/Ticks.js"
 
 let nowMs = 0
 let reported: Array<JobStep> = []

@@ -4,7 +4,7 @@
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
 import { keyNamed, keyNames, resolve } from "../src/config/Settings.js"
-import { formatDuration, formatSize, parseDuration, parseSize } from "../src/Units.js"
+import { formatDuration, formatSize, parseDuration, parseSize } from "../src/config/Units.js"
 
 describe("units", () => {
   it("reads durations", () => {

@@ -3,8 +3,8 @@ import { readFileSync } from "node:fs"
 import type * as Rpc from "effect/rpc/Rpc"
 import * as Schema from "effect/Schema"
 import { describe, expect, it } from "vitest"
-import * as Errors from "../src/errors/MetadataError.js"
-import { type Json, stableJson } from "../src/metadata/StableJson.js"
+import * as Errors from "../src/metadata/MetadataError.js"
+import { type Json, stableJson } from "../src/json/StableJson.js"
 import * as Rpcs from "../src/rpc/MetadataRpcs.js"
 
 const lines = readFileSync(new URL("../golden/metadata-rpcs-1.jsonl", import.meta.url), "utf8")

@@ -1,6 +1,6 @@
 /** One of everything whose bytes are frozen, in the order of the golden files. */
-import * as Errors from "../src/errors/MetadataError.js"
-import type { MetadataError } from "../src/errors/MetadataError.js"
+import * as Errors from "../src/metadata/MetadataError.js"
+import type { MetadataError } from "../src/metadata/MetadataError.js"
 import type { AmqpDefinition } from "../src/metadata/AmqpDefinition.js"
 import type { MetadataCommand } from "../src/metadata/MetadataCommand.js"
 import type { MetadataEvent } from "../src/metadata/MetadataEvent.js"

@@ -4,7 +4,7 @@
  * A million subscriptions `site/<a>/device/<b>/+` of 10,000 subscribers; 10,000 topics that match one each. Prints one line of
  * JSON: microseconds with the table's cache of routes, and without it (every subscription change empties it).
  */
-import { RouteTable } from "@effectmq/messaging/core/RouteTable"
+import { RouteTable } from "@effectmq/messaging/routing/core/RouteTable"
 
 const table = new RouteTable(4)
 const subscribers = Array.from({ length: 10_000 }, (_, i) => ({

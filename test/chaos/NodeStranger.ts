@@ -1,6 +1,6 @@
 /**
  * Who knocks at the port between the nodes without being one of them: connections that say given bytes, and note what was answered.
- * The handshake is written anew from its description (packages/network/src/core/NodeHandshake.ts), for whoever guesses secrets.
+ * The handshake is written anew from its description (packages/network/src/nodes/core/NodeHandshake.ts), for whoever guesses secrets.
  */
 import { createHmac, randomBytes } from "node:crypto"
 import { createConnection, type Socket } from "node:net"

@@ -2,8 +2,8 @@
  * A client of a cluster's metadata that writes down what it asked and was told, for the check of linearizability. Its registers are
  * bans: the reason of the ban of a client id is the value.
  */
-import type { Operation } from "@effectmq/testing/Linearizability"
-import type { RegisterInput, RegisterOutput } from "@effectmq/testing/RegisterModel"
+import type { Operation } from "@effectmq/testing/linearizability/Linearizability"
+import type { RegisterInput, RegisterOutput } from "@effectmq/testing/linearizability/RegisterModel"
 import type { ClusterProcesses } from "../support/ClusterProcesses.js"
 
 export type RegisterOperation = Operation<RegisterInput, RegisterOutput>

@@ -4,8 +4,8 @@
  * lean on a calendar's clock does so as the documentation says.
  */
 import { isDeepStrictEqual } from "node:util"
-import { checkLinearizability } from "@effectmq/testing/Linearizability"
-import { registerModel } from "@effectmq/testing/RegisterModel"
+import { checkLinearizability } from "@effectmq/testing/linearizability/Linearizability"
+import { registerModel } from "@effectmq/testing/linearizability/RegisterModel"
 import { afterEach, describe, expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../support/BrokerProcess.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"

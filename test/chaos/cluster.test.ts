@@ -4,8 +4,8 @@
  *
  * EFFECTMQ_CHAOS_ROUNDS: how many faults (8). EFFECTMQ_CHAOS_SEED: repeats their order.
  */
-import { checkLinearizability } from "@effectmq/testing/Linearizability"
-import { registerModel } from "@effectmq/testing/RegisterModel"
+import { checkLinearizability } from "@effectmq/testing/linearizability/Linearizability"
+import { registerModel } from "@effectmq/testing/linearizability/RegisterModel"
 import { afterEach, describe, expect, it } from "vitest"
 import { sized } from "../support/Full.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"

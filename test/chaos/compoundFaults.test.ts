@@ -5,7 +5,7 @@
 import { cpSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { setTimeout as lasts } from "node:timers/promises"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it, onTestFinished } from "vitest"
 import { FalseClock } from "../support/FalseClock.js"
 import { isFull, sized } from "../support/Full.js"

@@ -3,8 +3,8 @@
  * says so to whoever asks, and goes on by itself when there is room. What clients of the others were told is what one copy could have
  * told (linearizability), and nothing acknowledged is lost, not even when the full node is killed.
  */
-import { checkLinearizability } from "@effectmq/testing/Linearizability"
-import { registerModel } from "@effectmq/testing/RegisterModel"
+import { checkLinearizability } from "@effectmq/testing/linearizability/Linearizability"
+import { registerModel } from "@effectmq/testing/linearizability/RegisterModel"
 import { afterEach, describe, expect, it } from "vitest"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
 import { SessionClient } from "../support/SessionClient.js"

@@ -5,8 +5,8 @@
  *
  * EFFECTMQ_FUZZ_CLUSTER_SECONDS: how long (8). EFFECTMQ_CHAOS_SEED: repeats the bytes of a run.
  */
-import { checkLinearizability } from "@effectmq/testing/Linearizability"
-import { registerModel } from "@effectmq/testing/RegisterModel"
+import { checkLinearizability } from "@effectmq/testing/linearizability/Linearizability"
+import { registerModel } from "@effectmq/testing/linearizability/RegisterModel"
 import { afterEach, describe, expect, it } from "vitest"
 import { sized } from "../support/Full.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"

@@ -4,8 +4,8 @@
  * What clients were told must be what one copy could have told (linearizability), and afterwards all nodes hold the same.
  */
 import { spawn, spawnSync } from "node:child_process"
-import { checkLinearizability } from "@effectmq/testing/Linearizability"
-import { registerModel } from "@effectmq/testing/RegisterModel"
+import { checkLinearizability } from "@effectmq/testing/linearizability/Linearizability"
+import { registerModel } from "@effectmq/testing/linearizability/RegisterModel"
 import { afterEach, describe, expect, it } from "vitest"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
 import { NodeNetworks } from "../support/NodeNetworks.js"

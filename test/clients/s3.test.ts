@@ -2,7 +2,7 @@
  * Topics in S3 and the storage below them: over a double, and over a real server, Ceph's, in `npm run test:full`.
  */
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
-import * as S3ObjectStore from "@effectmq/storage/objectStores/S3ObjectStore"
+import * as S3ObjectStore from "@effectmq/storage/objectStores/s3/S3ObjectStore"
 import * as Layer from "effect/Layer"
 import { afterAll, beforeAll, describe, it } from "vitest"
 import { suite } from "@effectmq/testing/EngineSuite"

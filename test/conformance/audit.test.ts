@@ -4,7 +4,7 @@
 import { join } from "node:path"
 import process from "node:process"
 import type { AuditRecord } from "@effectmq/schemas/admin/Audit"
-import { chained } from "@effectmq/schemas/AuditChain"
+import { chained } from "@effectmq/schemas/admin/AuditChain"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { auditTopic } from "@effectmq/schemas/ReservedTopics"
 import * as FileEngine from "@effectmq/storage/FileEngine"

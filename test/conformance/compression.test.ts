@@ -1,10 +1,10 @@
 /**
  * `compression.type` applies to the records of every protocol.
  */
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import { batchCompression } from "@effectmq/schemas/record/RecordBatch"
-import { compressionOf } from "@effectmq/storage/topics/internal/TopicCompression"
-import { ownCompressionOf } from "@effectmq/topics/internal/ownCompressionOf"
+import { compressionOf } from "@effectmq/storage/topics/TopicCompression"
+import { ownCompressionOf } from "@effectmq/topics/ownCompressionOf"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { until } from "../support/Until.js"
 import { allProtocols } from "./AllProtocols.js"

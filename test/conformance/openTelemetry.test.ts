@@ -2,9 +2,9 @@
  * A program with an OpenTelemetry SDK gets the spans of a broker that it composes, as in docs/how-to/tracing.md.
  */
 import * as OpenTelemetry from "@effectmq/metrics/OpenTelemetry"
-import * as OtlpSpans from "@effectmq/metrics/OtlpSpans"
+import * as OtlpSpans from "@effectmq/metrics/tracing/OtlpSpans"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
-import { traced } from "@effectmq/metrics/Spans"
+import { traced } from "@effectmq/metrics/tracing/Spans"
 import * as Mqtt from "@effectmq/mqtt/MqttProtocol"
 import * as Presets from "@effectmq/server/Presets"
 import { SpanKind, SpanStatusCode, trace } from "@opentelemetry/api"

@@ -3,7 +3,7 @@
  */
 import { readFileSync } from "node:fs"
 import { expect } from "vitest"
-import { heapFlag } from "../../services/cli/src/internal/heapFlag.js"
+import { heapFlag } from "../../services/cli/src/launcher/heapFlag.js"
 import { freePort } from "../support/BrokerProcess.js"
 import type { Project } from "./Project.js"
 

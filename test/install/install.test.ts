@@ -17,7 +17,6 @@ import { checkLauncher } from "./checkLauncher.js"
 import { checkManual, toolsOfManual } from "./checkManual.js"
 import { checkNotices } from "./checkNotices.js"
 import { checkPromisedPaths } from "./checkPromisedPaths.js"
-import { docBlocks } from "./DocBlocks.js"
 import { compiler, hasRegistry, npm, pnpm, Project, root } from "./Project.js"
 
 /** Without `effect`, whose size of about 80 MB we do not control. */

@@ -5,7 +5,7 @@
  * EFFECTMQ_SCALE_CONNECTIONS: how many.
  */
 import { spawnSync } from "node:child_process"
-import { connectionsPossible } from "@effectmq/server/ConnectionRoom"
+import { connectionsPossible } from "@effectmq/server/settings/ConnectionRoom"
 import { afterEach, describe, expect, it } from "vitest"
 import { until } from "../support/Until.js"
 import { LeanClient, openAll } from "./LeanClient.js"

@@ -2,8 +2,8 @@
  * The work of a node without clients, counted in tasks of the simulator: timers, immediates and arriving messages.
  */
 import { expect, it } from "vitest"
-import { unsettledGroups } from "../../packages/testing/src/internal/cluster/operator.js"
-import { Run } from "../../packages/testing/src/internal/cluster/Run.js"
+import { unsettledGroups } from "../../packages/testing/src/cluster/operator.js"
+import { Run } from "../../packages/testing/src/cluster/Run.js"
 import { server } from "./server.example.js"
 
 const idleTasksPerSecond = async (nodeCount: number): Promise<number> => {

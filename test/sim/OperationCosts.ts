@@ -3,11 +3,11 @@
  *
  * Time is simulated, so the counts are the same on any machine. The idle traffic of an equally long time is subtracted.
  */
-import { MqttConnection, packetTypes } from "../../packages/testing/src/internal/cluster/MqttConnection.js"
-import { ClientSocket } from "../../packages/testing/src/internal/cluster/ClientSocket.js"
-import { unsettledGroups } from "../../packages/testing/src/internal/cluster/operator.js"
-import { type Client, Run } from "../../packages/testing/src/internal/cluster/Run.js"
-import { SimulatedLink } from "../../packages/testing/src/internal/SimulatedLink.js"
+import { MqttConnection, packetTypes } from "../../packages/testing/src/clients/MqttConnection.js"
+import { ClientSocket } from "../../packages/testing/src/network/ClientSocket.js"
+import { unsettledGroups } from "../../packages/testing/src/cluster/operator.js"
+import { type Client, Run } from "../../packages/testing/src/cluster/Run.js"
+import { SimulatedLink } from "../../packages/testing/src/network/SimulatedLink.js"
 import { nodesOf } from "./ServerSimulation.js"
 import { server } from "./server.example.js"
 

@@ -4,7 +4,7 @@
  */
 import { neverExpires } from "./ModelClient.js"
 import type { ClientProfile, WillProfile } from "./ModelClient.js"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import type { QoS } from "./Ledger.js"
 import type { SimNodeOptions } from "./SimNode.js"
 

@@ -7,7 +7,7 @@ import * as Presets from "@effectmq/server/Presets"
 import { type Protocol, simulateCluster } from "@effectmq/testing/ClusterSimulation"
 import { mirrorScenarioOf, simulateMirror } from "@effectmq/testing/MirrorSimulation"
 import { type Fault, type Scenario, scenarioOf } from "@effectmq/testing/Scenario"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import type { Composition } from "@effectmq/testing/SimulatedMachine"
 import { server } from "./server.example.js"
 

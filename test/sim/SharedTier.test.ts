@@ -1,6 +1,6 @@
 /** The replicas of a shard group share one copy in the tier. Real journals and engines, on simulated time. */
 import { copyMarkerName, markAsCopy } from "@effectmq/storage/tier/TierWriters"
-import { readAll, run } from "@effectmq/testing/EngineHarness"
+import { readAll, run } from "@effectmq/testing/engines/EngineHarness"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { TierCluster } from "./tier/TierCluster.js"

@@ -4,14 +4,14 @@
  * happened is judged. The same seed gives the same run.
  */
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { VirtualHost } from "@effectmq/testing/VirtualHost"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { VirtualHost } from "@effectmq/testing/world/VirtualHost"
 import { checks, retainedNow } from "./Checks.js"
 import { Ledger, type QoS } from "./Ledger.js"
 import { ModelClient } from "./ModelClient.js"
 import { type Action, makePlan, type Plan, retainedTopic } from "./Plan.js"
 import { type PortWraps, SimNode, type SimNodeOptions } from "./SimNode.js"
-import { SlowDisk } from "@effectmq/testing/SlowDisk"
+import { SlowDisk } from "@effectmq/testing/disk/SlowDisk"
 
 /** Anew for every start of the node. */
 export type SimulationOptions = PortWraps

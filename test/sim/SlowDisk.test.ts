@@ -1,13 +1,13 @@
 /**
  * A node whose disk is much slower than the others hands its groups over. Nothing moves while all disks are slow.
  */
-import { groupsOf } from "@effectmq/metadata/core/Groups"
+import { groupsOf } from "@effectmq/metadata/core/placement/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import * as Context from "effect/Context"
 import { expect, it } from "vitest"
-import { Disconnected } from "../../packages/testing/src/internal/cluster/ClientSocket.js"
-import { batchesOf, type Partition } from "../../packages/testing/src/internal/cluster/KafkaConnection.js"
+import { Disconnected } from "../../packages/testing/src/network/ClientSocket.js"
+import { batchesOf, type Partition } from "../../packages/testing/src/clients/KafkaConnection.js"
 import { produce, TimedCluster } from "./TimedCluster.js"
 
 const fastMs = 2

@@ -2,9 +2,9 @@
  * The number of syncs in a row that an acknowledgement waits for, with three replicas and one request in flight.
  */
 import { expect, it } from "vitest"
-import { AmqpConnection } from "../../packages/testing/src/internal/cluster/AmqpConnection.js"
-import { KafkaConnection } from "../../packages/testing/src/internal/cluster/KafkaConnection.js"
-import { MqttConnection, packetTypes } from "../../packages/testing/src/internal/cluster/MqttConnection.js"
+import { AmqpConnection } from "../../packages/testing/src/clients/AmqpConnection.js"
+import { KafkaConnection } from "../../packages/testing/src/clients/KafkaConnection.js"
+import { MqttConnection, packetTypes } from "../../packages/testing/src/clients/MqttConnection.js"
 import { produce, TimedCluster } from "./TimedCluster.js"
 
 type Prepare = (cluster: TimedCluster) => Promise<(index: number) => Promise<unknown>>

@@ -2,11 +2,11 @@
  * Three simulated nodes whose syncs take a set time. Their other disk calls take none, and their links almost none.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { goodLink } from "@effectmq/testing/SimulatedNetwork"
-import { ClientSocket, Disconnected } from "../../packages/testing/src/internal/cluster/ClientSocket.js"
-import { KafkaConnection, type Partition } from "../../packages/testing/src/internal/cluster/KafkaConnection.js"
-import { unsettledGroups } from "../../packages/testing/src/internal/cluster/operator.js"
-import { type Client, Run } from "../../packages/testing/src/internal/cluster/Run.js"
+import { goodLink } from "@effectmq/testing/network/SimulatedNetwork"
+import { ClientSocket, Disconnected } from "../../packages/testing/src/network/ClientSocket.js"
+import { KafkaConnection, type Partition } from "../../packages/testing/src/clients/KafkaConnection.js"
+import { unsettledGroups } from "../../packages/testing/src/cluster/operator.js"
+import { type Client, Run } from "../../packages/testing/src/cluster/Run.js"
 import { nodesOf } from "./ServerSimulation.js"
 import { server } from "./server.example.js"
 

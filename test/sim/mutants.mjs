@@ -4,7 +4,7 @@
  */
 const machine = "packages/raft/src/core/RaftMachine.ts"
 const node = "packages/raft/src/RaftNode.ts"
-const driver = "packages/raft/src/internal/RaftDriver.ts"
+const driver = "packages/raft/src/driver/RaftDriver.ts"
 const election = "packages/raft/src/core/Election.ts"
 const commit = "packages/raft/src/core/Commit.ts"
 const leadership = "packages/raft/src/core/Leadership.ts"
@@ -12,13 +12,13 @@ const proposals = "packages/raft/src/core/Proposals.ts"
 const quorum = "packages/raft/src/core/Quorum.ts"
 const reads = "packages/raft/src/core/ReadIndex.ts"
 const replication = "packages/raft/src/core/Replication.ts"
-const snapshots = "packages/raft/src/internal/SnapshotTaking.ts"
-const store = "packages/testing/src/SimulatedRaftStore.ts"
-const following = "packages/metadata/src/internal/Following.ts"
-const followSource = "packages/metadata/src/internal/FollowSource.ts"
-const liveness = "packages/metadata/src/internal/Liveness.ts"
-const metadataMachine = "packages/metadata/src/MetadataMachine.ts"
-const submitter = "packages/metadata/src/internal/Submitter.ts"
+const snapshots = "packages/raft/src/driver/SnapshotTaking.ts"
+const store = "packages/testing/src/disk/SimulatedRaftStore.ts"
+const following = "packages/metadata/src/replication/Following.ts"
+const followSource = "packages/metadata/src/replication/FollowSource.ts"
+const liveness = "packages/metadata/src/liveness/Liveness.ts"
+const metadataMachine = "packages/metadata/src/replication/MetadataMachine.ts"
+const submitter = "packages/metadata/src/commands/Submitter.ts"
 const registers = "test/sim/cluster/RegisterMachine.ts"
 
 export const mutants = {
@@ -209,32 +209,32 @@ export const mutants = {
   },
   "a change is answered before the node that was asked shows it": {
     suite: "metadata",
-    path: "packages/metadata/src/internal/Submitter.ts",
+    path: "packages/metadata/src/commands/Submitter.ts",
     find: "stop = whenShown(outcome.reply, one.deadlineMs, resume)",
     replace: "resume(Effect.succeed(outcome.reply))",
     seed: 2
   },
   "a retried command of the metadata is carried out again": {
     suite: "metadata",
-    path: "packages/metadata/src/core/decide.ts",
+    path: "packages/metadata/src/core/deciders/decide.ts",
     find: "if (earlier !== undefined) {",
     replace: "if (earlier !== undefined && image.version < 0) {",
     seed: 5
   },
   "a snapshot forgets which commands were carried out": {
     suite: "metadata",
-    path: "packages/metadata/src/core/imageToEvents.ts",
+    path: "packages/metadata/src/core/image/imageToEvents.ts",
     find: "yield* remembered(image.recentCommands.newer)",
     replace: "",
     seed: 5
   },
   "an observer applies an entry again when it follows on": {
     suite: "metadata",
-    path: "packages/metadata/src/core/Replica.ts",
+    path: "packages/metadata/src/core/log/Replica.ts",
     find: "if (index <= this.pointNow.index) return",
     replace: "if (index < this.pointNow.index) return",
     also: {
-      path: "packages/metadata/src/internal/FollowSource.ts",
+      path: "packages/metadata/src/replication/FollowSource.ts",
       find: "const entries = replica.recent.behind(index, bytesMax)",
       replace:
         "const entries = replica.recent.behind(isFirst && index > replica.recent.floor.index ? index - 1 : index, bytesMax)"
@@ -271,7 +271,7 @@ export const mutants = {
   },
   "a store is opened although its witness knows of more": {
     suite: "metadata",
-    path: "packages/raft/src/internal/store/StoreFiles.ts",
+    path: "packages/raft/src/stores/sqlite/StoreFiles.ts",
     find: "testimony !== undefined && testimony.sequence > head.sequence",
     replace: "testimony !== undefined && testimony.sequence > head.sequence + 1_000_000",
     seed: 88
@@ -348,28 +348,28 @@ export const mutants = {
   },
   "a replica acknowledges before it has synced": {
     suite: "journal",
-    path: "packages/journal/src/internal/JournalStore.ts",
+    path: "packages/journal/src/replica/JournalStore.ts",
     find: 'durability: "fsync", cleanup: "delete"',
     replace: 'durability: "os", cleanup: "delete"',
     seed: 4
   },
   "a lost disk answers that it is empty": {
     suite: "journal",
-    path: "packages/journal/src/Replica.ts",
+    path: "packages/journal/src/replica/Replica.ts",
     find: ": formerEnd,",
     replace: ": (formerEnd ?? noCopy.applied),",
     seed: 4
   },
   "entries are applied before they are committed": {
     suite: "journal",
-    path: "packages/journal/src/Replica.ts",
+    path: "packages/journal/src/replica/Replica.ts",
     find: "Math.min(this.committed, this.synced), roundBytesMax",
     replace: "this.synced, roundBytesMax",
     seed: 2
   },
   "a copy continues a shard that was removed and created again": {
     suite: "journal",
-    path: "packages/journal/src/internal/ShardSet.ts",
+    path: "packages/journal/src/replica/ShardSet.ts",
     find: "held?.born === born &&",
     replace: "held !== undefined &&",
     seed: 3
@@ -386,26 +386,26 @@ export const mutants = {
     path: "packages/cluster/src/MovingGroups.ts",
     find: "group?.epoch === epoch && group.primary === primary &&",
     replace: "group !== undefined &&",
-    also: { path: "packages/journal/src/Replica.ts", find: "writer.epoch < this.promised", replace: "false" },
+    also: { path: "packages/journal/src/replica/Replica.ts", find: "writer.epoch < this.promised", replace: "false" },
     seed: 11
   },
   "a returning replica cuts back to what it knew as committed": {
     suite: "journal",
-    path: "packages/journal/src/Replica.ts",
+    path: "packages/journal/src/replica/Replica.ts",
     find: "this.tail.cutAfter(this.synced)",
     replace: "this.tail.cutAfter((this.synced = Math.min(this.committed, this.synced)))",
     seed: 1
   },
   "a new owner opens before a quorum has its log": {
     suite: "journal",
-    path: "packages/journal/src/Owner.ts",
+    path: "packages/journal/src/owner/Owner.ts",
     find: "this.epochStart = replica.tail.last + 1",
     replace: "this.epochStart = replica.tail.last + 1; this.isOpen = true; replica.commit(replica.tail.last, 0); changed()",
     seed: 2
   },
   "a position is used again after a write has failed": {
     suite: "journal",
-    path: "packages/journal/src/Owner.ts",
+    path: "packages/journal/src/owner/Owner.ts",
     find: "private tick(): void {",
     replace: `private tick(): void {
       if (this.isOpen && this.pending.length > 0 && this.replica.synced === this.replica.tail.last) {
@@ -416,35 +416,35 @@ export const mutants = {
   },
   "new replicas count before the metadata name them": {
     suite: "journal",
-    path: "packages/cluster/src/internal/Tenure.ts",
+    path: "packages/cluster/src/groups/Tenure.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
     seed: 12
   },
   "a Fetch names aborted ranges whose marker was compacted": {
     suite: "kafka",
-    path: "packages/kafka/src/fetch/internal/abortedInFetch.ts",
+    path: "packages/kafka/src/fetch/abortedInFetch.ts",
     find: "lastOffset >= nextOffset || markerOffsets.has(lastOffset)",
     replace: "true",
     seed: 6
   },
   "a former owner confirms its ownership for Kafka's offsets": {
     suite: "owners",
-    path: "packages/cluster/src/internal/GroupOwnership.ts",
+    path: "packages/cluster/src/ownership/GroupOwnership.ts",
     find: "this.proof.request(done)",
     replace: "queueMicrotask(() => done(undefined))",
     seed: 2
   },
   "a former owner delivers the messages of its queues": {
     suite: "owners",
-    path: "packages/cluster/src/internal/GroupOwnership.ts",
+    path: "packages/cluster/src/ownership/GroupOwnership.ts",
     find: "nowMs < this.leaseEndMs || !this.host.doubt.isActive(nowMs)",
     replace: "true",
     seed: 4
   },
   "a node without a quorum keeps its clients": {
     suite: "owners",
-    path: "packages/cluster/src/internal/StepDown.ts",
+    path: "packages/cluster/src/nodes/StepDown.ts",
     find: "if (cutOffTicks < patienceTicks) return false",
     replace: "return false",
     seed: 1
@@ -458,14 +458,14 @@ export const mutants = {
   },
   "a destination stores a message that the broker passes on again": {
     suite: "server",
-    path: "packages/eventsource/src/DestinationSources.ts",
+    path: "packages/eventsource/src/deduplication/DestinationSources.ts",
     find: "return this.storedIds.has(sourceId) || this.claimedIds.has(sourceId)",
     replace: "return false",
     seed: 1
   },
   "a restarted owner goes on in its epoch": {
     suite: "journal",
-    path: "packages/cluster/src/internal/LocalGroup.ts",
+    path: "packages/cluster/src/groups/LocalGroup.ts",
     find: 'found.incarnation === "" ? 0 : 1',
     replace: "0",
     seed: 2

@@ -6,7 +6,7 @@ import { randomUUID } from "node:crypto"
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import { signed } from "../../packages/storage/src/objectStores/internal/s3/Signature.js"
+import { signed } from "../../packages/storage/src/objectStores/s3/Signature.js"
 import { freePort } from "./BrokerProcess.js"
 import { until } from "./Until.js"
 

@@ -3,7 +3,7 @@
  */
 import * as Context from "effect/Context"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { NodeRules } from "../../packages/rules/src/internal/NodeRules.js"
+import { NodeRules } from "../../packages/rules/src/engine/NodeRules.js"
 import { startInProcess } from "../conformance/broker.js"
 import { LinkProxy } from "./LinkProxy.js"
 import { adminOf, producerAt } from "./Pipelines.js"

@@ -22,13 +22,13 @@ const callsOf = (among: ReadonlyArray<Source>, pattern: RegExp, instead: string)
 describe("calls", () => {
   it("node:fs only in storage, where network reads its certificates, around simulated applications, and before the command line is loaded", () => {
     const allowed =
-      /^(packages\/storage\/|packages\/testing\/src\/(ApplicationCheck|internal\/application\/(confineOutput|confineReads|modules\/ModuleFiles))\.ts$|packages\/network\/src\/internal\/Certificates\.ts$|services\/cli\/(bin\/effectmq\.js|src\/internal\/(CodeCache|runScript)\.ts)$)/
+      /^(packages\/storage\/|packages\/testing\/src\/(ApplicationCheck|application\/(sandbox\/confine(Output|Reads)|modules\/ModuleFiles))\.ts$|packages\/network\/src\/listeners\/tls\/Certificates\.ts$|services\/cli\/(bin\/effectmq\.js|src\/launcher\/(CodeCache|runScript)\.ts)$)/
     expect(importsOf(/^(node:)?fs(\/|$)/, allowed, "use the storage ports, or the platform's FileSystem in services")).toEqual([])
   })
 
   it("sockets and HTTP only in network, admin, client, services, the HDFS client and the sandbox of simulated applications", () => {
     const allowed =
-      /^(packages\/(network|admin|client)|services\/[^/]+|packages\/storage\/src\/objectStores\/internal\/hdfs|packages\/testing\/src\/internal\/application)\/|\/SimulatedRegistry\.ts$/
+      /^(packages\/(network|admin|client)|services\/[^/]+|packages\/storage\/src\/objectStores\/hdfs|packages\/testing\/src\/(application|sockets))\/|\/SimulatedRegistry\.ts$/
     expect(importsOf(/^(node:)?(net|tls|https?|http2|dgram)$|^ws$/, allowed, "use the listeners of network")).toEqual([])
   })
 
@@ -41,7 +41,7 @@ describe("calls", () => {
     const call = /(?<![.\w$#]|async |private )(?!(?<=^ *)fetch\((\w+: |$))fetch\(/gm
     expect("await fetch(\nfetch(url)\n  fetch(a: A)\n  fetch(\nlog.fetch(a)".match(call)).toHaveLength(2)
     // These say why they need `node:http`.
-    const ownClients = /^(packages\/testing|services\/operator)\/|\/(hdfs\/httpClient|internal\/sendRequest)\.ts$/
+    const ownClients = /^(packages\/testing|services\/operator)\/|\/(hdfs\/httpClient|admin\/sendRequest)\.ts$/
     const others = product.filter(({ path }) => !ownClients.test(path))
     expect([
       ...callsOf(
@@ -118,7 +118,7 @@ describe("calls", () => {
     const among = product.filter(({ imports }) => imports.some(({ specifier }) => drivers.test(specifier)))
     expect([
       ...callsOf(among, pattern, 'pass a name such as "kafka.group-lag" to Steps or makeSlicesOf'),
-      ...importsOf(/\/legacy\/internal\/Ticks/, /^packages\/admin\/src\/http\/NamePages\.ts$/, "use @effectmq/runtime/scheduler")
+      ...importsOf(/\/legacy\/Ticks/, /^packages\/admin\/src\/http\/NamePages\.ts$/, "use @effectmq/runtime/scheduler")
     ]).toEqual([])
   })
 
@@ -171,17 +171,17 @@ describe("calls", () => {
       "packages/admin/src/callers/CallerRights.ts": "Authorizer Bans",
       "packages/admin/src/access/LoginsResource.ts": "Authenticator Authorizer Bans",
       "packages/admin/src/routing/RoutingResource.ts": "Authorizer Bans",
-      "packages/admin/src/callers/internal/principalCallers.ts": "Authenticator Bans",
-      "packages/amqp/src/queue/internal/StreamTopics.ts": "Metadata Controller",
-      "packages/amqp/src/cluster/internal/NodeHosts.ts": "Metadata Controller",
-      "packages/amqp/src/cluster/internal/GroupHosts.ts": "Controller",
-      "packages/kafka/src/Login.ts": "Messaging",
-      "packages/kafka/src/produce/internal/DelayedRecords.ts": "Messaging",
+      "packages/admin/src/callers/principalCallers.ts": "Authenticator Bans",
+      "packages/amqp/src/queue/StreamTopics.ts": "Metadata Controller",
+      "packages/amqp/src/cluster/NodeHosts.ts": "Metadata Controller",
+      "packages/amqp/src/cluster/GroupHosts.ts": "Controller",
+      "packages/kafka/src/access/Login.ts": "Messaging",
+      "packages/kafka/src/produce/DelayedRecords.ts": "Messaging",
       "services/server/src/admin/AdminApi.ts": "ConsumerGroups AmqpServer",
       // Released types that cannot gain a need. Without `Bans` no user is banned, and without the others a binding diverts nothing for a user.
       "packages/admin/src/watches/EventsResource.ts": "AdminServer",
       "packages/registry/src/SchemaValidation.ts": "Authenticator Authorizer",
-      "packages/security/src/Actor.ts": "Bans",
+      "packages/security/src/login/Actor.ts": "Bans",
       // The answer says that the feature is off.
       "packages/admin/src/audit/AuditResource.ts": "AuditReader",
       "packages/admin/src/cluster/EncryptionResource.ts": "KeyRotation",
@@ -189,24 +189,24 @@ describe("calls", () => {
       "packages/kafka/src/ClusterMirrors.ts": "KafkaServer",
       "packages/kafka/src/apis/DescribeQuorum.ts": "ClusterControl",
       // There are no keys without encryption, and nobody to offer exchanges to without a publisher.
-      "packages/admin/src/backup/internal/prepareEngines.ts": "Keyring",
-      "packages/amqp/src/publishing/internal/BrokerExchanges.ts": "BrokerPublisher",
+      "packages/admin/src/backup/prepareEngines.ts": "Keyring",
+      "packages/amqp/src/BrokerExchanges.ts": "BrokerPublisher",
       // Shared code that also runs without a broker around it.
       "packages/admin/src/forwarding/OtherNodes.ts": "Metadata NodeState MetricsExporter Meters",
       "packages/amqp/src/admin/AmqpDeclarations.ts": "ShardEngines",
-      "packages/amqp/src/admin/internal/transientNames.ts": "ClusterLook",
-      "packages/cluster/src/FixedPlacement.ts": "Metadata Controller ShardEngines",
+      "packages/amqp/src/admin/import/transientNames.ts": "ClusterLook",
+      "packages/cluster/src/placement/FixedPlacement.ts": "Metadata Controller ShardEngines",
       "packages/cluster/src/ShardGroups.ts": "Metadata",
-      "packages/kafka/src/fetch/internal/ConsumerTraces.ts": "Metadata",
-      "packages/messaging/src/BrokerNodes.ts": "Metadata",
+      "packages/kafka/src/sessions/ConsumerTraces.ts": "Metadata",
+      "packages/messaging/src/cluster/BrokerNodes.ts": "Metadata",
       "packages/metadata/src/MetadataMember.ts": "NodeTransport",
-      "packages/network/src/Relay.ts": "ConnectionLimits",
-      "packages/security/src/internal/renewsSecrets.ts": "Controller",
+      "packages/network/src/nodes/relay/Relay.ts": "ConnectionLimits",
+      "packages/security/src/authentication/renewsSecrets.ts": "Controller",
       "packages/storage/src/FileEngine.ts": "Meters",
       "packages/storage/src/ObjectEngine.ts": "Meters",
       "packages/topics/src/TopicPartitions.ts": "TopicPartitions",
-      "packages/topics/src/internal/latestOf.ts": "Metadata",
-      "services/server/src/ClusterAlarms.ts": "NodeState"
+      "packages/topics/src/latestOf.ts": "Metadata",
+      "services/server/src/alarms/ClusterAlarms.ts": "NodeState"
     }
     const wrong = product.flatMap((source) => {
       const allowed = servicesByPath[source.path]?.replaceAll(" ", "|") ?? ""
@@ -223,7 +223,7 @@ describe("calls", () => {
 
   it("the admin API makes no Request, whose first use stalls the node to load an HTTP client", () => {
     const among = product.filter(({ path }) => path.startsWith("packages/admin/"))
-    expect(callsOf(among, /\bnew Request\(/g, "use requestOf of internal/forwardedHttp")).toEqual([])
+    expect(callsOf(among, /\bnew Request\(/g, "use requestOf of forwarding/forwardedHttp")).toEqual([])
   })
 
   it("only TopicShard derives the options of a topic's shards", () => {
@@ -246,9 +246,9 @@ describe("calls", () => {
 
   it("admin routes are declared in the tables of schemas, and served and called by their names", () => {
     const servers = product.filter(
-      ({ path }) => !/^packages\/admin\/src\/(http\/(handle|internal\/dispatch)|monitoring\/(Health|Scrape))\.ts$/.test(path)
+      ({ path }) => !/^packages\/admin\/src\/(http\/(handle|dispatch)|monitoring\/(Health|Scrape))\.ts$/.test(path)
     )
-    const callers = product.filter(({ path }) => /^services\/cli\/(?!src\/(AdminClient|internal\/sendRequest)\.ts)/.test(path))
+    const callers = product.filter(({ path }) => /^services\/cli\/(?!src\/admin\/(AdminClient|sendRequest)\.ts)/.test(path))
     const outsideTables = product.filter(({ path }) => !path.startsWith("schemas/src/admin/routes/"))
     expect([
       ...callsOf(outsideTables, /": (anybody|viewer|operator|administrator)\(/g, "declare it in schemas/src/admin/routes"),

@@ -11,7 +11,7 @@ import type { Overlaid } from "@effectmq/schemas/config/DynamicSettings"
 import { type Live, LiveCell } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
-import { invalidRewriteRule } from "@effectmq/messaging/core/TopicRewrite"
+import { invalidRewriteRule } from "@effectmq/messaging/topics/core/TopicRewrite"
 import * as Context from "effect/Context"
 import * as Layer from "effect/Layer"
 

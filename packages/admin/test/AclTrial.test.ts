@@ -1,9 +1,9 @@
 /**
  * Trials read only the rules of their subject, and judge as they would with all rules.
  */
-import { TenantAcl } from "@effectmq/metadata/core/TenantAcl"
+import { TenantAcl } from "@effectmq/metadata/core/image/TenantAcl"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import { ValidityClock } from "@effectmq/security/core/ValidityClock"
+import { ValidityClock } from "@effectmq/security/acl/core/ValidityClock"
 import { expect, it, vi } from "vitest"
 import { judge, rulesForAction, trialIn, trialOf } from "../src/access/AclTrial.js"
 

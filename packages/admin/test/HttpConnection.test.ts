@@ -12,7 +12,7 @@ import * as Schema from "effect/Schema"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { body, headerBytesMax, publishBytesMax } from "../src/http/AdminRequest.js"
 import { bodyText } from "../src/http/bodyText.js"
-import { freeHttpBytes, HttpConnection, openRequestsMax, silentTurnMsMax } from "../src/http/internal/HttpConnection.js"
+import { freeHttpBytes, HttpConnection, openRequestsMax, silentTurnMsMax } from "../src/http/HttpConnection.js"
 
 const mebibyte = 1024 * 1024
 const heldBytesMax = 4 * mebibyte

@@ -1,8 +1,8 @@
 /** Retained messages of a deleted tenant are cleared, also those that another group hands over after the deletion. */
 import { expect, it } from "@effect/vitest"
 import { Messaging, type MessagingService } from "@effectmq/messaging/Messaging"
-import { deltaOf } from "@effectmq/metadata/core/Delta"
-import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
+import { deltaOf } from "@effectmq/metadata/core/image/Delta"
+import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { resolve } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"

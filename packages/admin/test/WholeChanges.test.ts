@@ -5,7 +5,7 @@ import { HttpServerRequest } from "effect/http/HttpServerRequest"
 import { it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { expect } from "vitest"
-import { requestOf } from "../src/forwarding/internal/forwardedHttp.js"
+import { requestOf } from "../src/forwarding/forwardedHttp.js"
 import * as WholeChanges from "../src/http/WholeChanges.js"
 
 setFlagsFromString("--expose-gc")

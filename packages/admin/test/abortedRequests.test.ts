@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { expect, it, onTestFinished } from "vitest"
 import { bodyText } from "../src/http/bodyText.js"
-import { HttpConnection } from "../src/http/internal/HttpConnection.js"
+import { HttpConnection } from "../src/http/HttpConnection.js"
 
 const get = (path: string) => `GET ${path} HTTP/1.1\r\nhost: a\r\n\r\n`
 

@@ -1,6 +1,6 @@
 import { expect, it } from "@effect/vitest"
-import { implicitGroup } from "@effectmq/metadata/core/Groups"
-import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
+import { implicitGroup } from "@effectmq/metadata/core/placement/Groups"
+import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
@@ -9,8 +9,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { BackupParticipant, layer, pauseMsMax } from "../src/backup/internal/BackupParticipant.js"
-import { type Capture, checkCapture } from "../src/backup/internal/checkCapture.js"
+import { BackupParticipant, layer, pauseMsMax } from "../src/backup/BackupParticipant.js"
+import { type Capture, checkCapture } from "../src/backup/checkCapture.js"
 
 it.effect("resumes writes when the coordinator is lost, and does not confirm that pause", () => {
   let pauses = 0

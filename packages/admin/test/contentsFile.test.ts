@@ -1,6 +1,6 @@
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import { expect, it } from "vitest"
-import { encodeContents, problemsInContents } from "../src/backup/internal/contentsFile.js"
+import { encodeContents, problemsInContents } from "../src/backup/contentsFile.js"
 
 const contentsOf = (count: number, problems?: ReadonlyArray<string>) => ({
   format: 1,

@@ -1,11 +1,11 @@
-import { NumberText } from "@effectmq/schemas/internal/fields"
+import { NumberText } from "@effectmq/schemas/json/fields"
 import * as HttpEffect from "effect/http/HttpEffect"
 import { operator } from "@effectmq/schemas/admin/Route"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
 import { done, errorResponse, notFound, ok } from "../src/http/AdminRequest.js"
-import { dispatch } from "../src/http/internal/dispatch.js"
+import { dispatch } from "../src/http/dispatch.js"
 import { handle, routesOf } from "../src/http/handle.js"
 
 const Size = Schema.Struct({ size: Schema.Number })

@@ -1,9 +1,9 @@
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { expect, it } from "vitest"
-import { joinLongLists } from "../src/forwarding/internal/joinLists.js"
-import { type Fragment, portionBytes, whole } from "../src/watches/internal/Portion.js"
-import { parseList } from "../src/http/internal/slicedJson.js"
+import { joinLongLists } from "../src/forwarding/joinLists.js"
+import { type Fragment, portionBytes, whole } from "../src/http/Portion.js"
+import { parseList } from "../src/http/slicedJson.js"
 
 const long = Array.from({ length: 50_000 }, (_, at) => `é${at}`)
 const longText = JSON.stringify(long)

@@ -1,8 +1,8 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { administrator, nobody } from "../src/callers/AdminCaller.js"
-import { partBytes } from "../src/forwarding/internal/longAnswers.js"
-import { GatheredBodies, mayImport, sendInParts, takesNoParts } from "../src/forwarding/internal/longBodies.js"
+import { administrator, nobody } from "../src/AdminCaller.js"
+import { partBytes } from "../src/forwarding/longAnswers.js"
+import { GatheredBodies, mayImport, sendInParts, takesNoParts } from "../src/forwarding/longBodies.js"
 
 const request = { method: "POST", url: "/import", body: `x${"😀".repeat(partBytes)}` }
 

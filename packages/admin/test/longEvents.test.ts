@@ -6,10 +6,10 @@ import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { expect, it, onTestFinished, vi } from "vitest"
 import * as EventsResource from "../src/watches/EventsResource.js"
-import { answerOfBytes, isSameAnswer } from "../src/watches/internal/answerBytes.js"
-import { portionBytes } from "../src/watches/internal/Portion.js"
+import { answerOfBytes, isSameAnswer } from "../src/watches/answerBytes.js"
+import { portionBytes } from "../src/http/Portion.js"
 import * as Watches from "../src/watches/Watches.js"
-import { dispatch } from "../src/http/internal/dispatch.js"
+import { dispatch } from "../src/http/dispatch.js"
 
 /** The pieces of the first event. */
 const piecesOf = (answer: Watches.Answer) =>

@@ -4,17 +4,17 @@
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
-import { implicitGroup } from "@effectmq/metadata/core/Groups"
-import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
-import { Table } from "@effectmq/metadata/core/Table"
+import { implicitGroup } from "@effectmq/metadata/core/placement/Groups"
+import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
+import { Table } from "@effectmq/metadata/core/image/Table"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { AdminCaller, administrator } from "../src/callers/AdminCaller.js"
+import { AdminCaller, administrator } from "../src/AdminCaller.js"
 import * as BansResource from "../src/access/BansResource.js"
 import * as ClusterResource from "../src/cluster/ClusterResource.js"
 import * as TenantsResource from "../src/access/TenantsResource.js"
-import { dispatch } from "../src/http/internal/dispatch.js"
+import { dispatch } from "../src/http/dispatch.js"
 
 /** The values need only the members that the route reads. */
 const tableOf = <V>(entries: ReadonlyArray<readonly [string, object]>): Table<V> =>

@@ -1,11 +1,11 @@
 /**
  * Moving an ACL rule gives the wanted order, and no step on the way changes the order of the other rules.
  */
-import { compareRules } from "@effectmq/metadata/core/RuleList"
+import { compareRules } from "@effectmq/metadata/core/image/RuleList"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import { placeRule } from "../src/access/internal/placeRule.js"
+import { placeRule } from "../src/access/placeRule.js"
 
 const rulesAt = (positions: ReadonlyArray<number>): ReadonlyArray<AclRule> =>
   positions.map((position, at) => ({

@@ -8,7 +8,7 @@ import { expect, it, onTestFinished } from "vitest"
 import { errorResponse, ok } from "../src/http/AdminRequest.js"
 import { AdminServer } from "../src/AdminServer.js"
 import type { AdminView } from "../src/protocols/AdminView.js"
-import { serveView } from "../src/protocols/internal/serveView.js"
+import { serveView } from "../src/views/serveView.js"
 
 it("lets the event loop turn between the reads of one request", async () => {
   const server = createServer().listen(0, "127.0.0.1")

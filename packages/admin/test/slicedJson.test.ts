@@ -1,10 +1,10 @@
-import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Stream from "effect/Stream"
 import { expect, it } from "vitest"
-import { type Fragment, handOver, type LazyFragment } from "../src/watches/internal/Portion.js"
-import { encodeList, encodeObject, parseInSlices, parseList, stringifyInSlices } from "../src/http/internal/slicedJson.js"
+import { type Fragment, handOver, type LazyFragment } from "../src/http/Portion.js"
+import { encodeList, encodeObject, parseInSlices, parseList, stringifyInSlices } from "../src/http/slicedJson.js"
 
 const limits = { valuesMax: 1_000_000, depthMax: 10 }
 const queues = Array.from({ length: 20_000 }, (_, at) => ({ name: `q${at} "],[{`, arguments: { list: [at, 2n ** 62n] } }))

@@ -1,8 +1,8 @@
 /** Several processes told as one. */
 import { expect, it } from "vitest"
-import { by } from "../src/forwarding/ListOrder.js"
+import { by } from "../src/http/ListOrder.js"
 import { together } from "../src/forwarding/OtherNodes.js"
-import { sumHistory, sumMetrics } from "../src/forwarding/sumFigures.js"
+import { sumHistory, sumMetrics } from "../src/monitoring/sumFigures.js"
 
 it("adds up what counts and keeps the largest of what takes time", () => {
   const text = (count: number, seconds: number, label: string) =>

@@ -3,7 +3,7 @@
  */
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import type { AdminCallerService } from "../src/callers/AdminCaller.js"
+import type { AdminCallerService } from "../src/AdminCaller.js"
 import { SignIns } from "../src/callers/SignIns.js"
 import * as Watches from "../src/watches/Watches.js"
 

@@ -2,7 +2,7 @@
  * AMQP's registration with a node: listeners, settings, clients and admin resources.
  */
 import { define, withFallbacks } from "@effectmq/admin/Protocol"
-import { processStep } from "@effectmq/admin/cluster/ProcessLayout"
+import { processStep } from "@effectmq/admin/ProcessLayout"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { protocolLimits } from "@effectmq/admin/protocols/ProtocolListeners"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -12,13 +12,13 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as AmqpServer from "./AmqpServer.js"
 import { amqpAdmin } from "./admin/amqpAdmin.js"
-import { amqpOptions } from "./server/internal/AmqpSettings.js"
-import { offerExchanges } from "./publishing/internal/BrokerExchanges.js"
-import { managementView } from "./admin/internal/management/managementView.js"
-import { scrapeEndpoint } from "./metrics/internal/scrapeEndpoint.js"
+import { amqpOptions } from "./server/AmqpSettings.js"
+import { offerExchanges } from "./BrokerExchanges.js"
+import { managementView } from "./admin/management/managementView.js"
+import { scrapeEndpoint } from "./metrics/scrapeEndpoint.js"
 import * as MetadataDefinitions from "./MetadataDefinitions.js"
 import * as Queues from "./Queues.js"
-import { amqpListeners } from "./server/internal/amqpListeners.js"
+import { amqpListeners } from "./server/amqpListeners.js"
 
 export { amqpOptions }
 

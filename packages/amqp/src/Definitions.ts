@@ -7,7 +7,7 @@ import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { Definition, DefinitionChange, Policy } from "./hosts/Definitions.js"
+import type { Definition, DefinitionChange, Policy } from "./topology/Definition.js"
 import { type Binding, bindingKey } from "./exchanges/Binding.js"
 
 /** They cannot be kept: there is no leader, a limit is reached, or something else that `message` says. */

@@ -2,14 +2,14 @@
  * The port that makes and opens queues, and says how arguments and policies make them behave. Adapters: `layer` keeps them on the disk,
  * `layerMemory` for as long as the process runs.
  */
-import { untilConfirmed, type WhenOwned } from "@effectmq/cluster/Ownership"
+import { untilConfirmed, type WhenOwned } from "@effectmq/cluster/ownership/Ownership"
 import { type ActiveGroup, areMoving, firstOf, perGroup } from "@effectmq/cluster/ShardGroups"
-import { scopedTime } from "@effectmq/messaging/groupTime"
-import { MemoryBudget } from "@effectmq/queues/MemoryBudget"
+import { scopedTime } from "@effectmq/messaging/scheduling/groupTime"
+import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
 import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "@effectmq/queues/Queue"
 import { noStorage } from "@effectmq/queues/QueueStorage"
-import { type DeliveryLease, Turns } from "@effectmq/queues/Turns"
-import { WritePressure } from "@effectmq/queues/WritePressure"
+import { type DeliveryLease, Turns } from "@effectmq/queues/scheduling/Turns"
+import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import type { Scope } from "effect/Scope"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { Options } from "@effectmq/schemas/config/Live"
@@ -21,12 +21,12 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { AmqpError } from "./codec/ReplyCode.js"
-import type { Policy, QueueDefinition } from "./hosts/Definitions.js"
-import { wasHostDeleted } from "./internal/wasHostDeleted.js"
+import type { Policy, QueueDefinition } from "./topology/Definition.js"
+import { wasHostDeleted } from "./queue/wasHostDeleted.js"
 import { MessageQueue } from "./queue/MessageQueue.js"
 import { NodeQueues } from "./queue/NodeQueues.js"
 import { declarationOf, engineArgument } from "./queue/QueueArguments.js"
-import { StreamTopics } from "./queue/internal/StreamTopics.js"
+import { StreamTopics } from "./queue/StreamTopics.js"
 
 export interface QueuesService {
   /** Bytes on their way to the disk: publishers wait while there are too many. */

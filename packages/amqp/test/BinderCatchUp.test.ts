@@ -1,6 +1,6 @@
 import { expect, it } from "vitest"
 import type { Binding } from "../src/exchanges/Binding.js"
-import { BinderCatchUp } from "../src/access/internal/BinderCatchUp.js"
+import { BinderCatchUp } from "../src/topology/BinderCatchUp.js"
 
 const bindingOf = (user: string) => ({ routingKey: "a", binders: [{ user, clientId: "" }] }) as unknown as Binding
 

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { ConnectionChanges } from "../src/server/internal/ConnectionChanges.js"
+import { ConnectionChanges } from "../src/connections/ConnectionChanges.js"
 import { slowClock } from "./slowClock.js"
 
 /** Lets the event loop turn until the count has reached the total. Returns the most that one turn has added. */

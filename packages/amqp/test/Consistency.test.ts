@@ -1,11 +1,11 @@
 /**
  * The answers about a queue that wait for a proof of ownership.
  */
-import { type Confirmed, soleOwnership, untilConfirmed } from "@effectmq/cluster/Ownership"
-import { MemoryBudget } from "@effectmq/queues/MemoryBudget"
+import { type Confirmed, soleOwnership, untilConfirmed } from "@effectmq/cluster/ownership/Ownership"
+import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
 import { noStorage } from "@effectmq/queues/QueueStorage"
-import { WritePressure } from "@effectmq/queues/WritePressure"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"

@@ -1,12 +1,12 @@
 /** Messages without a publisher that reach `amq.topic` while the queue of broadcasts is full. */
-import { workUnitsPerTurn } from "@effectmq/network/ConnectionBudget"
+import { workUnitsPerTurn } from "@effectmq/network/budgets/ConnectionBudget"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
 import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
-import { EventPublisher } from "../src/hosts/internal/events/EventPublisher.js"
-import { eventExchange } from "../src/hosts/internal/events/EventSink.js"
-import { work } from "@effectmq/queues/Work"
+import { EventPublisher } from "../src/events/EventPublisher.js"
+import { eventExchange } from "../src/hosts/EventSink.js"
+import { work } from "@effectmq/queues/scheduling/Work"
 import { idOf, messageOf } from "./QueueWorld.js"
 
 const bindingOf = (source: string, destination: string) =>

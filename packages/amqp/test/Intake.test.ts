@@ -1,7 +1,7 @@
 import { expect, it } from "vitest"
 import { FrameSplitter, heartbeatFrame } from "../src/amqp091/codec/Frames.js"
-import { Intake, waitsFor } from "../src/server/internal/Intake.js"
-import { RoutingGate } from "../src/exchanges/internal/RoutingGate.js"
+import { Intake, waitsFor } from "../src/connections/Intake.js"
+import { RoutingGate } from "../src/routing/RoutingGate.js"
 
 it("ends the connection if a frame that has waited hits a bug, and does not disturb whoever ended the wait", () => {
   const events: Array<string> = []

@@ -1,7 +1,7 @@
 /**
  * Definitions as earlier releases have stored them.
  */
-import { Table } from "@effectmq/metadata/core/Table"
+import { Table } from "@effectmq/metadata/core/image/Table"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { releaseOf } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
 import type { IntegerType } from "../src/codec/FieldTable.js"
 import { Definitions } from "../src/Definitions.js"
-import type { Definition } from "../src/hosts/Definitions.js"
+import type { Definition } from "../src/topology/Definition.js"
 import * as MetadataDefinitions from "../src/MetadataDefinitions.js"
 
 const bindingOf = (type: IntegerType, value: number): Definition => ({

@@ -1,7 +1,7 @@
-import * as HeapWatch from "@effectmq/metrics/HeapWatch"
-import { WritePressure } from "@effectmq/queues/WritePressure"
+import * as HeapWatch from "@effectmq/metrics/process/HeapWatch"
+import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import { expect, it } from "vitest"
-import { PublisherBlock } from "../src/server/internal/PublisherBlock.js"
+import { PublisherBlock } from "../src/server/PublisherBlock.js"
 
 const node = () => {
   const disk = { roomBytes: 2 ** 30 }

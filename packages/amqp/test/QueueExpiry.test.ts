@@ -1,9 +1,9 @@
 /**
  * `x-expires` counts only the time in which clients can reach the virtual host.
  */
-import { MemoryBudget } from "@effectmq/queues/MemoryBudget"
+import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
 import { noStorage } from "@effectmq/queues/QueueStorage"
-import { WritePressure } from "@effectmq/queues/WritePressure"
+import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { long, tableOf } from "../src/codec/FieldTable.js"

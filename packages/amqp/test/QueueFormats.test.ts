@@ -2,7 +2,7 @@
  * What AMQP adds to the queue engine: the headers of dead letters, redeliveries and streams, and the arguments of a queue.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import { type AmqpMessage, framedMessage } from "../src/messages/AmqpMessage.js"

@@ -1,9 +1,9 @@
 import type { Publisher, Queue } from "@effectmq/queues/Queue"
-import { WritePressure } from "@effectmq/queues/WritePressure"
+import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import { processScheduler, Scheduler } from "@effectmq/runtime/scheduler/Scheduler"
 import { expect, it, vi } from "vitest"
 import type { AmqpMessage } from "../src/messages/AmqpMessage.js"
-import { QueueHandover } from "../src/topics/internal/QueueHandover.js"
+import { QueueHandover } from "../src/topics/QueueHandover.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
 
 const queueOf = (name: string) => {

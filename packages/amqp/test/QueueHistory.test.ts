@@ -3,7 +3,7 @@
  */
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
-import { QueueHistory } from "../src/admin/internal/QueueHistory.js"
+import { QueueHistory } from "../src/admin/QueueHistory.js"
 
 const makeQueue = (name = "q") => {
   const values = { ready: 0, unacknowledged: 0, published: 0, delivered: 0 }

@@ -4,9 +4,9 @@
 import type { Queue } from "@effectmq/queues/Queue"
 import { expect, it, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
-import type { QueueDefinition } from "../src/hosts/Definitions.js"
-import { Topology } from "../src/exchanges/Topology.js"
-import { QueuePlacer } from "../src/cluster/internal/QueuePlacer.js"
+import type { QueueDefinition } from "../src/topology/Definition.js"
+import { Topology } from "../src/topology/Topology.js"
+import { QueuePlacer } from "../src/cluster/QueuePlacer.js"
 
 const definitionOf = (name: string, group?: number): QueueDefinition => ({
   name,

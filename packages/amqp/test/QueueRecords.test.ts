@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { describe, expect, it } from "vitest"
-import { MessageReader, MessageWriter } from "@effectmq/queues/MessageRecord"
+import { MessageReader, MessageWriter } from "@effectmq/queues/storage/MessageRecord"
 import { idOf, messageOf } from "./QueueWorld.js"
 
 const golden = (name: string): Buffer => readFileSync(new URL(`../../../schemas/golden/amqp-${name}.bin`, import.meta.url))

@@ -1,6 +1,6 @@
-import { queueChanges } from "@effectmq/queues/QueueChanges"
+import { queueChanges } from "@effectmq/queues/scheduling/QueueChanges"
 import { expect, it } from "vitest"
-import { QueueSums } from "../src/metrics/internal/QueueSums.js"
+import { QueueSums } from "../src/metrics/QueueSums.js"
 
 const setUp = (queueCount: number) => {
   const state = { ready: 2, countCalls: 0, queueCount, listedCount: 0 }

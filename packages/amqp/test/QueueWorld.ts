@@ -1,11 +1,11 @@
 /**
  * Queues with the formats of AMQP: messages with a number, a host that writes down, a consumer that keeps what it gets.
  */
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { type AmqpMessage, framedMessage } from "../src/messages/AmqpMessage.js"
 import { writeProperties } from "../src/codec/ContentHeader.js"
 import type { FieldTable } from "../src/codec/FieldTable.js"
-import { MemoryBudget } from "@effectmq/queues/MemoryBudget"
+import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
 import { MessageQueue } from "../src/queue/MessageQueue.js"
 import type {
   Consumer,
@@ -19,7 +19,7 @@ import type {
 } from "@effectmq/queues/Queue"
 import { plainSettings, type QueueSettings } from "@effectmq/queues/QueueSettings"
 import { noStorage, type QueueStorage } from "@effectmq/queues/QueueStorage"
-import { Turns } from "@effectmq/queues/Turns"
+import { Turns } from "@effectmq/queues/scheduling/Turns"
 
 export interface MessageOptions {
   readonly priority?: number

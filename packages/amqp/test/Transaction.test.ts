@@ -1,7 +1,7 @@
 /**
  * Consumer timeouts at each step of a commit.
  */
-import { Gathering } from "@effectmq/queues/Gathering"
+import { Gathering } from "@effectmq/queues/publishing/Gathering"
 import type { Delivery, Publisher } from "@effectmq/queues/Queue"
 import { expect, it } from "vitest"
 import { ChannelConsumer } from "../src/amqp091/ChannelConsumer.js"

@@ -5,7 +5,7 @@ import type { AdminCall, AdminList } from "@effectmq/admin/protocols/AdminView"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { expect, it } from "vitest"
-import { Host } from "../src/admin/internal/management/ViewRequest.js"
+import { Host } from "../src/admin/management/ViewRequest.js"
 
 it.each([99, 100, 10_100, 20_101])("reads each of %i names once, and a later page only when it is needed", async (count) => {
   const all = Array.from({ length: count }, (_, at) => ({ name: `q&${100_000 + at}` }))

@@ -1,10 +1,10 @@
-import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
+import { RemoteQueue } from "@effectmq/queues/links/client/RemoteQueue"
 import { expect, it } from "vitest"
-import { afterCancels } from "../src/cluster/internal/afterCancels.js"
-import { composite, compositeOf } from "../src/codec/internal/amqp10/Composite.js"
-import type { Value } from "../src/codec/internal/amqp10/Value.js"
-import { ConsumerLink } from "../src/amqp10/internal/links/ConsumerLink.js"
-import { Session } from "../src/amqp10/internal/Session.js"
+import { afterCancels } from "../src/cluster/afterCancels.js"
+import { composite, compositeOf } from "../src/codec/amqp10/Composite.js"
+import type { Value } from "../src/codec/amqp10/Value.js"
+import { ConsumerLink } from "../src/amqp10/links/ConsumerLink.js"
+import { Session } from "../src/amqp10/Session.js"
 import { QueueWorld } from "./QueueWorld.js"
 
 const closing = () => {

@@ -1,7 +1,7 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import type { Definition } from "../src/hosts/Definitions.js"
-import { applyStored } from "../src/hosts/internal/applyStored.js"
+import type { Definition } from "../src/topology/Definition.js"
+import { applyStored } from "../src/hosts/applyStored.js"
 
 it("begins each definition only when the one before it is applied, be that at once or later", async () => {
   const definitions = Array.from(

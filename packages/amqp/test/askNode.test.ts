@@ -1,11 +1,11 @@
 /**
  * How long the new owner of a shard group keeps asking a node for its consumers.
  */
-import { NodeUnreachable } from "@effectmq/network/NodeTransport"
+import { NodeUnreachable } from "@effectmq/network/nodes/NodeTransport"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { askPatiently } from "../src/cluster/internal/askNode.js"
+import { askPatiently } from "../src/cluster/askNode.js"
 
 it.each([
   { cause: "its process has ended", last: { isRefused: true } },

@@ -1,8 +1,8 @@
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { checkCountsReadable } from "../src/admin/internal/checkCountsReadable.js"
+import { checkCountsReadable } from "../src/admin/checkCountsReadable.js"
 
 it.each([
   ["0.8.9", "not open", 503],

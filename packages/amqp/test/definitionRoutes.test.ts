@@ -8,8 +8,8 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { expect, it } from "vitest"
-import { definitionRoutes } from "../src/admin/internal/management/definitionRoutes.js"
-import { ViewRequest } from "../src/admin/internal/management/ViewRequest.js"
+import { definitionRoutes } from "../src/admin/management/definitionRoutes.js"
+import { ViewRequest } from "../src/admin/management/ViewRequest.js"
 
 it("exports no binding of a queue that was declared after the queues were read, also if all of those were exclusive", async () => {
   const exclusive = Array.from({ length: 100 }, (_, at) => ({ name: `amq.gen-${100 + at}`, exclusive: true }))

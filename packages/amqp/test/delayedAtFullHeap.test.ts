@@ -1,6 +1,6 @@
 import { Delayed } from "@effectmq/messaging/delayed/Delayed"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { openTopics } from "../src/topics/SharedTopics.js"

@@ -2,18 +2,18 @@
  * The deletion of a tenant whose AMQP objects all go with one event.
  */
 import { thresholds } from "@effectmq/runtime/Thresholds"
-import { apply } from "@effectmq/metadata/core/apply"
-import { deltaOf } from "@effectmq/metadata/core/Delta"
-import { emptyImage } from "@effectmq/metadata/core/Image"
-import { touchedKeys } from "@effectmq/metadata/core/touchedKeys"
+import { apply } from "@effectmq/metadata/core/image/apply"
+import { deltaOf } from "@effectmq/metadata/core/image/Delta"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
+import { touchedKeys } from "@effectmq/metadata/core/image/touchedKeys"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
-import type { Definition } from "../src/hosts/Definitions.js"
+import type { Definition } from "../src/topology/Definition.js"
 import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
-import { publishMetadataEvents } from "../src/server/internal/metadataEvents.js"
-import { largeChangeOf } from "../src/hosts/internal/largeChange.js"
+import { publishMetadataEvents } from "../src/events/metadataEvents.js"
+import { largeChangeOf } from "../src/metadata/largeChange.js"
 import { fromStored, toStored } from "../src/MetadataDefinitions.js"
 
 const exchangeOf = (name: string, durable = true): Definition => ({

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { isBase64Of } from "../src/admin/internal/isBase64Of.js"
+import { isBase64Of } from "../src/admin/isBase64Of.js"
 
 const isValid = (text: string): boolean => isBase64Of(Buffer.from(text, "base64"), text)
 

@@ -2,8 +2,8 @@ import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { expect, it } from "vitest"
 import type { AmqpMessage } from "../src/messages/AmqpMessage.js"
 import { emptyTable } from "../src/codec/FieldTable.js"
-import { Router, type RouterPorts } from "../src/exchanges/Router.js"
-import { type HostedQueue, Topology } from "../src/exchanges/Topology.js"
+import { Router, type RouterPorts } from "../src/routing/Router.js"
+import { type HostedQueue, Topology } from "../src/topology/Topology.js"
 
 it.each<[string, (topology: Topology) => unknown]>([
   ["a queue is deleted", (topology) => topology.removeQueue("jobs")],

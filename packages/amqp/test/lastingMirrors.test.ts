@@ -3,11 +3,11 @@
  */
 import { expect, it, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
-import type { HostedQueue } from "../src/exchanges/Topology.js"
+import type { HostedQueue } from "../src/topology/Topology.js"
 import type { VirtualHost } from "../src/hosts/VirtualHost.js"
-import type { MirrorHost } from "../src/cluster/internal/MirrorHost.js"
-import { applyMsMax } from "../src/cluster/internal/MirrorSeat.js"
-import { proxyOf } from "../src/cluster/internal/TopologyCopy.js"
+import type { MirrorHost } from "../src/cluster/MirrorHost.js"
+import { applyMsMax } from "../src/cluster/MirrorSeat.js"
+import { proxyOf } from "../src/cluster/TopologyCopy.js"
 import { bind, declareExchange, declareQueue, outcomeOf, start } from "./MirroredWorld.js"
 import { plainConsume, TestConsumer } from "./QueueWorld.js"
 

@@ -1,7 +1,7 @@
 /**
  * One end of a link between two shard groups. It hands each frame to the other end at once.
  */
-import type { NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import type { NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 
 export const linkTo = (peerNodeId: number, peer: () => Pick<NodeLinkHandler, "onClose" | "onFrame">) => ({
   peerNodeId,

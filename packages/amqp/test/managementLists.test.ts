@@ -1,10 +1,10 @@
 /**
  * The lists of the management API do a bounded amount of work in each turn of the event loop.
  */
-import { dispatch } from "@effectmq/admin/http/internal/dispatch"
+import { dispatch } from "@effectmq/admin/http/dispatch"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
-import { AdminCaller, administrator } from "@effectmq/admin/callers/AdminCaller"
+import { AdminCaller, administrator } from "@effectmq/admin/AdminCaller"
 import type { AdminCall, AdminList } from "@effectmq/admin/protocols/AdminView"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
@@ -16,10 +16,10 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import * as AmqpDetailsResource from "../src/admin/AmqpDetailsResource.js"
 import { AmqpServer } from "../src/AmqpServer.js"
 import { emptyTable } from "../src/codec/FieldTable.js"
-import { type HostedQueue, Topology } from "../src/exchanges/Topology.js"
-import { connectionRoutes } from "../src/admin/internal/management/connectionRoutes.js"
-import { queueSums } from "../src/admin/internal/management/queueRoutes.js"
-import { Host, ViewRequest } from "../src/admin/internal/management/ViewRequest.js"
+import { type HostedQueue, Topology } from "../src/topology/Topology.js"
+import { connectionRoutes } from "../src/admin/management/connectionRoutes.js"
+import { queueSums } from "../src/admin/management/queueRoutes.js"
+import { Host, ViewRequest } from "../src/admin/management/ViewRequest.js"
 import { slowClock } from "./slowClock.js"
 
 const settings = { "amqp.tenant": "default", "node.name": "first" } as Settings

@@ -1,19 +1,19 @@
 /**
  * A client of a mirror uses a queue that its shard group has not opened yet. Only the home can have it opened.
  */
-import type { NodeLinkHandler } from "@effectmq/network/NodeTransport"
-import { QueueLink } from "@effectmq/queues/QueueLink"
-import { QueueServer } from "@effectmq/queues/QueueServer"
+import type { NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
+import { QueueLink } from "@effectmq/queues/links/client/QueueLink"
+import { QueueServer } from "@effectmq/queues/links/server/QueueServer"
 import { plainSettings } from "@effectmq/queues/QueueSettings"
-import { WritePressure } from "@effectmq/queues/WritePressure"
+import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import { expect, it, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
 import type { HostPorts } from "../src/hosts/VirtualHost.js"
-import type { GroupQueues } from "../src/cluster/internal/GroupQueues.js"
-import { HomeHost } from "../src/cluster/internal/HomeHost.js"
-import { MirrorHost } from "../src/cluster/internal/MirrorHost.js"
-import { MirrorSession } from "../src/cluster/internal/MirrorSession.js"
-import type { PlacingPorts } from "../src/cluster/internal/PlacingHost.js"
+import type { GroupQueues } from "../src/cluster/GroupQueues.js"
+import { HomeHost } from "../src/cluster/HomeHost.js"
+import { MirrorHost } from "../src/cluster/MirrorHost.js"
+import { MirrorSession } from "../src/cluster/MirrorSession.js"
+import type { PlacingPorts } from "../src/cluster/PlacingHost.js"
 import { linkTo } from "./linkTo.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
 

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { namePattern } from "../src/admin/internal/management/namePattern.js"
+import { namePattern } from "../src/admin/management/namePattern.js"
 
 const names = ["orders.eu", "orders-dlq", "jobs_7", "a]b", "c++"]
 

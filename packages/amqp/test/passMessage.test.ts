@@ -1,13 +1,13 @@
 import type { Interceptor } from "@effectmq/messaging/Interceptor"
 import { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
-import type { SpansService } from "@effectmq/metrics/Spans"
-import { noProgress } from "@effectmq/queues/Progress"
+import type { SpansService } from "@effectmq/metrics/tracing/Spans"
+import { noProgress } from "@effectmq/queues/publishing/Progress"
 import { expect, it } from "vitest"
 import { framedMessage } from "../src/messages/AmqpMessage.js"
 import { writeProperties } from "../src/codec/ContentHeader.js"
 import { type Field, text } from "../src/codec/FieldTable.js"
-import { passDeadLetter, passMessage } from "../src/publishing/internal/passMessage.js"
-import { work } from "@effectmq/queues/Work"
+import { passDeadLetter, passMessage } from "../src/routing/passMessage.js"
+import { work } from "@effectmq/queues/scheduling/Work"
 
 const keys = Array.from({ length: 100 }, (_, at) => text(`key${at}`))
 

@@ -3,8 +3,8 @@
  */
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { cluster } from "../src/admin/internal/management/nodeRoutes.js"
-import type { ViewRequest } from "../src/admin/internal/management/ViewRequest.js"
+import { cluster } from "../src/admin/management/nodeRoutes.js"
+import type { ViewRequest } from "../src/admin/management/ViewRequest.js"
 
 it("nodes with the default name get different names, and others keep theirs", () => {
   const nodes = ["effectmq", "effectmq", "north"].map((name, at) => ({ name, nodeId: at + 1 }))

@@ -1,8 +1,8 @@
 /** A sampled message reports to its publisher all that an unsampled one does. */
 import type { PublishTrace } from "@effectmq/messaging/pipeline/MessageTrace"
-import { Gathering } from "@effectmq/queues/Gathering"
+import { Gathering } from "@effectmq/queues/publishing/Gathering"
 import { expect, it, vi } from "vitest"
-import { routeTraced } from "../src/publishing/internal/passMessage.js"
+import { routeTraced } from "../src/routing/passMessage.js"
 
 it("passes on that one of two queues has refused the message by a rule", () => {
   const trace = { routing: () => {}, routed: () => {}, end: () => {} } as unknown as PublishTrace

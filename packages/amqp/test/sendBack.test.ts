@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it } from "vitest"
 import type { VirtualHost } from "../src/hosts/VirtualHost.js"
-import { sendBack } from "../src/publishing/internal/sendBack.js"
+import { sendBack } from "../src/publishing/sendBack.js"
 import { bury, type Death } from "../src/queue/Deaths.js"
 import { messageOf } from "./QueueWorld.js"
 

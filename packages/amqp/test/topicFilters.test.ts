@@ -1,7 +1,7 @@
 /**
  * Topic permissions of RabbitMQ as topic filters.
  */
-import { matches } from "@effectmq/security/core/FilterRelation"
+import { matches } from "@effectmq/security/acl/core/FilterRelation"
 import { expect, it } from "vitest"
 import { expressionOf } from "../src/admin/import/permissionRules.js"
 import { topicFilters } from "../src/admin/import/topicFilters.js"

@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { hostOf } from "../src/admin/AmqpHost.js"
 import { AmqpServer } from "../src/AmqpServer.js"
-import { makeQueueNameCheck } from "../src/admin/internal/transientNames.js"
+import { makeQueueNameCheck } from "../src/admin/import/transientNames.js"
 
 /** The home has these queues, in the order of their names. Those that end in 5 are transient. */
 const queues = Array.from({ length: 20_000 }, (_, at) => ({

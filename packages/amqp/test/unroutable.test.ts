@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { noteUnroutable, routesPerTenantMax, unroutableIn } from "../src/publishing/internal/unroutable.js"
+import { noteUnroutable, routesPerTenantMax, unroutableIn } from "../src/publishing/unroutable.js"
 
 it("keeps the latest routes of each tenant, and no reply address", () => {
   const server = { counters: {} }

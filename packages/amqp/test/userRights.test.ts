@@ -1,12 +1,12 @@
 /** A user's permissions come from the index of the ACL rules. */
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
-import { aclOf, emptyImage, withAcl } from "@effectmq/metadata/core/Image"
-import { TenantAcl } from "@effectmq/metadata/core/TenantAcl"
+import { aclOf, emptyImage, withAcl } from "@effectmq/metadata/core/image/Image"
+import { TenantAcl } from "@effectmq/metadata/core/image/TenantAcl"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { rightsReader } from "../src/admin/internal/userRights.js"
+import { rightsReader } from "../src/admin/rights/userRights.js"
 
 it.each<[AclRule["who"], boolean]>([
   [{ user: "bob" }, true],

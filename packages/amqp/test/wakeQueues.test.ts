@@ -6,7 +6,7 @@ import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
 import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
-import { wakeInSteps } from "../src/hosts/internal/wakeQueues.js"
+import { wakeInSteps } from "../src/hosts/wakeQueues.js"
 import { QueueWorld } from "./QueueWorld.js"
 
 /** Returns how many queues were woken in each turn. */

@@ -4,12 +4,12 @@
  * It is read from the surrounding services and is not a service itself. So it cannot disagree with them: a composition that provides a
  * `NodeTransport` is a cluster, and a group's controller sees the transport of its group.
  */
-import { NodeTransport, type NodeTransportService } from "@effectmq/network/NodeTransport"
-import { Relay, type RelayService } from "@effectmq/network/Relay"
+import { NodeTransport, type NodeTransportService } from "@effectmq/network/nodes/NodeTransport"
+import { Relay, type RelayService } from "@effectmq/network/nodes/relay/Relay"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { ShardGroups, type ShardGroupsService } from "./internal/ShardGroupsPort.js"
+import { ShardGroups, type ShardGroupsService } from "./ShardGroupsPort.js"
 
 export interface ClusterContext {
   /** Connects the nodes, or the shard groups inside a group's controller. undefined on a single node. */

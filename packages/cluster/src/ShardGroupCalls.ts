@@ -1,10 +1,10 @@
 /**
  * Calls of one RPC group to the node that owns a shard group. This node's own groups are called directly.
  */
-import { isAlive, ownerNodeOf } from "@effectmq/metadata/core/Groups"
-import { sharesPartitions } from "@effectmq/metadata/core/Placement"
+import { isAlive, ownerNodeOf } from "@effectmq/metadata/core/placement/Groups"
+import { sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { type NodeTarget, NodeTransport } from "@effectmq/network/NodeTransport"
+import { type NodeTarget, NodeTransport } from "@effectmq/network/nodes/NodeTransport"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { ClusterContext } from "./ClusterContext.js"

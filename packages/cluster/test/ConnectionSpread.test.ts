@@ -6,7 +6,7 @@ import {
   planSpread,
   type Redirection,
   roundsWithoutArrivalsMax
-} from "../src/core/ConnectionSpread.js"
+} from "../src/placement/core/ConnectionSpread.js"
 
 const batchMax = 200
 

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest"
-import type { StoredGenerations } from "../src/internal/GenerationFile.js"
-import { Generations } from "../src/internal/Generations.js"
+import type { StoredGenerations } from "../src/rollback/GenerationFile.js"
+import { Generations } from "../src/rollback/Generations.js"
 
 let starts = 0
 const start = (stored?: StoredGenerations) => new Generations(stored, `start ${++starts}`, true)

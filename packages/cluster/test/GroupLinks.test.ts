@@ -1,7 +1,7 @@
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { GroupLinks } from "../src/internal/GroupLinks.js"
+import { GroupLinks } from "../src/links/GroupLinks.js"
 
 it.each([
   ['{"channel":"c","from":2,"epoch":3,"to":1}', undefined],

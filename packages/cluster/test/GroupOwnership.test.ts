@@ -2,8 +2,8 @@
  * The proofs and the lease of a group's owner, on a node that is cut off or paused.
  */
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
-import { Doubt, observeMs } from "../src/core/Doubt.js"
-import { GroupOwnership } from "../src/internal/GroupOwnership.js"
+import { Doubt, observeMs } from "../src/ownership/core/Doubt.js"
+import { GroupOwnership } from "../src/ownership/GroupOwnership.js"
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "performance"] }))
 afterEach(() => void vi.useRealTimers())

@@ -6,7 +6,7 @@ import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
-import * as IdlePartitions from "../src/internal/IdlePartitions.js"
+import * as IdlePartitions from "../src/partitions/IdlePartitions.js"
 
 const hourMs = 3_600_000
 

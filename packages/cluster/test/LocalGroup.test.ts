@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { LocalGroup } from "../src/internal/LocalGroup.js"
+import { LocalGroup } from "../src/groups/LocalGroup.js"
 
 it("reports its progress without the sum over all shards, until that is read", () => {
   let sums = 0

@@ -1,11 +1,11 @@
 import { readFileSync } from "node:fs"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { linesOf, shardOf } from "@effectmq/testing/goldenRecords"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { linesOf, shardOf } from "@effectmq/testing/fakes/goldenRecords"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
-import { NameOwners } from "../src/internal/NameOwners.js"
+import { NameOwners } from "../src/deletion/NameOwners.js"
 
 const golden = readFileSync(new URL("../../../schemas/golden/state-topics-1.txt", import.meta.url), "utf8")
 const open = (shard: Shard) =>

@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { deltaOf } from "@effectmq/metadata/core/Delta"
+import { deltaOf } from "@effectmq/metadata/core/image/Delta"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
@@ -9,7 +9,7 @@ import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/me
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import * as NameReuse from "../src/NameReuse.js"
+import * as NameReuse from "../src/deletion/NameReuse.js"
 
 const submit = (_tag: "CreateTopic" | "DeleteTopic", name: string) =>
   Effect.flatMap(stamp, (stamped) =>

@@ -1,6 +1,6 @@
 import { expect, it } from "@effect/vitest"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { topicOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
@@ -11,10 +11,10 @@ import type { StoredOptions } from "@effectmq/storage/Shard"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { appendStored } from "@effectmq/storage/shards/appendStored"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
-import { append, batchOf } from "@effectmq/testing/EngineHarness"
+import { append, batchOf } from "@effectmq/testing/engines/EngineHarness"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as PartitionGuard from "../src/internal/PartitionGuard.js"
+import * as PartitionGuard from "../src/partitions/PartitionGuard.js"
 
 const services = Layer.provideMerge(
   PartitionGuard.layer({ groupId: 1 }),

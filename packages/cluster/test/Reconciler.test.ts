@@ -1,10 +1,10 @@
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
-import * as Summaries from "@effectmq/metadata/core/topicSummaries"
+import * as Summaries from "@effectmq/metadata/core/image/topicSummaries"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { placePartitions } from "../src/internal/Reconciler.js"
+import { placePartitions } from "../src/placement/Reconciler.js"
 import { clusterOf } from "./images.js"
 
 it("a follower keeps the summaries of the topics current, so that its takeover reads no topic", async () => {

@@ -1,7 +1,7 @@
 /** Reports of generations arrive whole, although most of them are sent as two numbers. */
 import type { GenerationReport } from "@effectmq/schemas/rpc/Generations"
 import { expect, it } from "vitest"
-import { ReportCodec } from "../src/internal/ReportCodec.js"
+import { ReportCodec } from "../src/rollback/ReportCodec.js"
 
 const generation = (number: number, incarnation = "a") => ({ directoryId: "d", number, incarnation })
 

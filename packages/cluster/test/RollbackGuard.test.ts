@@ -1,10 +1,10 @@
-import { NodeTransport, type NodeTransportService, NodeUnreachable } from "@effectmq/network/NodeTransport"
+import { NodeTransport, type NodeTransportService, NodeUnreachable } from "@effectmq/network/nodes/NodeTransport"
 import { generationsChannel } from "@effectmq/schemas/rpc/Generations"
-import * as NodeDisk from "@effectmq/storage/NodeDisk"
+import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it } from "vitest"
-import { RollbackGuard } from "../src/RollbackGuard.js"
+import { RollbackGuard } from "../src/rollback/RollbackGuard.js"
 
 const target = { nodeId: 2, address: "node-2:1" }
 

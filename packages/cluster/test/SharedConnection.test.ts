@@ -1,9 +1,9 @@
 /**
  * Many links on one connection.
  */
-import type { NodeLink, NodeLinkAcceptor } from "@effectmq/network/NodeTransport"
+import type { NodeLink, NodeLinkAcceptor } from "@effectmq/network/nodes/NodeTransport"
 import { expect, it } from "vitest"
-import { SharedConnection } from "../src/internal/SharedConnection.js"
+import { SharedConnection } from "../src/links/SharedConnection.js"
 
 /** The caller's carrier takes `room.frames` frames, and is then saturated. */
 const connected = () => {

@@ -1,7 +1,7 @@
-import { emptyImage, nameKey } from "@effectmq/metadata/core/Image"
+import { emptyImage, nameKey } from "@effectmq/metadata/core/image/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { expect, it } from "vitest"
-import { storedName, topicOfStored } from "../src/SharedEngine.js"
+import { storedName, topicOfStored } from "../src/sharedStores/SharedEngine.js"
 
 it("finds the topic of a stored name, however long, but not its predecessor or that of another tenant", () => {
   const long = "x".repeat(200)

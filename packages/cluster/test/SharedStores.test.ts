@@ -1,12 +1,12 @@
 import * as Definitions from "@effectmq/metadata/Definitions"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
-import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
+import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it } from "vitest"
-import { SharedStores } from "../src/SharedStores.js"
+import { SharedStores } from "../src/sharedStores/SharedStores.js"
 
 it("allows shared objects only once the metadata show that every node can take them over", () => {
   let versions = ["0.7.1", "0.7.0", "0.7.1"]

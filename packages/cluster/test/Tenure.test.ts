@@ -2,7 +2,7 @@ import * as Latch from "effect/Latch"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it, vi } from "vitest"
-import { Tenure } from "../src/internal/Tenure.js"
+import { Tenure } from "../src/groups/Tenure.js"
 
 it.each([
   [["shard"], 1],

@@ -1,10 +1,10 @@
 /**
  * Reads without a retriable error, in a group whose proofs of ownership fail.
  */
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
-import { stepDownMsMax, waitingReadsMax } from "../src/internal/WaitingReads.js"
-import { type Confirmed, soleOwnership, untilConfirmed } from "../src/Ownership.js"
+import { stepDownMsMax, waitingReadsMax } from "../src/ownership/WaitingReads.js"
+import { type Confirmed, soleOwnership, untilConfirmed } from "../src/ownership/Ownership.js"
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout"] }))
 afterEach(() => void vi.useRealTimers())

@@ -4,7 +4,7 @@ import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { WriteGate } from "../src/internal/WriteGate.js"
+import { WriteGate } from "../src/engines/WriteGate.js"
 
 it("a partition that was handed to another group takes no append until it is given back", () =>
   Effect.gen(function* () {

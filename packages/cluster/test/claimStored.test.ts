@@ -1,6 +1,6 @@
 import { expect, it } from "@effect/vitest"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { hostGroupOf } from "@effectmq/metadata/core/Placement"
+import { hostGroupOf } from "@effectmq/metadata/core/placement/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { headerName } from "@effectmq/schemas/record/Headers"
@@ -8,7 +8,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { version } from "@effectmq/schemas/Version"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
-import { claimStored } from "../src/internal/claimStored.js"
+import { claimStored } from "../src/placement/claimStored.js"
 
 it.live.each([
   ["$amqp/delayed", 1],

@@ -5,7 +5,7 @@ import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { EngineSpace } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { freeDeletedTopics } from "../src/freeDeletedTopics.js"
+import { freeDeletedTopics } from "../src/deletion/freeDeletedTopics.js"
 
 const submit = Effect.fnUntraced(function* (_tag: "CreateTopic" | "DeleteTopic", name: string) {
   yield* (yield* Controller).submit({ _tag, ...(yield* stamp), tenant: "default", name })

@@ -1,12 +1,12 @@
 /**
  * Metadata images of clusters, for tests of placement.
  */
-import { apply } from "@effectmq/metadata/core/apply"
-import { changed, implicitGroup, preferredOwnerOf } from "@effectmq/metadata/core/Groups"
-import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
+import { apply } from "@effectmq/metadata/core/image/apply"
+import { changed, implicitGroup, preferredOwnerOf } from "@effectmq/metadata/core/placement/Groups"
+import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { NodeLocation } from "@effectmq/schemas/metadata/ShardGroup"
-import { reconcile } from "../src/core/reconcile.js"
+import { reconcile } from "../src/placement/core/reconcile.js"
 
 export const after = (image: Image, ...events: ReadonlyArray<MetadataEvent>) =>
   events.reduce((now, event) => apply(now, event, now.version + 1), image)

@@ -1,15 +1,15 @@
 /**
  * An owner and one other replica, on a link that the test controls.
  */
-import { acceptOwner } from "@effectmq/journal/acceptOwner"
-import { Owner, type OwnerOptions } from "@effectmq/journal/Owner"
-import { Replica } from "@effectmq/journal/Replica"
+import { acceptOwner } from "@effectmq/journal/replica/acceptOwner"
+import { Owner, type OwnerOptions } from "@effectmq/journal/owner/Owner"
+import { Replica } from "@effectmq/journal/replica/Replica"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { run, start } from "@effectmq/testing/EngineHarness"
+import { run, start } from "@effectmq/testing/engines/EngineHarness"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { LocalLink } from "../src/internal/LocalLink.js"
+import { LocalLink } from "../src/links/LocalLink.js"
 
 /** Time passes only when the test advances it. */
 const until = async (holds: () => boolean) => {

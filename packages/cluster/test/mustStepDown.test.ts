@@ -1,7 +1,7 @@
-import { implicitGroup } from "@effectmq/metadata/core/Groups"
-import type { Image } from "@effectmq/metadata/core/Image"
+import { implicitGroup } from "@effectmq/metadata/core/placement/Groups"
+import type { Image } from "@effectmq/metadata/core/image/Image"
 import { expect, it } from "vitest"
-import { mustStepDown } from "../src/core/mustStepDown.js"
+import { mustStepDown } from "../src/nodes/core/mustStepDown.js"
 
 const all = ["meta", "journal", "broker"]
 const worker = ["journal", "broker"]

@@ -3,10 +3,10 @@ import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
-import { ForkTable } from "../src/internal/ForkTable.js"
-import { NameOwners } from "../src/internal/NameOwners.js"
+import { ForkTable } from "../src/partitions/ForkTable.js"
+import { NameOwners } from "../src/deletion/NameOwners.js"
 
 class DamagedShard extends ForwardingShard {
   override read() {

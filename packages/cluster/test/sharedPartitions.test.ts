@@ -1,24 +1,24 @@
 /**
  * Partitions in a shared store that fail over between two shard groups of one node.
  */
-import { apply } from "@effectmq/metadata/core/apply"
-import { type Delta, deltaOf } from "@effectmq/metadata/core/Delta"
-import { changed, implicitGroup } from "@effectmq/metadata/core/Groups"
-import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
+import { apply } from "@effectmq/metadata/core/image/apply"
+import { type Delta, deltaOf } from "@effectmq/metadata/core/image/Delta"
+import { changed, implicitGroup } from "@effectmq/metadata/core/placement/Groups"
+import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine, type ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
-import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
+import { imageOfTopics } from "@effectmq/testing/fakes/imageOfTopics"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import type { Scope } from "effect/Scope"
 import { expect, it } from "vitest"
-import { followOwners } from "../src/internal/sharedPartitions.js"
-import { WriteGate } from "../src/internal/WriteGate.js"
-import { SharedEngine } from "../src/SharedEngine.js"
+import { followOwners } from "../src/sharedStores/sharedPartitions.js"
+import { WriteGate } from "../src/engines/WriteGate.js"
+import { SharedEngine } from "../src/sharedStores/SharedEngine.js"
 
 const id = { tenant: "default", topic: "t", partition: 0 }
 const options = { durability: "os", cleanup: "delete" } as const

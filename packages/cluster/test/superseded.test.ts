@@ -1,11 +1,11 @@
-import { acceptOwner } from "@effectmq/journal/acceptOwner"
-import { Owner, type OwnerOptions } from "@effectmq/journal/Owner"
-import { Replica } from "@effectmq/journal/Replica"
+import { acceptOwner } from "@effectmq/journal/replica/acceptOwner"
+import { Owner, type OwnerOptions } from "@effectmq/journal/owner/Owner"
+import { Replica } from "@effectmq/journal/replica/Replica"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { LocalLink } from "../src/internal/LocalLink.js"
+import { LocalLink } from "../src/links/LocalLink.js"
 
 const connect: OwnerOptions["connect"] = async (nodeId, acceptor) => {
   const link = new LocalLink(nodeId)

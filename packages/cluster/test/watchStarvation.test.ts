@@ -1,9 +1,9 @@
 import { expect, it } from "@effect/vitest"
-import { type Delta, deltaOf } from "@effectmq/metadata/core/Delta"
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { type Delta, deltaOf } from "@effectmq/metadata/core/image/Delta"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, vi } from "vitest"
-import { watchStarvation } from "../src/internal/watchStarvation.js"
+import { watchStarvation } from "../src/nodes/watchStarvation.js"
 
 let lateMs = 0
 beforeEach(() => {

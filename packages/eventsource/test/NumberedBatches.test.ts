@@ -1,8 +1,8 @@
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it } from "vitest"
-import { NumberedBatches } from "../src/internal/NumberedBatches.js"
-import { packIds } from "../src/internal/SourceIdSet.js"
-import { NumberedSource } from "../src/NumberedSource.js"
+import { NumberedBatches } from "../src/deduplication/NumberedBatches.js"
+import { packIds } from "../src/deduplication/SourceIdSet.js"
+import { NumberedSource } from "../src/deduplication/NumberedSource.js"
 
 it("removes the released ids of a busy table together with its next batch, or a moment later if none comes", () => {
   const [time, sender] = [new ManualTime(), new NumberedSource()]

@@ -1,11 +1,11 @@
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it } from "vitest"
-import { readSourceBatch, writeSourceBatch } from "../src/internal/SourceBatch.js"
-import { countOf, highestIdOf, idsOf, packIds, SourceIdSet } from "../src/internal/SourceIdSet.js"
-import { NumberedSource } from "../src/NumberedSource.js"
-import { sourceIdOf } from "../src/SourceId.js"
+import { readSourceBatch, writeSourceBatch } from "../src/deduplication/SourceBatch.js"
+import { countOf, highestIdOf, idsOf, packIds, SourceIdSet } from "../src/deduplication/SourceIdSet.js"
+import { NumberedSource } from "../src/deduplication/NumberedSource.js"
+import { sourceIdOf } from "../src/deduplication/SourceId.js"
 
 const [sender, otherSender] = [new NumberedSource(), new NumberedSource()]
 const numbers = [0, 220, 2 ** 32 - 35].flatMap((first) => Array.from({ length: 70 }, (_, index) => first + index))

@@ -8,14 +8,14 @@ import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { ManualTime } from "@effectmq/testing/ManualTime"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
-import { jsonCodec } from "../src/StateCodec.js"
-import { StateTable } from "../src/StateTable.js"
+import { jsonCodec } from "../src/tables/StateCodec.js"
+import { StateTable } from "../src/tables/StateTable.js"
 
 const files = {
   directory: "/data",

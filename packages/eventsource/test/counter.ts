@@ -1,6 +1,6 @@
 /** A decider for the tests: a sum that refuses to go below zero and, on request, has a bug. */
 import * as Result from "effect/Result"
-import type { Decider, EventCodec } from "../src/Decider.js"
+import type { Decider, EventCodec } from "../src/events/Decider.js"
 
 export interface Sum {
   readonly total: number

@@ -1,10 +1,10 @@
 /**
  * Encodes records as one file, piece by piece, in a worker thread. The same records and schema give the same bytes.
  */
-import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { type Image, topicOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { frameOf, schemaIdHeader, withHeaderFrame } from "@effectmq/registry/Frame"
+import { frameOf, schemaIdHeader, withHeaderFrame } from "@effectmq/registry/payloads/Frame"
 import type { SchemaSource } from "@effectmq/registry/ParsedSchema"
 import { SchemaCodecs } from "@effectmq/registry/SchemaCodecs"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
@@ -25,8 +25,8 @@ import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import type { ExportRecord } from "./ExportRecord.js"
 import type { IcebergField } from "./IcebergField.js"
-import type { EncoderCall, FileSchema, OpenCall } from "./internal/EncoderCalls.js"
-import { EncoderWorker } from "./internal/EncoderWorker.js"
+import type { EncoderCall, FileSchema, OpenCall } from "./EncoderCalls.js"
+import { EncoderWorker } from "./EncoderWorker.js"
 
 export class ExportError extends Data.TaggedError("ExportError")<{ readonly message: string }> {}
 

@@ -7,7 +7,7 @@
  * - A range that cannot be given whole fails: no file ends early and looks complete.
  */
 import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
-import { hasChange } from "@effectmq/metadata/core/compatibility"
+import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { ExportFormat } from "@effectmq/schemas/admin/Export"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -18,7 +18,7 @@ import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import * as FileEncoder from "./FileEncoder.js"
-import { footerBytesMax, groupBytes } from "./internal/exportMemory.js"
+import { footerBytesMax, groupBytes } from "./exportMemory.js"
 
 const { ExportError } = FileEncoder
 

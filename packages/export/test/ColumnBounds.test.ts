@@ -1,6 +1,6 @@
 import { expect, it } from "vitest"
-import { ColumnBounds } from "../src/internal/ColumnBounds.js"
-import type { ColumnType } from "../src/internal/ColumnType.js"
+import { ColumnBounds } from "../src/ColumnBounds.js"
+import type { ColumnType } from "../src/ColumnType.js"
 
 const metricsOf = (type: ColumnType["type"], cells: ReadonlyArray<unknown>, encoding: BufferEncoding = "hex") => {
   const bounds = new ColumnBounds(1, type)

@@ -6,7 +6,7 @@ import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Latch from "effect/Latch"
 import * as Stream from "effect/Stream"
 import * as TestClock from "effect/testing/TestClock"
-import { Downloads } from "../src/internal/Downloads.js"
+import { Downloads } from "../src/Downloads.js"
 
 /** A download whose content never ends. The client either reads all that there is, or stops at the first piece. */
 const start = (downloads: Downloads, tenant: string, client: "reads" | "pauses") =>

@@ -1,7 +1,7 @@
 import { Worker } from "node:worker_threads"
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { EncoderWorker } from "../src/internal/EncoderWorker.js"
+import { EncoderWorker } from "../src/EncoderWorker.js"
 
 const open = { call: "open", format: "parquet", schema: undefined, reservedNames: [], keepsBaseTypes: false } as const
 

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest"
-import { Columns } from "../src/internal/Columns.js"
-import { IcebergSink } from "../src/internal/IcebergSink.js"
-import { joinMetrics, joinParquet } from "../src/internal/joinParquet.js"
+import { Columns } from "../src/Columns.js"
+import { IcebergSink } from "../src/IcebergSink.js"
+import { joinMetrics, joinParquet } from "../src/joinParquet.js"
 
 const time = { type: "timestamp", scale: 3 } as const
 const fields = [

@@ -1,7 +1,7 @@
 import { ByteWriter, ParquetWriter } from "hyparquet-writer"
 import { expect, it } from "vitest"
-import { createdBy, ParquetFooter } from "../src/internal/ParquetFooter.js"
-import { parquetSink } from "../src/internal/parquetSink.js"
+import { createdBy, ParquetFooter } from "../src/ParquetFooter.js"
+import { parquetSink } from "../src/parquetSink.js"
 
 it.each([0, 1, 14, 15, 300])("a footer of %i row groups has the bytes that the library writes", (groups) => {
   const schema: ParquetWriter["schema"] = [

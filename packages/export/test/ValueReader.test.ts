@@ -1,13 +1,13 @@
 /** Records of one version of a schema in the columns of another, and when the raw value is kept. */
-import { framed } from "@effectmq/registry/Frame"
+import { framed } from "@effectmq/registry/payloads/Frame"
 import type { SchemaSource } from "@effectmq/registry/ParsedSchema"
-import { parseSchema } from "@effectmq/registry/parseSchema"
+import { parseSchema } from "@effectmq/registry/formats/parseSchema"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { Columns } from "../src/internal/Columns.js"
-import { columnTypeOf } from "../src/internal/ColumnType.js"
-import type { FileSchema } from "../src/internal/EncoderCalls.js"
-import { ValueReader } from "../src/internal/ValueReader.js"
+import { Columns } from "../src/Columns.js"
+import { columnTypeOf } from "../src/ColumnType.js"
+import type { FileSchema } from "../src/EncoderCalls.js"
+import { ValueReader } from "../src/ValueReader.js"
 
 const avro = (...fields: ReadonlyArray<object>): SchemaSource => ({
   type: "AVRO",

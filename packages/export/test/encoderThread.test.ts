@@ -7,7 +7,7 @@ it("the encoder's thread does not load Effect, for which a small node has no roo
   const program = `
     import { register } from "node:module"
     register(${JSON.stringify(`data:text/javascript,${encodeURIComponent(hook)}`)})
-    await import(${JSON.stringify(new URL("../dist/internal/encoderThread.js", import.meta.url))})`
+    await import(${JSON.stringify(new URL("../dist/encoderThread.js", import.meta.url))})`
   expect(spawnSync(process.execPath, ["--input-type=module", "--eval", program], { encoding: "utf8" })).toMatchObject({
     status: 0
   })

@@ -12,12 +12,12 @@ import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { append, idOf, plainOptions, run, start, until } from "@effectmq/testing/EngineHarness"
+import { append, idOf, plainOptions, run, start, until } from "@effectmq/testing/engines/EngineHarness"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { CleaningReports } from "../src/internal/PrimaryCleaning.js"
-import type { HeldShard } from "../src/internal/ShardOpenings.js"
+import { CleaningReports } from "../src/replica/PrimaryCleaning.js"
+import type { HeldShard } from "../src/replica/ShardOpenings.js"
 
 const cleanIntervalMs = 3_600_000
 

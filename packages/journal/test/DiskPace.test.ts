@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { DiskPace } from "../src/internal/DiskPace.js"
+import { DiskPace } from "../src/replica/DiskPace.js"
 
 const measured = () => {
   let nowMs = 0

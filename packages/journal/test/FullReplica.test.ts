@@ -7,11 +7,11 @@ import { Disk } from "@effectmq/storage/disk/Disk"
 import { DiskReserve, Reserve } from "@effectmq/storage/disk/DiskReserve"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { append, batchOf, plainOptions, run, start } from "@effectmq/testing/EngineHarness"
+import { append, batchOf, plainOptions, run, start } from "@effectmq/testing/engines/EngineHarness"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { journalTopic, Replica } from "../src/Replica.js"
+import { journalTopic, Replica } from "../src/replica/Replica.js"
 
 const mebibyte = 2 ** 20
 const lineage = 1

@@ -3,13 +3,13 @@ import type { Checkpoint } from "@effectmq/schemas/journal/JournalState"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { linesOf, shardOf } from "@effectmq/testing/goldenRecords"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { linesOf, shardOf } from "@effectmq/testing/fakes/goldenRecords"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { asStorageError, Writes } from "../src/internal/calls.js"
-import { isEntryLog, JournalStore } from "../src/internal/JournalStore.js"
-import { makeCatalogReader } from "../src/internal/makeCatalogReader.js"
+import { asStorageError, Writes } from "../src/storageCalls.js"
+import { isEntryLog, JournalStore } from "../src/replica/JournalStore.js"
+import { makeCatalogReader } from "../src/replica/makeCatalogReader.js"
 
 const golden = readFileSync(new URL("../../../schemas/golden/state-journal-1.txt", import.meta.url), "utf8")
 

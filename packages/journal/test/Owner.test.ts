@@ -1,13 +1,13 @@
-import type { NodeLinkAcceptor, NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import type { NodeLinkAcceptor, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { smallEntryBytes } from "../src/core/limits.js"
-import { fromFailure, toFailure } from "../src/internal/calls.js"
-import { Owner, type OwnerOptions } from "../src/Owner.js"
-import { Replica } from "../src/Replica.js"
+import { smallEntryBytes } from "../src/limits.js"
+import { fromFailure, toFailure } from "../src/storageCalls.js"
+import { Owner, type OwnerOptions } from "../src/owner/Owner.js"
+import { Replica } from "../src/replica/Replica.js"
 
 /** Runs the test with an open owner whose other two replicas never answer, unless `connect` reaches them. */
 const withoutQuorum = (

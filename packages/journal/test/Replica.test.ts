@@ -4,7 +4,7 @@ import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { Replica } from "../src/Replica.js"
+import { Replica } from "../src/replica/Replica.js"
 
 const key = "memory/t/old/0"
 const run = Effect.runPromise

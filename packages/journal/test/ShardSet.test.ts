@@ -5,10 +5,10 @@ import { entryOperations } from "@effectmq/schemas/journal/JournalEntry"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { run, start } from "@effectmq/testing/EngineHarness"
+import { run, start } from "@effectmq/testing/engines/EngineHarness"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { copyPieces } from "../src/internal/copyPieces.js"
-import { ShardSet } from "../src/internal/ShardSet.js"
+import { copyPieces } from "../src/owner/copyPieces.js"
+import { ShardSet } from "../src/replica/ShardSet.js"
 
 const count = 1000
 

@@ -9,12 +9,12 @@ import type { ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as SharedTierEngine from "@effectmq/storage/SharedTierEngine"
 import * as TieredEngine from "@effectmq/storage/TieredEngine"
-import { append, idOf, plainOptions, run, start, until } from "@effectmq/testing/EngineHarness"
+import { append, idOf, plainOptions, run, start, until } from "@effectmq/testing/engines/EngineHarness"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
-import { CleaningReports } from "../src/internal/PrimaryCleaning.js"
-import type { HeldShard } from "../src/internal/ShardOpenings.js"
+import { CleaningReports } from "../src/replica/PrimaryCleaning.js"
+import type { HeldShard } from "../src/replica/ShardOpenings.js"
 
 const limits = { isUsual: true, cleanIntervalMs: 1, afterMs: 0, localMs: 0 }
 const options: ShardOptions = { ...plainOptions, tier: {} }

@@ -1,8 +1,8 @@
 import { encodeEntry } from "@effectmq/schemas/journal/JournalEntry"
 import { streamMark, streamWindowBytes } from "@effectmq/schemas/rpc/StreamFrames"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { acceptOwner } from "../src/acceptOwner.js"
-import type { Replica, ReplicaWriter } from "../src/Replica.js"
+import { acceptOwner } from "../src/replica/acceptOwner.js"
+import type { Replica, ReplicaWriter } from "../src/replica/Replica.js"
 
 it("a replica gives credit for an entry only once it has synced it", async () => {
   const sent: Array<Uint8Array> = []

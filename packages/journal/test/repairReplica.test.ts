@@ -1,18 +1,18 @@
 /**
  * Replicas on simulated disks repair each other's segments, without an owner and without a quorum.
  */
-import type { NodeLink, NodeLinkAcceptor, NodeLinkHandler } from "@effectmq/network/NodeTransport"
+import type { NodeLink, NodeLinkAcceptor, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import type { Shard } from "@effectmq/storage/Shard"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { batchOf, readAll, run, start } from "@effectmq/testing/EngineHarness"
+import { batchOf, readAll, run, start } from "@effectmq/testing/engines/EngineHarness"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { acceptRepair } from "../src/acceptRepair.js"
-import { Replica } from "../src/Replica.js"
-import { repairReplica } from "../src/repairReplica.js"
+import { acceptRepair } from "../src/repair/acceptRepair.js"
+import { Replica } from "../src/replica/Replica.js"
+import { repairReplica } from "../src/repair/repairReplica.js"
 
 const key = "file/default/orders/0"
 const values = Array.from({ length: 20 }, (_, index) => `record ${index} `.padEnd(100, "."))

@@ -3,10 +3,10 @@
  */
 import { encodeEntry, type Operation } from "@effectmq/schemas/journal/JournalEntry"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
-import { batchOf, run, start } from "@effectmq/testing/EngineHarness"
+import { batchOf, run, start } from "@effectmq/testing/engines/EngineHarness"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Replica } from "../src/Replica.js"
+import { Replica } from "../src/replica/Replica.js"
 
 const key = "memory/t/orders/0"
 const id = { tenant: "t", topic: "orders", partition: 0 }

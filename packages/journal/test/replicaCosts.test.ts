@@ -6,12 +6,12 @@ import { Disk, type DiskFile } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import { asLent, trimFrames } from "@effectmq/storage/batches/FrameMemory"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { append, batchOf, idOf, plainOptions, readAll, recordsOf, run, start } from "@effectmq/testing/EngineHarness"
+import { append, batchOf, idOf, plainOptions, readAll, recordsOf, run, start } from "@effectmq/testing/engines/EngineHarness"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { EntryTail } from "../src/core/EntryTail.js"
-import { Owner } from "../src/Owner.js"
-import { journalTopic, Replica } from "../src/Replica.js"
+import { Owner } from "../src/owner/Owner.js"
+import { journalTopic, Replica } from "../src/replica/Replica.js"
 
 const mebibyte = 1024 * 1024
 const patience = { timeout: 60_000, interval: 2 }

@@ -1,7 +1,7 @@
 /**
  * Every API that is answered: one line each, in the order of the alphabet, with the consistency of its answer.
  */
-import type { Api } from "./Api.js"
+import type { Api } from "./requests/Api.js"
 import { addOffsetsToTxn } from "./apis/AddOffsetsToTxn.js"
 import { addPartitionsToTxn } from "./apis/AddPartitionsToTxn.js"
 import { alterClientQuotas } from "./apis/AlterClientQuotas.js"
@@ -25,7 +25,7 @@ import { describeClientQuotas } from "./apis/DescribeClientQuotas.js"
 import { describeCluster } from "./apis/DescribeCluster.js"
 import { describeConfigs } from "./apis/DescribeConfigs.js"
 import { describeGroups } from "./apis/DescribeGroups.js"
-import { alterReplicaLogDirs } from "./apis/internal/alterReplicaLogDirs.js"
+import { alterReplicaLogDirs } from "./apis/alterReplicaLogDirs.js"
 import { describeLogDirs } from "./apis/DescribeLogDirs.js"
 import { describeProducers } from "./apis/DescribeProducers.js"
 import { describeQuorum } from "./apis/DescribeQuorum.js"
@@ -70,7 +70,7 @@ import {
   atTransactionCoordinator,
   type DeclaredApi,
   withoutGroupState
-} from "./requests/internal/consistency.js"
+} from "./requests/consistency.js"
 
 const all = [
   atTransactionCoordinator(addOffsetsToTxn),

@@ -12,9 +12,9 @@ import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import { ConsumerGroups } from "./admin/ConsumerGroups.js"
 import { kafkaAdmin } from "./admin/kafkaAdmin.js"
-import { kafkaOptions } from "./server/internal/KafkaSettings.js"
-import { elementBytes, limits as fixedLimits, raisedWithElements } from "./internal/limits.js"
-import type { JudgeSetting } from "./KafkaOptions.js"
+import { kafkaOptions } from "./options/KafkaSettings.js"
+import { elementBytes, limits as fixedLimits, raisedWithElements } from "./limits.js"
+import type { JudgeSetting } from "./options/KafkaOptions.js"
 import * as KafkaServer from "./KafkaServer.js"
 
 export { kafkaOptions }

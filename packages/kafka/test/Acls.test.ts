@@ -1,12 +1,12 @@
 /**
  * Kafka's calls for ACLs, with many rules.
  */
-import { aclRulesOf, type Image } from "@effectmq/metadata/core/Image"
+import { aclRulesOf, type Image } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { visitBoundRules } from "../src/admin/internal/aclBindings.js"
+import { visitBoundRules } from "../src/admin/aclBindings.js"
 import { KafkaWorld } from "./support/KafkaWorld.js"
 
 const any = { resourceTypeFilter: 1, resourceNameFilter: null, patternTypeFilter: 1, operation: 1, permissionType: 1 }

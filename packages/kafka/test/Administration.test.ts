@@ -7,9 +7,9 @@ import type { AclAction, AclOperation } from "@effectmq/schemas/metadata/AclRule
 import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { Administration, layer } from "../src/admin/internal/Administration.js"
-import { bindingOf } from "../src/admin/internal/aclBindings.js"
-import type { Client } from "../src/Session.js"
+import { Administration, layer } from "../src/admin/Administration.js"
+import { bindingOf } from "../src/admin/aclBindings.js"
+import type { Client } from "../src/sessions/Session.js"
 
 it("a superuser without a name administers its tenant only; the client of an open broker all", async () => {
   const manager = (superuser: boolean) =>

@@ -1,10 +1,10 @@
 /**
  * The broker's assignors, on random groups that change step by step.
  */
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it } from "vitest"
-import { type Assignee, range, simple, uniform } from "../src/groups/internal/core/assignors.js"
-import { type GroupTopic, indexOfKey, partitionKey, sortedKeys, topicIdOfKey } from "../src/groups/internal/core/PartitionKey.js"
+import { type Assignee, range, simple, uniform } from "../src/groups/core/assignors.js"
+import { type GroupTopic, indexOfKey, partitionKey, sortedKeys, topicIdOfKey } from "../src/groups/core/PartitionKey.js"
 import { below } from "./support/randomMessage.js"
 
 const topicsOf = (...counts: ReadonlyArray<number>): Array<GroupTopic> =>

@@ -1,7 +1,7 @@
 /**
  * What Kafka's administration leaves in the audit trail beside the changes of the metadata.
  */
-import type { TrailEntry } from "@effectmq/security/AuditTrail"
+import type { TrailEntry } from "@effectmq/security/audit/AuditTrail"
 import { expect, it, onTestFinished } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { type Fields, KafkaWorld, type TestClient, type WorldOptions } from "./support/KafkaWorld.js"

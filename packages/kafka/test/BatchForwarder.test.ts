@@ -8,7 +8,7 @@ import { allLocal, TopicPartitions } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
-import { BatchForwarder, makeBatchForwarder } from "../src/produce/internal/BatchForwarder.js"
+import { BatchForwarder, makeBatchForwarder } from "../src/produce/BatchForwarder.js"
 
 it.live("a batch with acks=0 gets the longer wait for its leader until the shard group goes offline", () =>
   Effect.gen(function* () {

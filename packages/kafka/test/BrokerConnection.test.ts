@@ -6,7 +6,7 @@ import { expect, it, onTestFinished, vi } from "vitest"
 import { table as describeAcls } from "../src/apis/DescribeAcls.js"
 import { WireReader } from "../src/codec/WireReader.js"
 import { WireWriter } from "../src/codec/WireWriter.js"
-import { BrokerConnection } from "../src/client/internal/BrokerConnection.js"
+import { BrokerConnection } from "../src/client/BrokerConnection.js"
 
 const aclsOf = (count: number) =>
   Array.from({ length: count }, (_, at) => ({ principal: `User:u${at}`, host: "*", operation: 3, permissionType: 3 }))

@@ -1,8 +1,8 @@
 /**
  * Topics that are changed or deleted while requests for them are under way.
  */
-import { keyOf, replayState } from "@effectmq/eventsource/replayState"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { keyOf, replayState } from "@effectmq/eventsource/tables/replayState"
+import { topicOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"

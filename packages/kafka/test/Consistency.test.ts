@@ -1,7 +1,7 @@
 /**
  * The answers of a broker whose ownership of its shard group cannot be confirmed.
  */
-import { type Confirmed, soleOwnership } from "@effectmq/cluster/Ownership"
+import { type Confirmed, soleOwnership } from "@effectmq/cluster/ownership/Ownership"
 import { type GroupController, ShardGroups } from "@effectmq/cluster/ShardGroups"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"

@@ -2,16 +2,16 @@
  * Consumer groups of KIP-848 under random commands. The model is what the members believe they own: they act only on answers, and lose
  * some. Whatever happens, no two own a partition; once the faults end, all partitions have an owner.
  */
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it } from "vitest"
 import type { JoinResult, SyncResult } from "../src/groups/core/GroupMessages.js"
 import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
-import { keysOf, readAssignment } from "../src/groups/internal/core/ConsumerProtocol.js"
-import type { HeartbeatRequest, HeartbeatResult, Refusal } from "../src/groups/internal/core/Heartbeat.js"
-import { type GroupTopic, partitionKey, sortedKeys } from "../src/groups/internal/core/PartitionKey.js"
-import { limits } from "../src/internal/limits.js"
+import { keysOf, readAssignment } from "../src/groups/core/ConsumerProtocol.js"
+import type { HeartbeatRequest, HeartbeatResult, Refusal } from "../src/groups/core/Heartbeat.js"
+import { type GroupTopic, partitionKey, sortedKeys } from "../src/groups/core/PartitionKey.js"
+import { limits } from "../src/limits.js"
 import { below } from "./support/randomMessage.js"
 import { subscriptionBytes } from "./support/subscriptionBytes.js"
 import { TurnTime } from "./support/TurnTime.js"

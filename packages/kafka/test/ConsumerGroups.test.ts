@@ -4,9 +4,9 @@
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import { afterEach, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
-import { decodeEvent, encodeEvent } from "../src/groups/internal/core/eventRecords.js"
-import { limits } from "../src/internal/limits.js"
-import { Holdings, noHoldings } from "../src/groups/internal/core/Holdings.js"
+import { decodeEvent, encodeEvent } from "../src/groups/core/eventRecords.js"
+import { limits } from "../src/limits.js"
+import { Holdings, noHoldings } from "../src/groups/core/Holdings.js"
 import { type Fields, KafkaWorld } from "./support/KafkaWorld.js"
 
 let world: KafkaWorld

@@ -2,10 +2,10 @@
  * A write of very many records, which is encoded in steps.
  */
 import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { CoordinatorLog, type KeyedRecord } from "../src/internal/CoordinatorLog.js"
+import { CoordinatorLog, type KeyedRecord } from "../src/groups/CoordinatorLog.js"
 
 const counts = [1, 20_000, 2, 30_000, 3]
 

@@ -2,18 +2,18 @@
  * Offsets that are being written when their topic is deleted or their shard group leaves, and the producer ids of a group that begins anew.
  */
 import { liveOf } from "@effectmq/schemas/config/Live"
-import { soleOwnership } from "@effectmq/cluster/Ownership"
+import { soleOwnership } from "@effectmq/cluster/ownership/Ownership"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import * as Random from "effect/Random"
 import { expect, it } from "vitest"
 import { defaultGroupLimits, type Group, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
-import { Coordinators } from "../src/groups/internal/Coordinators.js"
-import { activatePartitions } from "../src/topics/internal/PartitionGroup.js"
+import { Coordinators } from "../src/groups/Coordinators.js"
+import { activatePartitions } from "../src/topics/PartitionGroup.js"
 import { defaultProducerLimits } from "../src/producers/ProducerSequences.js"
 
 const nobody = { memberId: "", instanceId: undefined, generation: -1 }

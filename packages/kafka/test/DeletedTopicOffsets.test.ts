@@ -1,8 +1,8 @@
 /**
  * Topics that are deleted in quick succession share one pass over the groups.
  */
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { GroupOffsets } from "../src/groups/core/GroupOffsets.js"

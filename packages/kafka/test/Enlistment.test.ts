@@ -1,7 +1,7 @@
 import { batchProducerId } from "@effectmq/schemas/record/RecordBatch"
 import { TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
 import { expect, it, vi } from "vitest"
-import { plainProblem } from "../src/transactions/internal/Enlistment.js"
+import { plainProblem } from "../src/transactions/Enlistment.js"
 import type { Partition } from "../src/topics/Partition.js"
 
 it("a plain batch creates no map of open transactions, and is refused while its producer has one", () => {

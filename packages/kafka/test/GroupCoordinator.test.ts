@@ -2,8 +2,8 @@
  * Consumer groups, request by request, and over restarts.
  */
 import { readFileSync } from "node:fs"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import type { JoinRequest, JoinResult, SyncResult } from "../src/groups/core/GroupMessages.js"

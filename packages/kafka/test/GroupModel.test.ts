@@ -2,9 +2,9 @@
  * Consumers that follow the protocol, against a coordinator that crashes, a log that refuses and each other: nobody reads what another
  * one reads in the same generation, commits last, and all agree once it is quiet.
  */
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import type { GroupError, JoinResult } from "../src/groups/core/GroupMessages.js"

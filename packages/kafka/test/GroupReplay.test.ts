@@ -1,14 +1,14 @@
 /**
  * Very large events are decoded after all others, and must give the same state as in the order of the log.
  */
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { CoordinatorLog } from "../src/internal/CoordinatorLog.js"
-import { encodeEvent } from "../src/groups/internal/core/eventRecords.js"
-import { unassigned } from "../src/groups/internal/core/GroupState.js"
-import { replayGroups } from "../src/groups/internal/GroupReplay.js"
+import { CoordinatorLog } from "../src/groups/CoordinatorLog.js"
+import { encodeEvent } from "../src/groups/core/eventRecords.js"
+import { unassigned } from "../src/groups/core/GroupState.js"
+import { replayGroups } from "../src/groups/GroupReplay.js"
 
 const [small, large] = [3, 40_000]
 

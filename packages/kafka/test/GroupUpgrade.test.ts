@@ -2,10 +2,10 @@
 import { expect, it } from "vitest"
 import type { ClassicGroup } from "../src/groups/core/ClassicGroup.js"
 import type { JoinRequest } from "../src/groups/core/GroupMessages.js"
-import { joinClassic, upgrade } from "../src/groups/internal/core/classicMembers.js"
-import { encodeAssignment } from "../src/groups/internal/core/ConsumerProtocol.js"
-import type { ModernGroup } from "../src/groups/internal/core/ModernGroup.js"
-import { type GroupTopics, partitionKey } from "../src/groups/internal/core/PartitionKey.js"
+import { joinClassic, upgrade } from "../src/groups/core/classicMembers.js"
+import { encodeAssignment } from "../src/groups/core/ConsumerProtocol.js"
+import type { ModernGroup } from "../src/groups/core/ModernGroup.js"
+import { type GroupTopics, partitionKey } from "../src/groups/core/PartitionKey.js"
 import { subscriptionBytes } from "./support/subscriptionBytes.js"
 
 const topics = { get: (name: string) => ({ name, topicId: 1, partitions: 1000 }) } as unknown as GroupTopics

@@ -1,8 +1,8 @@
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it } from "vitest"
-import { HolderCounts } from "../src/groups/internal/core/HolderCounts.js"
-import { Holdings } from "../src/groups/internal/core/Holdings.js"
-import { partitionKey } from "../src/groups/internal/core/PartitionKey.js"
+import { HolderCounts } from "../src/groups/core/HolderCounts.js"
+import { Holdings } from "../src/groups/core/Holdings.js"
+import { partitionKey } from "../src/groups/core/PartitionKey.js"
 import { below } from "./support/randomMessage.js"
 
 it("a partition is held until its last holder is removed", () => {

@@ -4,10 +4,10 @@
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { expect, it, onTestFinished } from "vitest"
-import { defaultKafkaOptions } from "../src/KafkaOptions.js"
-import type { ConfigFields } from "../src/topics/ConfigDefinition.js"
-import { showTopicConfigs, source } from "../src/topics/describeConfigs.js"
-import { fieldsOf } from "../src/topics/topicConfigs.js"
+import { defaultKafkaOptions } from "../src/options/KafkaOptions.js"
+import type { ConfigFields } from "../src/configs/ConfigDefinition.js"
+import { showTopicConfigs, source } from "../src/configs/describeConfigs.js"
+import { fieldsOf } from "../src/configs/topicConfigs.js"
 import { type Fields, KafkaWorld } from "./support/KafkaWorld.js"
 
 const week = defaultKafkaOptions.retentionMs as number

@@ -3,13 +3,13 @@
  */
 import { setFlagsFromString } from "node:v8"
 import { runInNewContext } from "node:vm"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { defaultGroupLimits, GroupCoordinator } from "../src/groups/GroupCoordinator.js"
-import type { HeartbeatRequest, HeartbeatResult } from "../src/groups/internal/core/Heartbeat.js"
-import type { ModernGroup } from "../src/groups/internal/core/ModernGroup.js"
-import { topicIdOfKey } from "../src/groups/internal/core/PartitionKey.js"
+import type { HeartbeatRequest, HeartbeatResult } from "../src/groups/core/Heartbeat.js"
+import type { ModernGroup } from "../src/groups/core/ModernGroup.js"
+import { topicIdOfKey } from "../src/groups/core/PartitionKey.js"
 import { TurnTime } from "./support/TurnTime.js"
 
 const range = (length: number) => Array.from({ length }, (_, at) => at)

@@ -6,7 +6,7 @@ import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
 import { afterEach, describe, expect, it, onTestFinished } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { defaultGroupLimits } from "../src/groups/GroupCoordinator.js"
-import { limits } from "../src/internal/limits.js"
+import { limits } from "../src/limits.js"
 import { buildBatch, splitBatches } from "./support/batches.js"
 import { batchOf, type Fields, KafkaWorld, produceOf, type TestClient, until, type WorldOptions } from "./support/KafkaWorld.js"
 

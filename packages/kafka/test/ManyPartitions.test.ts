@@ -3,8 +3,8 @@
  */
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as TopicShards from "@effectmq/storage/topics/TopicShards"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
 import { GroupOffsets } from "../src/groups/core/GroupOffsets.js"

@@ -2,10 +2,10 @@
  * A mirror asks for the source's metadata early only if a partition is likely to get a leader soon.
  */
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Fetchers } from "../src/mirror/internal/Fetchers.js"
-import type { MirrorContext } from "../src/mirror/internal/MirrorContext.js"
-import { PartitionCopy } from "../src/mirror/internal/PartitionCopy.js"
-import type { SourceTopic } from "../src/mirror/internal/source/SourceCluster.js"
+import { Fetchers } from "../src/mirror/Fetchers.js"
+import type { MirrorContext } from "../src/mirror/MirrorContext.js"
+import { PartitionCopy } from "../src/mirror/PartitionCopy.js"
+import type { SourceTopic } from "../src/mirror/source/SourceCluster.js"
 
 const assign = async (remote: ReadonlyArray<SourceTopic>) => {
   const topic = { name: "orders", topicId: 1 }

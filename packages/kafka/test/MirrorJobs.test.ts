@@ -1,9 +1,9 @@
 import { filterRulesId, type JobPosition, sourceJobs, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
 import { expect, it, vi } from "vitest"
-import { SourceHistories } from "../src/mirror/internal/history/SourceHistories.js"
-import type { MirrorContext } from "../src/mirror/internal/MirrorContext.js"
-import { FilterPositions, fitted, inCopiedHistories, limitedToCopy, merged } from "../src/mirror/internal/site/jobPositions.js"
-import { PendingPositions } from "../src/mirror/internal/site/PendingPositions.js"
+import { SourceHistories } from "../src/mirror/history/SourceHistories.js"
+import type { MirrorContext } from "../src/mirror/MirrorContext.js"
+import { FilterPositions, fitted, inCopiedHistories, limitedToCopy, merged } from "../src/mirror/site/jobPositions.js"
+import { PendingPositions } from "../src/mirror/site/PendingPositions.js"
 import type { Partition } from "../src/topics/Partition.js"
 
 const known = (offset: number): JobPosition => ({ offset, logId: "0" })

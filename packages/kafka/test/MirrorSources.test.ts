@@ -2,12 +2,12 @@
  * The configs that a mirror takes from its source, and the pace at which it reads a registry.
  */
 import { expect, it, onTestFinished, vi } from "vitest"
-import { copiedConfigs } from "../src/mirror/internal/core/copiedConfigs.js"
+import { copiedConfigs } from "../src/mirror/core/copiedConfigs.js"
 import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
-import { requestJson } from "../src/client/internal/http.js"
-import { PacedReads } from "../src/mirror/internal/source/PacedReads.js"
-import { defaultKafkaOptions } from "../src/KafkaOptions.js"
-import { source } from "../src/topics/describeConfigs.js"
+import { requestJson } from "../src/client/http.js"
+import { PacedReads } from "../src/mirror/source/PacedReads.js"
+import { defaultKafkaOptions } from "../src/options/KafkaOptions.js"
+import { source } from "../src/configs/describeConfigs.js"
 
 it("takes the highest message limit that it can, sets no default that both sides have, and names what differs", () => {
   const configs = [

@@ -1,14 +1,14 @@
 /**
  * The state of a mirrored topic must always fit into the metadata, because a failover cannot finish without storing it.
  */
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import { limits } from "@effectmq/metadata/core/limits"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { type MirroredTopic, mirroredTopics, mirrorMarkSetting } from "@effectmq/schemas/metadata/ClusterMirror"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import { reservedLengthOf, StateBudget } from "../src/mirror/internal/StateBudget.js"
+import { reservedLengthOf, StateBudget } from "../src/mirror/StateBudget.js"
 
 const partitionsMax = limits.partitionsPerMirroredTopicMax
 const id = "0".repeat(36)

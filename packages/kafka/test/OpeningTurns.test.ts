@@ -1,6 +1,6 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { OpeningTurns } from "../src/internal/OpeningTurns.js"
+import { OpeningTurns } from "../src/OpeningTurns.js"
 
 it("overlaps neither two effects of one key nor an exclusive one, also when waiters are interrupted", async () => {
   const turns = new OpeningTurns(3)

@@ -1,7 +1,7 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it } from "vitest"
-import { PendingAnswer } from "../src/PendingAnswer.js"
+import { PendingAnswer } from "../src/requests/PendingAnswer.js"
 
 it("continues a waiting fiber only after the code that settles the answer has ended", async () => {
   const answer = new PendingAnswer<string>()

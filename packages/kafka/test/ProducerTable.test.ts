@@ -4,13 +4,13 @@
 import * as References from "effect/References"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, vi } from "vitest"
-import { takeSnapshot } from "../src/producers/internal/producerSnapshots.js"
+import { takeSnapshot } from "../src/producers/producerSnapshots.js"
 import { defaultProducerLimits, ProducerSequences } from "../src/producers/ProducerSequences.js"
 import {
   decodeProducerSnapshot,

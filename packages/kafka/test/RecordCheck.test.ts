@@ -6,8 +6,8 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchHeaderSizeBytes } from "@effectmq/schemas/record/RecordBatch"
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
-import { RecordCheck } from "../src/produce/internal/RecordCheck.js"
-import type { Client } from "../src/Session.js"
+import { RecordCheck } from "../src/produce/RecordCheck.js"
+import type { Client } from "../src/sessions/Session.js"
 import { buildBatch } from "./support/batches.js"
 
 const nowMs = 1_700_000_000_000

@@ -1,7 +1,7 @@
 /**
  * An idempotent producer with several batches in flight, of which the first fails.
  */
-import { soleOwnership } from "@effectmq/cluster/Ownership"
+import { soleOwnership } from "@effectmq/cluster/ownership/Ownership"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest"

@@ -4,8 +4,8 @@
 import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { table as saslHandshake } from "../src/apis/SaslHandshake.js"
-import type { BrokerConnection } from "../src/client/internal/BrokerConnection.js"
-import { Login } from "../src/client/internal/Login.js"
+import type { BrokerConnection } from "../src/client/BrokerConnection.js"
+import { Login } from "../src/client/Login.js"
 
 let nowMs: number
 let secret: string

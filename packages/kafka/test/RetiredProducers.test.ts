@@ -1,11 +1,11 @@
 import { expect, it } from "@effect/vitest"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
-import type { Image } from "@effectmq/metadata/core/Image"
+import type { Image } from "@effectmq/metadata/core/image/Image"
 import { liveOf } from "@effectmq/schemas/config/Live"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import { activatePartitions } from "../src/topics/internal/PartitionGroup.js"
+import { activatePartitions } from "../src/topics/PartitionGroup.js"
 import { defaultProducerLimits } from "../src/producers/ProducerSequences.js"
 
 const image = { nodesById: new Map(), tenantsById: new Map([["default", {}]]) } as unknown as Image

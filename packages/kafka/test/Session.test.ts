@@ -1,6 +1,6 @@
-import type { Connection } from "@effectmq/network/Connection"
+import type { Connection } from "@effectmq/network/connections/Connection"
 import { expect, it } from "vitest"
-import { Session } from "../src/Session.js"
+import { Session } from "../src/sessions/Session.js"
 
 it("reads nothing from a client while storage is behind, however often it is told", async () => {
   const calls: Array<string> = []

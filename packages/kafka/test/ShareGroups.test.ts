@@ -5,7 +5,7 @@ import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemo
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, onTestFinished } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
-import { decodeShare, encodeShare } from "../src/groups/internal/core/shareText.js"
+import { decodeShare, encodeShare } from "../src/groups/core/shareText.js"
 import { KafkaServer } from "../src/KafkaServer.js"
 import { type Fields, KafkaWorld, type TestClient, type WorldOptions } from "./support/KafkaWorld.js"
 import { ShareMember } from "./support/ShareMember.js"

@@ -1,7 +1,7 @@
 /**
  * A node among others: what its clients are told of theirs, and what it leaves to them.
  */
-import { consumerSlot, slotCount } from "@effectmq/metadata/core/Placement"
+import { consumerSlot, slotCount } from "@effectmq/metadata/core/placement/Placement"
 import * as Effect from "effect/Effect"
 import { afterEach, describe, expect, it } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"

@@ -7,9 +7,9 @@ import { table as metadata } from "../src/apis/Metadata.js"
 import { zeroUuid } from "../src/codec/Field.js"
 import { WireReader } from "../src/codec/WireReader.js"
 import { WireWriter } from "../src/codec/WireWriter.js"
-import type { Connections } from "../src/client/internal/Connections.js"
-import { SourceCluster } from "../src/mirror/internal/source/SourceCluster.js"
-import { BrokerConnection } from "../src/client/internal/BrokerConnection.js"
+import type { Connections } from "../src/client/Connections.js"
+import { SourceCluster } from "../src/mirror/source/SourceCluster.js"
+import { BrokerConnection } from "../src/client/BrokerConnection.js"
 
 const topicOf = (name: string, partitionCount: number, leaderId = 1) => ({
   errorCode: 0,

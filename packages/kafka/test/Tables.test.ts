@@ -2,7 +2,7 @@
  * Our tables say what Apache Kafka's descriptors say, and what is written is read back, in every version.
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { readFileSync } from "node:fs"
 import { describe, expect, it } from "vitest"
 import { apis } from "../src/Apis.js"

@@ -6,8 +6,8 @@ import { expect, it } from "vitest"
 import { apis } from "../src/Apis.js"
 import { WireReader } from "../src/codec/WireReader.js"
 import { WireWriter } from "../src/codec/WireWriter.js"
-import { elementBytes, limits, requestElementsMaxOf } from "../src/internal/limits.js"
-import { TooManyElements } from "../src/server/internal/TooManyElements.js"
+import { elementBytes, limits, requestElementsMaxOf } from "../src/limits.js"
+import { TooManyElements } from "../src/server/TooManyElements.js"
 import { registration } from "../src/KafkaProtocol.js"
 
 it("a connection's output has room for the largest response that the limit on elements allows", () => {

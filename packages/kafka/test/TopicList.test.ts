@@ -1,8 +1,8 @@
-import { deltaOf } from "@effectmq/metadata/core/Delta"
-import { emptyImage, type Image, nameKey } from "@effectmq/metadata/core/Image"
+import { deltaOf } from "@effectmq/metadata/core/image/Delta"
+import { emptyImage, type Image, nameKey } from "@effectmq/metadata/core/image/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { expect, it } from "vitest"
-import { TopicList } from "../src/topics/internal/TopicList.js"
+import { TopicList } from "../src/topics/TopicList.js"
 
 it.each([3, 100])("follows changes of %i topics, and keeps its list while another tenant changes", (count) => {
   const list = new TopicList("a")

@@ -1,16 +1,16 @@
 /**
  * Calls between a coordinator and a partition that arrive late, and a coordinator whose log fails.
  */
-import type { Confirmed } from "@effectmq/cluster/Ownership"
+import type { Confirmed } from "@effectmq/cluster/ownership/Ownership"
 import { StorageError } from "@effectmq/storage/StorageError"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { CoordinatorLog } from "../src/internal/CoordinatorLog.js"
-import type { Command } from "../src/transactions/internal/core/decide.js"
-import { TransactionFence } from "../src/transactions/internal/core/TransactionFence.js"
-import { type Reply, TransactionCoordinator } from "../src/transactions/internal/TransactionCoordinator.js"
-import { defaultTransactionOptions } from "../src/TransactionOptions.js"
+import { CoordinatorLog } from "../src/groups/CoordinatorLog.js"
+import type { Command } from "../src/transactions/core/decide.js"
+import { TransactionFence } from "../src/transactions/core/TransactionFence.js"
+import { type Reply, TransactionCoordinator } from "../src/transactions/TransactionCoordinator.js"
+import { defaultTransactionOptions } from "../src/options/TransactionOptions.js"
 
 it("the fence stops a write after its marker, and a marker after the next transaction's write", () => {
   const fence = new TransactionFence()

@@ -1,11 +1,11 @@
 /**
  * The decider under random commands, which arrive late, twice or never, against a model that knows what each client meant.
  */
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it } from "vitest"
-import { type Command, decide } from "../src/transactions/internal/core/decide.js"
-import { isPrepared, type Producer, type Transaction } from "../src/transactions/internal/core/Transaction.js"
-import { decodeTransaction, encodeTransaction } from "../src/transactions/internal/core/TransactionRecords.js"
+import { type Command, decide } from "../src/transactions/core/decide.js"
+import { isPrepared, type Producer, type Transaction } from "../src/transactions/core/Transaction.js"
+import { decodeTransaction, encodeTransaction } from "../src/transactions/core/TransactionRecords.js"
 
 /** A transaction as its client sees it. */
 interface Intent {

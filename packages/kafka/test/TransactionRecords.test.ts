@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { expect, it } from "vitest"
-import { participantKey, type Transaction } from "../src/transactions/internal/core/Transaction.js"
+import { participantKey, type Transaction } from "../src/transactions/core/Transaction.js"
 import {
   decodeKey,
   decodePending,
@@ -12,7 +12,7 @@ import {
   encodeKey,
   encodePending,
   encodeTransaction
-} from "../src/transactions/internal/core/TransactionRecords.js"
+} from "../src/transactions/core/TransactionRecords.js"
 import { decodeProducerSnapshot, encodeProducerSnapshot } from "../src/producers/ProducerRecords.js"
 
 const producerId = 4_294_968_296

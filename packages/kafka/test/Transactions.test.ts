@@ -1,7 +1,7 @@
 /**
  * Transactions by single requests, with both protocols.
  */
-import { soleOwnership } from "@effectmq/cluster/Ownership"
+import { soleOwnership } from "@effectmq/cluster/ownership/Ownership"
 import { readBatchHeader, transactionalAttribute } from "@effectmq/schemas/record/RecordBatch"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { StorageError } from "@effectmq/storage/StorageError"
@@ -10,7 +10,7 @@ import { describe, expect, it, onTestFinished, vi } from "vitest"
 import { ErrorCode } from "../src/codec/ErrorCode.js"
 import { KafkaServer } from "../src/KafkaServer.js"
 import { ProducerTable } from "../src/producers/ProducerTable.js"
-import { defaultTransactionOptions, type TransactionOptions } from "../src/TransactionOptions.js"
+import { defaultTransactionOptions, type TransactionOptions } from "../src/options/TransactionOptions.js"
 import { batchOf, type Fields, KafkaWorld, type TestClient, type WorldOptions } from "./support/KafkaWorld.js"
 import { committedValues, fetchRequest, offsetOf, readCommitted, Transacting } from "./support/Transacting.js"
 

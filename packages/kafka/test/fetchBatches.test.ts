@@ -1,7 +1,7 @@
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { expect, it } from "vitest"
 import { emptyBatch } from "../src/fetch/emptyBatch.js"
-import { answeredBatches } from "../src/fetch/internal/fetchBatches.js"
+import { answeredBatches } from "../src/fetch/fetchBatches.js"
 
 const answer = (batches: ReadonlyArray<Buffer>, isCommittedOnly: boolean) =>
   answeredBatches({ batches, nextOffset: 7 }, { isCommittedOnly, offset: 3 }, 7).batches.map((batch) => readBatchHeader(batch))

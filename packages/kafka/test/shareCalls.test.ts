@@ -2,17 +2,17 @@
  * Loads and stores of share partitions that have to wait for a place in their queue.
  */
 import * as Latch from "effect/Latch"
-import { MemoryAccount, MemoryBudget } from "@effectmq/network/MemoryBudget"
+import { MemoryAccount, MemoryBudget } from "@effectmq/network/budgets/MemoryBudget"
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { shareSettings } from "../src/groups/internal/groupConfigs.js"
-import { limits } from "../src/internal/limits.js"
-import { AnswerMemory } from "../src/shares/internal/AnswerMemory.js"
-import { ShareCallQueue } from "../src/shares/internal/ShareCallQueue.js"
-import { SharePartition } from "../src/shares/internal/SharePartition.js"
+import { shareSettings } from "../src/groups/groupConfigs.js"
+import { limits } from "../src/limits.js"
+import { AnswerMemory } from "../src/shares/AnswerMemory.js"
+import { ShareCallQueue } from "../src/shares/ShareCallQueue.js"
+import { SharePartition } from "../src/shares/SharePartition.js"
 import type { Partition } from "../src/topics/Partition.js"
 
 const settings = shareSettings(new Map())

@@ -3,12 +3,12 @@
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type { PeerMatches, Route } from "./core/RouteTable.js"
-import type { RemoteMembers } from "./shared/internal/RemoteMembers.js"
-import type { Message } from "./Message.js"
-import type { Acknowledger, PendingPublish } from "./Publish.js"
+import type { PeerMatches, Route } from "./routing/core/RouteTable.js"
+import type { RemoteMembers } from "./subscribers/RemoteMembers.js"
+import type { Message } from "./messages/Message.js"
+import type { Acknowledger, PendingPublish } from "./routing/Publish.js"
 import type { RemoteCursor } from "./retained/RetainedEntry.js"
-import type { LogEntry, OpenPublish } from "./Subscriber.js"
+import type { LogEntry, OpenPublish } from "./subscribers/Subscriber.js"
 
 /** The will of a client, as another group publishes it. */
 export interface KeptWill {

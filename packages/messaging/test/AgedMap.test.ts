@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { AgedMap, generationSizeMax } from "../src/retained/internal/AgedMap.js"
+import { AgedMap, generationSizeMax } from "../src/retained/AgedMap.js"
 
 it("keeps its order across generations, also while it changes during an iteration", () => {
   const map = new AgedMap<number, number>()

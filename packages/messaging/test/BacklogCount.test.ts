@@ -1,7 +1,7 @@
 import { expect, it } from "vitest"
 import { countBacklog } from "../src/log/BacklogCount.js"
 import type { MessageLog, ReadCallback } from "../src/log/MessageLog.js"
-import type { LogEntry } from "../src/Subscriber.js"
+import type { LogEntry } from "../src/subscribers/Subscriber.js"
 
 const instantTime = { afterTick: (task: () => void) => task() }
 

@@ -1,7 +1,7 @@
 /** A route with a crowd has the same receivers as a list of all matching subscriptions. */
 import { expect, it } from "vitest"
-import { RouteTable } from "../src/core/RouteTable.js"
-import type { Match, QoS, Subscriber } from "../src/Subscriber.js"
+import { RouteTable } from "../src/routing/core/RouteTable.js"
+import type { Match, QoS, Subscriber } from "../src/subscribers/Subscriber.js"
 
 const filters = ["a/b", "a/+", "#"]
 const textOf = ({ qos, subscriber }: Match) => `${subscriber.clientId} ${qos}`

@@ -1,15 +1,15 @@
 /** The memory of the messages that wait for a crowd is limited, also if their source cannot be paused. */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { StreamPartition } from "../src/bound/StreamPartition.js"
-import type { BroadcastLimits } from "../src/internal/BufferLimits.js"
-import type { Crowd } from "../src/core/internal/Crowd.js"
-import { Message, type QoS } from "../src/Message.js"
-import { appendMessage } from "../src/MessageRecord.js"
-import type { Acknowledger } from "../src/Publish.js"
-import type { LogEntry } from "../src/Subscriber.js"
+import type { BroadcastLimits } from "../src/limits/BufferLimits.js"
+import type { Crowd } from "../src/routing/core/Crowd.js"
+import { Message, type QoS } from "../src/messages/Message.js"
+import { appendMessage } from "../src/messages/MessageRecord.js"
+import type { Acknowledger } from "../src/routing/Publish.js"
+import type { LogEntry } from "../src/subscribers/Subscriber.js"
 import { newShards, TestSubscriber, World } from "./support/World.js"
 
 const mebibyte = 1024 * 1024

@@ -1,13 +1,13 @@
 /** Delayed messages that were received while the clock was ahead, or that came with a source id. */
 import { expect, it } from "@effect/vitest"
-import { sourceIdOf } from "@effectmq/eventsource/SourceId"
+import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { onTestFinished, vi } from "vitest"
 import { Delayed } from "../src/delayed/Delayed.js"
-import { Message } from "../src/Message.js"
+import { Message } from "../src/messages/Message.js"
 
 const minuteMs = 60_000
 const aheadMs = 400 * 24 * 60 * minuteMs

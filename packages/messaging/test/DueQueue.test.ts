@@ -1,6 +1,6 @@
 /** A queue of due times with more entries than fit into one of its pages. */
 import { expect, it } from "vitest"
-import { DueQueue } from "../src/core/DueQueue.js"
+import { DueQueue } from "../src/collections/DueQueue.js"
 
 const dueMsOf = (value: number): number => (value * 7919) % 1000
 

@@ -1,4 +1,4 @@
-import type { ManualShard } from "@effectmq/testing/ManualShard"
+import type { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import { expect, it } from "vitest"
 import { newShards, settled, TestSubscriber, World } from "./support/World.js"
 

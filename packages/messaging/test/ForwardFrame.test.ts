@@ -1,10 +1,10 @@
-import { sourceIdOf } from "@effectmq/eventsource/SourceId"
+import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
-import { parseChoices } from "../src/core/SharedChoices.js"
-import { ForwardFrameBuilder, readForwardFrame, toRecordBatch } from "../src/cluster/internal/ForwardFrame.js"
-import { Message } from "../src/Message.js"
-import { readMessages } from "../src/MessageRecord.js"
+import { parseChoices } from "../src/messages/SharedChoices.js"
+import { ForwardFrameBuilder, readForwardFrame, toRecordBatch } from "../src/cluster/forwarding/ForwardFrame.js"
+import { Message } from "../src/messages/Message.js"
+import { readMessages } from "../src/messages/MessageRecord.js"
 
 const { constantFrom: oneOf } = fc
 

@@ -1,7 +1,7 @@
 /** A group has only a limited amount of messages on their way to another one, so it cannot fill the other's memory. */
 import { afterEach, expect, it, vi } from "vitest"
-import { defaultForwardingLimits, type ForwardingLimits } from "../src/internal/BufferLimits.js"
-import { Message } from "../src/Message.js"
+import { defaultForwardingLimits, type ForwardingLimits } from "../src/limits/BufferLimits.js"
+import { Message } from "../src/messages/Message.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
 let cluster: PeerCluster

@@ -11,15 +11,15 @@ import {
   handOutsKey,
   readGroupKey,
   snapshotKey
-} from "@effectmq/messaging/core/GroupRecords"
+} from "@effectmq/messaging/shared/core/GroupRecords"
 import { GroupStore } from "../src/shared/GroupStore.js"
 import { MessageLog } from "../src/log/MessageLog.js"
-import { SharedGroup } from "../src/shared/SharedGroup.js"
+import { SharedGroup } from "../src/subscribers/SharedGroup.js"
 import * as Effect from "effect/Effect"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 
 const golden = (name: string): Buffer => readFileSync(new URL(`../../../schemas/golden/group-${name}.bin`, import.meta.url))
 

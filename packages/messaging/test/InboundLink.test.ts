@@ -1,8 +1,8 @@
 import { expect, it } from "vitest"
-import { OwnRoutes } from "../src/core/OwnRoutes.js"
-import { InboundLink } from "../src/cluster/internal/InboundLink.js"
-import { decodeMessage, encodeMessage, type PeerMessage } from "../src/cluster/internal/PeerMessages.js"
-import { wholeTable } from "../src/cluster/internal/RouteFeed.js"
+import { OwnRoutes } from "../src/cluster/core/OwnRoutes.js"
+import { InboundLink } from "../src/cluster/links/InboundLink.js"
+import { decodeMessage, encodeMessage, type PeerMessage } from "../src/cluster/links/PeerMessages.js"
+import { wholeTable } from "../src/cluster/routes/RouteFeed.js"
 
 it("sends a large table of routes in several turns, and later changes behind it", () => {
   const own = new OwnRoutes(() => {})

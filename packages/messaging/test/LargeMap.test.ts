@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest"
 import { LargeMap, partSizeMax } from "@effectmq/runtime/collections/LargeMap"
-import { LargeSet } from "../src/core/LargeSet.js"
+import { LargeSet } from "../src/collections/LargeSet.js"
 
 it.each([
   ["numbers", (at: number) => at],

@@ -1,6 +1,6 @@
 /** Programs written against 0.4 keep working. */
 import { expect, it } from "vitest"
-import { Ledger } from "../src/legacy/internal/Ledger.js"
+import { Ledger } from "../src/legacy/Ledger.js"
 import { SettledOffsets } from "@effectmq/queues/core/SettledOffsets"
 
 it("a Ledger keeps entries, held or given back", () => {

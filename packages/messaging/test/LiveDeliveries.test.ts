@@ -1,13 +1,13 @@
 /** The queue of messages for crowds counts the memory that their snapshots really keep alive. */
 import { expect, it } from "vitest"
-import { RouteTable } from "../src/core/RouteTable.js"
-import { Slices } from "../src/core/Slices.js"
-import { defaultBroadcastLimits } from "../src/internal/BufferLimits.js"
-import { CrowdSnapshots } from "../src/delivery/internal/CrowdSnapshots.js"
-import { LiveDeliveries } from "../src/delivery/internal/LiveDeliveries.js"
-import { Message } from "../src/Message.js"
-import { SpaceCounters } from "../src/SpaceCounters.js"
-import type { Subscriber } from "../src/Subscriber.js"
+import { RouteTable } from "../src/routing/core/RouteTable.js"
+import { Slices } from "../src/scheduling/Slices.js"
+import { defaultBroadcastLimits } from "../src/limits/BufferLimits.js"
+import { CrowdSnapshots } from "../src/delivery/CrowdSnapshots.js"
+import { LiveDeliveries } from "../src/delivery/LiveDeliveries.js"
+import { Message } from "../src/messages/Message.js"
+import { SpaceCounters } from "../src/limits/SpaceCounters.js"
+import type { Subscriber } from "../src/subscribers/Subscriber.js"
 
 const count = 20_000
 const stepsPerTurn = 500

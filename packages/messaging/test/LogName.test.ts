@@ -2,8 +2,8 @@
  * A log is renamed only if another group has read offsets that it has lost.
  */
 import { expect, it } from "vitest"
-import { LogName, type LogPositions } from "../src/cluster/internal/LogName.js"
-import { PeerInbox } from "../src/cluster/internal/PeerInbox.js"
+import { LogName, type LogPositions } from "../src/cluster/forwarding/LogName.js"
+import { PeerInbox } from "../src/cluster/forwarding/PeerInbox.js"
 
 const opened = () => {
   const store = { log: "first", rename: () => void (store.log = "second") }

@@ -1,12 +1,12 @@
 /** Passes over all delayed messages take several turns, and no message is lost, repeated or overtaken between them. */
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { DueQueue } from "../src/core/DueQueue.js"
+import { DueQueue } from "../src/collections/DueQueue.js"
 import { Delayed } from "../src/delayed/Delayed.js"
-import { Message } from "../src/Message.js"
+import { Message } from "../src/messages/Message.js"
 
 const total = 5000
 const aheadMs = 1e10

@@ -1,7 +1,7 @@
 /** The work of a shared subscription does not grow with the number of its members. */
 import { expect, it } from "vitest"
-import { SharedGroup, type SharedStrategy } from "../src/shared/SharedGroup.js"
-import type { Subscriber, Subscription } from "../src/Subscriber.js"
+import { SharedGroup, type SharedStrategy } from "../src/subscribers/SharedGroup.js"
+import type { Subscriber, Subscription } from "../src/subscribers/Subscriber.js"
 import { World } from "./support/World.js"
 
 const groupOf = (strategy: SharedStrategy) =>

@@ -1,13 +1,13 @@
 /** The stored filters cover another group's persistent subscriptions after every write, so that a crash at any point loses no message. */
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Barrier } from "../src/core/Barrier.js"
-import { storedKind } from "../src/core/OwnRoutes.js"
-import { PeerTable, RouteSource } from "../src/core/PeerTable.js"
-import { OfflineFilters } from "../src/cluster/internal/OfflineFilters.js"
-import type { PeerGroup } from "../src/cluster/internal/PeerGroup.js"
-import { PeerStore } from "../src/cluster/internal/PeerStore.js"
+import { Barrier } from "../src/cluster/core/Barrier.js"
+import { storedKind } from "../src/cluster/core/OwnRoutes.js"
+import { PeerTable, RouteSource } from "../src/cluster/core/PeerTable.js"
+import { OfflineFilters } from "../src/cluster/routes/OfflineFilters.js"
+import type { PeerGroup } from "../src/cluster/PeerGroup.js"
+import { PeerStore } from "../src/cluster/PeerStore.js"
 import { World } from "./support/World.js"
 
 const groupId = 2

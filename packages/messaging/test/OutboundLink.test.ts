@@ -1,10 +1,10 @@
 /**
  * Release 0.6.0 acknowledges positions in the log that it has read last, even if the sender's log has another name by now.
  */
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it, vi } from "vitest"
-import { OutboundLink } from "../src/cluster/internal/OutboundLink.js"
-import { encodeMessage } from "../src/cluster/internal/PeerMessages.js"
+import { OutboundLink } from "../src/cluster/links/OutboundLink.js"
+import { encodeMessage } from "../src/cluster/links/PeerMessages.js"
 
 const welcomed = (log: string, routes: number | undefined, reusesIndexes?: boolean) => {
   const time = new ManualTime()

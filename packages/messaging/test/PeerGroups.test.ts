@@ -2,7 +2,7 @@
  * Shared subscriptions with members on several nodes.
  */
 import { afterEach, beforeEach, expect, it } from "vitest"
-import type { TenantPeers } from "../src/cluster/internal/TenantPeers.js"
+import type { TenantPeers } from "../src/cluster/TenantPeers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
 let cluster: PeerCluster

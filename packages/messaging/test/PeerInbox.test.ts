@@ -1,16 +1,16 @@
 /**
  * What a group does with messages of another group's log that come again, and what it acknowledges.
  */
-import type { NodeLink } from "@effectmq/network/NodeTransport"
+import type { NodeLink } from "@effectmq/network/nodes/NodeTransport"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it, vi } from "vitest"
-import type { MessageTaker } from "../src/core/RouteTable.js"
-import { InboundLink } from "../src/cluster/internal/InboundLink.js"
-import { PeerCounters, PeerGroup } from "../src/cluster/internal/PeerGroup.js"
-import type { PeerGroups } from "../src/cluster/internal/PeerGroups.js"
-import { decodeMessage, encodeMessage, type PeerMessage } from "../src/cluster/internal/PeerMessages.js"
-import { appendMessage } from "../src/MessageRecord.js"
+import type { MessageTaker } from "../src/routing/core/RouteTable.js"
+import { InboundLink } from "../src/cluster/links/InboundLink.js"
+import { PeerCounters, PeerGroup } from "../src/cluster/PeerGroup.js"
+import type { PeerGroups } from "../src/cluster/PeerGroups.js"
+import { decodeMessage, encodeMessage, type PeerMessage } from "../src/cluster/links/PeerMessages.js"
+import { appendMessage } from "../src/messages/MessageRecord.js"
 import { TestSubscriber, World } from "./support/World.js"
 
 const full = new StorageError({ reason: "full", message: "the disk is full" })

@@ -3,7 +3,7 @@
  */
 import { StorageError } from "@effectmq/storage/StorageError"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
-import type { TenantPeers } from "../src/cluster/internal/TenantPeers.js"
+import type { TenantPeers } from "../src/cluster/TenantPeers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
 let cluster: PeerCluster

@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs"
-import { linesOf, shardOf } from "@effectmq/testing/goldenRecords"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { linesOf, shardOf } from "@effectmq/testing/fakes/goldenRecords"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { PeerStore } from "../src/cluster/internal/PeerStore.js"
+import { PeerStore } from "../src/cluster/PeerStore.js"
 import { World } from "./support/World.js"
 
 it("a write that was refused does not undo a newer one when it is tried again", () => {

@@ -1,8 +1,8 @@
-import { soleOwnership } from "@effectmq/cluster/Ownership"
+import { soleOwnership } from "@effectmq/cluster/ownership/Ownership"
 import { expect, it } from "vitest"
-import { OwnOutage } from "../src/cluster/internal/OwnOutage.js"
-import { PublishGate } from "../src/cluster/internal/PublishGate.js"
-import { Message } from "../src/Message.js"
+import { OwnOutage } from "../src/cluster/OwnOutage.js"
+import { PublishGate } from "../src/cluster/PublishGate.js"
+import { Message } from "../src/messages/Message.js"
 import { World } from "./support/World.js"
 
 it("fails the held messages that would overtake their publisher's retry, and publishes the others", () => {

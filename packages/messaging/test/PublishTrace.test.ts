@@ -2,7 +2,7 @@
  * Tracing a message does not change the notifications that its publisher receives.
  */
 import { expect, it, vi } from "vitest"
-import type { Message } from "../src/Message.js"
+import type { Message } from "../src/messages/Message.js"
 import { PublishTrace } from "../src/pipeline/MessageTrace.js"
 
 it("passes on a refusal, and that a failed publish is stored in part", () => {

@@ -3,11 +3,11 @@
  */
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it } from "vitest"
-import type { Route } from "../src/core/RouteTable.js"
-import { PublishWrites } from "../src/space/internal/PublishWrites.js"
-import { Message } from "../src/Message.js"
+import type { Route } from "../src/routing/core/RouteTable.js"
+import { PublishWrites } from "../src/space/PublishWrites.js"
+import { Message } from "../src/messages/Message.js"
 import type { MessageLog } from "../src/log/MessageLog.js"
-import { PendingPublish } from "../src/Publish.js"
+import { PendingPublish } from "../src/routing/Publish.js"
 import type { Retained } from "../src/retained/Retained.js"
 import type { Streams } from "../src/bound/Streams.js"
 

@@ -1,12 +1,12 @@
 /** The keeper of an offline group's wills restarts before that group returns. */
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { HandledWills } from "../src/cluster/internal/HandledWills.js"
-import { OwnOutage } from "../src/cluster/internal/OwnOutage.js"
-import type { PeerGroups } from "../src/cluster/internal/PeerGroups.js"
-import type { TenantPeers } from "../src/cluster/internal/TenantPeers.js"
-import { WillRecords } from "../src/cluster/internal/WillRecords.js"
-import { Message, type QoS } from "../src/Message.js"
+import { HandledWills } from "../src/cluster/wills/HandledWills.js"
+import { OwnOutage } from "../src/cluster/OwnOutage.js"
+import type { PeerGroups } from "../src/cluster/PeerGroups.js"
+import type { TenantPeers } from "../src/cluster/TenantPeers.js"
+import { WillRecords } from "../src/cluster/wills/WillRecords.js"
+import { Message, type QoS } from "../src/messages/Message.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import { World } from "./support/World.js"
 

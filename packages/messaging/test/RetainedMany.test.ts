@@ -1,10 +1,10 @@
-import { Message } from "@effectmq/messaging/Message"
-import { KeptMessage } from "../src/retained/internal/KeptMessage.js"
+import { Message } from "@effectmq/messaging/messages/Message"
+import { KeptMessage } from "../src/retained/KeptMessage.js"
 import { Retained } from "../src/retained/Retained.js"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, vi } from "vitest"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 
 const open = (time = new ManualTime()): Retained =>
   Effect.runSync(Retained.open(new ManualShard(), time, { messagesMax: 100_000, bytesMax: 100_000_000, payloadBytesMax: 100 }))

@@ -1,9 +1,9 @@
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { Message } from "../src/Message.js"
-import { findRetained } from "../src/retained/findRetained.js"
+import { Message } from "../src/messages/Message.js"
+import { findRetained } from "../src/space/findRetained.js"
 import { Retained } from "../src/retained/Retained.js"
 
 const message = (topic: string, payload: Buffer) =>

@@ -1,12 +1,12 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { StateTable } from "@effectmq/eventsource/StateTable"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { StateTable } from "@effectmq/eventsource/tables/StateTable"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import { RemovalBudget, type RemovalLimits, type RemovalNeed, Removals } from "../src/retained/internal/Removals.js"
-import { Message } from "../src/Message.js"
-import { appendMessage, appendRemoval } from "../src/MessageRecord.js"
+import { RemovalBudget, type RemovalLimits, type RemovalNeed, Removals } from "../src/retained/Removals.js"
+import { Message } from "../src/messages/Message.js"
+import { appendMessage, appendRemoval } from "../src/messages/MessageRecord.js"
 import { Retained } from "../src/retained/Retained.js"
 
 const message = (payload: string, atMs: number, topic = "t") =>

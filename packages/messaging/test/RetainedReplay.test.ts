@@ -1,13 +1,13 @@
-import { LowestOffsets } from "@effectmq/messaging/core/LowestOffsets"
-import { Message } from "@effectmq/messaging/Message"
+import { LowestOffsets } from "@effectmq/messaging/retained/LowestOffsets"
+import { Message } from "@effectmq/messaging/messages/Message"
 import { Retained, type RetainedCursor } from "../src/retained/Retained.js"
 import { RetainedReplay } from "../src/retained/RetainedReplay.js"
-import { TopicIndex } from "@effectmq/messaging/core/TopicIndex"
+import { TopicIndex } from "@effectmq/messaging/topics/core/TopicIndex"
 import * as Effect from "effect/Effect"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 
 const message = (topic: string, payload = "x", expiresAtMs = 0) =>
   new Message(topic, Buffer.from(payload), 0, payload.length, 2, true, undefined, 0, expiresAtMs, "publisher", undefined)

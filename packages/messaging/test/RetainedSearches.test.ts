@@ -1,6 +1,6 @@
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it } from "vitest"
-import { RetainedSearches } from "../src/retained/internal/RetainedSearches.js"
+import { RetainedSearches } from "../src/cluster/retained/RetainedSearches.js"
 import type { Retained } from "../src/retained/Retained.js"
 
 it("a long search visits a limited number of nodes before it lets the event loop turn", () => {

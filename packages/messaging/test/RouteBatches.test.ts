@@ -1,6 +1,6 @@
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it, onTestFinished } from "vitest"
-import { RouteBatches } from "../src/core/RouteBatches.js"
+import { RouteBatches } from "../src/cluster/core/RouteBatches.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
 const roundTripMs = 2

@@ -1,7 +1,7 @@
-import { DueQueue } from "@effectmq/messaging/core/DueQueue"
-import { RouteTable } from "@effectmq/messaging/core/RouteTable"
-import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
-import type { Subscriber, Subscription } from "@effectmq/messaging/Subscriber"
+import { DueQueue } from "@effectmq/messaging/collections/DueQueue"
+import { RouteTable } from "@effectmq/messaging/routing/core/RouteTable"
+import { matchesFilter } from "@effectmq/messaging/topics/core/TopicFilter"
+import type { Subscriber, Subscription } from "@effectmq/messaging/subscribers/Subscriber"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 

@@ -1,5 +1,5 @@
 /** Which member of a shared subscription gets a message, by strategy; the same for groups with the log and without. */
-import type { SharedStrategy } from "../src/shared/SharedGroup.js"
+import type { SharedStrategy } from "../src/subscribers/SharedGroup.js"
 import { describe, expect, it } from "vitest"
 import { TestSubscriber, World, type WorldOptions } from "./support/World.js"
 

@@ -2,9 +2,9 @@
  * The messages of a shared subscription go to the members of another node if those of the chosen node cannot take them.
  */
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
-import { Message, type QoS } from "@effectmq/messaging/Message"
+import { Message, type QoS } from "@effectmq/messaging/messages/Message"
 import { StorageError } from "@effectmq/storage/StorageError"
-import type { RemoteMembers } from "../src/shared/internal/RemoteMembers.js"
+import type { RemoteMembers } from "../src/subscribers/RemoteMembers.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 import type { TestSubscriber } from "./support/World.js"
 

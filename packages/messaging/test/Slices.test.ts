@@ -1,8 +1,8 @@
-import { type SlicedWork, Slices } from "@effectmq/messaging/core/Slices"
-import { makeSlices } from "@effectmq/messaging/makeSlices"
+import { type SlicedWork, Slices } from "@effectmq/messaging/scheduling/Slices"
+import { makeSlices } from "@effectmq/messaging/scheduling/makeSlices"
 import * as fc from "fast-check"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 
 class Counted implements SlicedWork {
   done = 0

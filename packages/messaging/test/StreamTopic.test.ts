@@ -1,6 +1,6 @@
 /** The MQTT topic of records in bound topics, and what is stored of how far they were given out. */
 import { readFileSync } from "node:fs"
-import { streamTopicOf } from "@effectmq/messaging/core/StreamTopic"
+import { streamTopicOf } from "@effectmq/messaging/topics/core/StreamTopic"
 import { decodeStreamPosition, encodeStreamPosition } from "../src/bound/StreamPositions.js"
 import { streamMessage } from "../src/bound/StreamRecord.js"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"

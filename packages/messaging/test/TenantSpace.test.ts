@@ -1,6 +1,6 @@
 import * as Effect from "effect/Effect"
 import { describe, expect, it, vi } from "vitest"
-import { SharedGroup } from "../src/shared/SharedGroup.js"
+import { SharedGroup } from "../src/subscribers/SharedGroup.js"
 import { settled, TestSubscriber, World } from "./support/World.js"
 
 describe("publish", () => {

@@ -1,6 +1,6 @@
-import { FilterTree } from "@effectmq/messaging/core/FilterTree"
-import { type TopicCursor, TopicIndex } from "@effectmq/messaging/core/TopicIndex"
-import { filterError, matchesFilter, parseFilter, topicNameError } from "@effectmq/messaging/core/TopicFilter"
+import { FilterTree } from "@effectmq/messaging/topics/core/FilterTree"
+import { type TopicCursor, TopicIndex } from "@effectmq/messaging/topics/core/TopicIndex"
+import { filterError, matchesFilter, parseFilter, topicNameError } from "@effectmq/messaging/topics/core/TopicFilter"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 

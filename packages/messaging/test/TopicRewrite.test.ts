@@ -1,7 +1,7 @@
 import * as fc from "fast-check"
-import type { RewriteRule } from "../src/core/TopicRewrite.js"
-import { shapeOf, stepsMax } from "../src/core/RegexCost.js"
-import { fillInFilter, invalidRewriteRule, rewriteRuleError, TopicRewrite } from "../src/core/TopicRewrite.js"
+import type { RewriteRule } from "../src/topics/core/TopicRewrite.js"
+import { shapeOf, stepsMax } from "../src/topics/core/RegexCost.js"
+import { fillInFilter, invalidRewriteRule, rewriteRuleError, TopicRewrite } from "../src/topics/core/TopicRewrite.js"
 import { describe, expect, it } from "vitest"
 
 const rule = (source: string, regex: string, dest: string, action: RewriteRule["action"] = "all"): RewriteRule => ({

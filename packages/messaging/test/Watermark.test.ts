@@ -1,6 +1,6 @@
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
-import { Watermark } from "../src/core/Watermark.js"
+import { Watermark } from "../src/cluster/core/Watermark.js"
 
 const operations = fc.array(
   fc.tuple(fc.constantFrom("begin", "begin", "end", "end", "pass", "rewind"), fc.integer({ min: 1, max: 4 })),

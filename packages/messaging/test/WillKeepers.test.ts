@@ -2,8 +2,8 @@
  * A will is kept by one other group, which publishes it if the client's group goes offline.
  */
 import { afterEach, beforeEach, expect, it } from "vitest"
-import type { TenantPeers } from "../src/cluster/internal/TenantPeers.js"
-import { Message } from "../src/Message.js"
+import type { TenantPeers } from "../src/cluster/TenantPeers.js"
+import { Message } from "../src/messages/Message.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
 let cluster: PeerCluster

@@ -1,11 +1,11 @@
 /** A will is kept by a group that does not go offline together with the client's group. */
-import { soleOwnership } from "@effectmq/cluster/Ownership"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { soleOwnership } from "@effectmq/cluster/ownership/Ownership"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it } from "vitest"
-import type { KnownGroup } from "../src/cluster/internal/KnownGroup.js"
-import { PeerGroups } from "../src/cluster/internal/PeerGroups.js"
-import { everyGroup, noGroup } from "../src/cluster/internal/PeerWills.js"
-import { Router } from "../src/cluster/internal/Router.js"
+import type { KnownGroup } from "../src/cluster/KnownGroup.js"
+import { PeerGroups } from "../src/cluster/PeerGroups.js"
+import { everyGroup, noGroup } from "../src/cluster/wills/PeerWills.js"
+import { Router } from "../src/cluster/routes/Router.js"
 
 /** The keepers of the wills of many clients of group 1. The other groups are numbered from 2. */
 const keepersAmong = (others: ReadonlyArray<Partial<KnownGroup>>, isMixed = false): ReadonlyArray<number> => {

@@ -1,19 +1,19 @@
 /**
  * The order of retained publishes that have waited for their owner, when the wait is long or the topics are many.
  */
-import type { NodeStream } from "@effectmq/network/NodeStream"
+import type { NodeStream } from "@effectmq/network/nodes/NodeStream"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { RemovalBudget } from "../src/retained/internal/Removals.js"
-import { decodeFrame, encodeFrame } from "../src/retained/internal/RetainedFrames.js"
-import { RetainedHost } from "../src/retained/internal/RetainedHost.js"
-import { RetainedPages } from "../src/retained/internal/RetainedPages.js"
-import { WriteOrder } from "../src/retained/internal/WriteOrder.js"
-import { Message } from "../src/Message.js"
-import { appendMessage } from "../src/MessageRecord.js"
+import { RemovalBudget } from "../src/retained/Removals.js"
+import { decodeFrame, encodeFrame } from "../src/cluster/retained/RetainedFrames.js"
+import { RetainedHost } from "../src/cluster/retained/RetainedHost.js"
+import { RetainedPages } from "../src/cluster/retained/RetainedPages.js"
+import { WriteOrder } from "../src/cluster/retained/WriteOrder.js"
+import { Message } from "../src/messages/Message.js"
+import { appendMessage } from "../src/messages/MessageRecord.js"
 import { Retained } from "../src/retained/Retained.js"
 
 const messageOf = (topic: string, text: string) =>

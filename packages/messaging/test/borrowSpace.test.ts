@@ -2,8 +2,8 @@
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { borrowSpace, type MessagingService } from "../src/Messaging.js"
-import type { SpaceHolder } from "../src/SpaceHolder.js"
-import type { TenantSpace } from "../src/TenantSpace.js"
+import type { SpaceHolder } from "../src/space/SpaceHolder.js"
+import type { TenantSpace } from "../src/space/TenantSpace.js"
 
 it("borrows through a decorator that keeps `space`, and calls the `space` of one that replaces it", () => {
   const [pinned, borrowed] = [{}, {}] as Array<TenantSpace>

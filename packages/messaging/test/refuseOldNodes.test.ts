@@ -1,7 +1,7 @@
-import type { Image } from "@effectmq/metadata/core/Image"
-import type { NodeLink } from "@effectmq/network/NodeTransport"
+import type { Image } from "@effectmq/metadata/core/image/Image"
+import type { NodeLink } from "@effectmq/network/nodes/NodeTransport"
 import { expect, it } from "vitest"
-import { refuseOldNodes } from "../src/legacy/internal/refuseOldNodes.js"
+import { refuseOldNodes } from "../src/legacy/refuseOldNodes.js"
 
 it("closes every link on the channel of 0.5, and names the remedy once for each node of that release", () => {
   const nodesById = new Map([

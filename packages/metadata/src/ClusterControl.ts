@@ -3,7 +3,7 @@
  * can do is passed on to it. Adapters: those of `Metadata` and `Controller`.
  */
 import type { ClusterStatus, SnapshotTaken } from "@effectmq/schemas/admin/Cluster"
-import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"

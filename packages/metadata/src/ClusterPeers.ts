@@ -3,7 +3,7 @@
  *
  * A call that fails may have been carried out, save where its reason is `unreachable`.
  */
-import type { MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataError, MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 import type { ClusterStatus, NodeReport, SnapshotTaken } from "@effectmq/schemas/admin/Cluster"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import type {

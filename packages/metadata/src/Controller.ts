@@ -1,7 +1,7 @@
 /**
  * The port through which the cluster's metadata is changed. Adapters: `MetadataStore.layer`, `MetadataStore.layerMemory`.
  */
-import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import type { MetadataCommand, ReplyOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import * as Context from "effect/Context"

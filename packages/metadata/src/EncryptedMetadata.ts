@@ -2,7 +2,7 @@
  * What the metadata need beside an `EncryptedRaftStore`: exports and backups of them are an `EncryptedFile`, and the store can ask for a
  * snapshot when its keys are rotated. `announce` and `keyCheck` make encryption a property of the cluster.
  */
-import { InvalidMembership } from "@effectmq/schemas/errors/MetadataError"
+import { InvalidMembership } from "@effectmq/schemas/metadata/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { encryptedNodes } from "@effectmq/schemas/metadata/NodeAdmission"
 import { encryptFile } from "@effectmq/storage/encryption/EncryptedFile"
@@ -14,7 +14,7 @@ import * as Stream from "effect/Stream"
 import { ClusterControl } from "./ClusterControl.js"
 import type { Controller } from "./Controller.js"
 import * as Definitions from "./Definitions.js"
-import { type CheckKey, KeyCheck } from "./KeyCheck.js"
+import { type CheckKey, KeyCheck } from "./membership/KeyCheck.js"
 import { Metadata } from "./Metadata.js"
 
 const announceMs = 1000

@@ -2,12 +2,12 @@
  * The port through which a node reads the cluster's metadata. The image is in memory: reading it never waits and never fails.
  * Adapters: those of `MetadataStore` and `ObserverMetadata`.
  */
-import type { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"
-import type { Delta } from "./core/Delta.js"
-import type { Image } from "./core/Image.js"
+import type { Delta } from "./core/image/Delta.js"
+import type { Image } from "./core/image/Image.js"
 
 export interface MetadataService {
   /** The newest image of this node: committed, and so never taken back. Other nodes may have a newer one. */

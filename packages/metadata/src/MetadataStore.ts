@@ -3,14 +3,14 @@
  *
  * At its first start it makes the cluster and the tenant `default`; at every start it registers the node.
  */
-import * as MemoryRaftStore from "@effectmq/raft/MemoryRaftStore"
+import * as MemoryRaftStore from "@effectmq/raft/stores/MemoryRaftStore"
 import type { RaftNode } from "@effectmq/raft/RaftNode"
 import type { RaftNodeOptions } from "@effectmq/raft/RaftNodeOptions"
 import type { RaftStore } from "@effectmq/raft/RaftStore"
 import { RaftTransport } from "@effectmq/raft/RaftTransport"
 import type { Meters } from "@effectmq/metrics/Meters"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
-import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -18,9 +18,9 @@ import * as Stream from "effect/Stream"
 import type { ClusterControl } from "./ClusterControl.js"
 import { ClusterPeers, PeerUnavailable } from "./ClusterPeers.js"
 import type { Controller } from "./Controller.js"
-import * as LocalPeer from "./LocalPeer.js"
+import * as LocalPeer from "./peers/LocalPeer.js"
 import type { Metadata } from "./Metadata.js"
-import type { MetadataMachineOptions } from "./MetadataMachine.js"
+import type { MetadataMachineOptions } from "./replication/MetadataMachine.js"
 import * as MetadataMember from "./MetadataMember.js"
 
 export interface MetadataStoreOptions {

@@ -2,11 +2,11 @@ import { Hash } from "node:crypto"
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import * as Result from "effect/Result"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { apply } from "../src/core/apply.js"
-import { chainStart } from "../src/core/EntryChain.js"
-import { emptyImage } from "../src/core/Image.js"
-import { imageToEvents } from "../src/core/imageToEvents.js"
-import { SnapshotReader, writeSnapshot } from "../src/core/SnapshotFormat.js"
+import { apply } from "../src/core/image/apply.js"
+import { chainStart } from "../src/core/log/EntryChain.js"
+import { emptyImage } from "../src/core/image/Image.js"
+import { imageToEvents } from "../src/core/image/imageToEvents.js"
+import { SnapshotReader, writeSnapshot } from "../src/core/log/SnapshotFormat.js"
 
 it.each([false, true])("restores the AMQP definitions of several tenants; other events follow them: %s", (areFollowed) => {
   const countsByTenant = { a: 700, "a-b": 1, c: 256, d: 33 }

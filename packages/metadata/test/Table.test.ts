@@ -1,6 +1,6 @@
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
-import { Table } from "../src/core/Table.js"
+import { Table } from "../src/core/image/Table.js"
 import {
   emptyTree,
   leavesOf,
@@ -9,7 +9,7 @@ import {
   withEntry,
   withLastEntries,
   withoutKey
-} from "../src/internal/SortedTree.js"
+} from "../src/core/image/SortedTree.js"
 
 const keyOf = (number: number): string => (number === 0 ? "/" : `${"ab"[number % 2]}/${number}`)
 const inOrder = (model: Map<string, number>) => [...model].sort(([left], [right]) => (left < right ? -1 : 1))

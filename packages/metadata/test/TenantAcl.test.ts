@@ -1,7 +1,7 @@
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { expect, it } from "vitest"
-import { compareRules } from "../src/core/RuleList.js"
-import { TenantAcl } from "../src/core/TenantAcl.js"
+import { compareRules } from "../src/core/image/RuleList.js"
+import { TenantAcl } from "../src/core/image/TenantAcl.js"
 
 it("keeps thousands of rules in order and indexed, and a change shares nearly all of them", () => {
   let seed = 1

@@ -2,8 +2,8 @@ import { expect, it } from "@effect/vitest"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
-import type { Image } from "../src/core/Image.js"
-import { makeTenantRetirement } from "../src/TenantRetirement.js"
+import type { Image } from "../src/core/image/Image.js"
+import { makeTenantRetirement } from "../src/views/TenantRetirement.js"
 
 /** The metadata lack the tenant `shop`. A synchronization takes a minute. */
 const begin = Effect.gen(function* () {

@@ -3,7 +3,7 @@ import type { AgreedClock } from "@effectmq/runtime/clock/AgreedClock"
 import type { TimeBounds } from "@effectmq/runtime/clock/Agreement"
 import type * as Clock from "effect/Clock"
 import { afterEach, expect, it, vi } from "vitest"
-import { TimeKeeper } from "../src/internal/TimeKeeper.js"
+import { TimeKeeper } from "../src/time/TimeKeeper.js"
 
 afterEach(() => void vi.useRealTimers())
 

@@ -2,10 +2,10 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { Controller } from "../src/Controller.js"
-import { identityOf, topicOf } from "../src/core/Image.js"
+import { identityOf, topicOf } from "../src/core/image/Image.js"
 import { Metadata } from "../src/Metadata.js"
 import * as MetadataStore from "../src/MetadataStore.js"
-import { TopicHandle } from "../src/TopicHandle.js"
+import { TopicHandle } from "../src/views/TopicHandle.js"
 import { command, tenant } from "./commands.js"
 
 const name = "orders"

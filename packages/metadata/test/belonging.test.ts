@@ -1,9 +1,9 @@
 /** What a node says it belongs to, from the moment its store is open. */
-import { emptyContents, layerOver, type MemoryContents } from "@effectmq/raft/MemoryRaftStore"
+import { emptyContents, layerOver, type MemoryContents } from "@effectmq/raft/stores/MemoryRaftStore"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { afterEach, expect, it } from "vitest"
-import { Belonging } from "../src/Belonging.js"
+import { Belonging } from "../src/membership/Belonging.js"
 import { Metadata, type MetadataService } from "../src/Metadata.js"
 import { command, tenant } from "./commands.js"
 import { MemoryCluster, memberOf, until } from "./support/MemoryCluster.js"

@@ -1,8 +1,8 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished } from "vitest"
-import { chainStart } from "../src/core/EntryChain.js"
-import { RecentEntries } from "../src/core/RecentEntries.js"
-import { budgetedEntriesLimits } from "../src/internal/budgetedEntriesLimits.js"
+import { chainStart } from "../src/core/log/EntryChain.js"
+import { RecentEntries } from "../src/core/log/RecentEntries.js"
+import { budgetedEntriesLimits } from "../src/replication/budgetedEntriesLimits.js"
 
 it.each([
   { workingMib: 80, keptMib: 5 },

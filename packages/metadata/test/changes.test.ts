@@ -2,11 +2,11 @@ import * as Arr from "effect/Array"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { afterEach, expect, it, vi } from "vitest"
-import { apply } from "../src/core/apply.js"
-import { emptyImage } from "../src/core/Image.js"
-import { Table } from "../src/core/Table.js"
-import { makeImageHash } from "../src/internal/imageHash.js"
-import { ImageView } from "../src/internal/ImageView.js"
+import { apply } from "../src/core/image/apply.js"
+import { emptyImage } from "../src/core/image/Image.js"
+import { Table } from "../src/core/image/Table.js"
+import { makeImageHash } from "../src/replication/imageHash.js"
+import { ImageView } from "../src/views/ImageView.js"
 
 afterEach(() => vi.restoreAllMocks())
 

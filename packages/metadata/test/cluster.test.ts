@@ -4,8 +4,8 @@ import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { afterEach, describe, expect, it } from "vitest"
-import { topicOf } from "../src/core/Image.js"
-import { imageToEvents } from "../src/core/imageToEvents.js"
+import { topicOf } from "../src/core/image/Image.js"
+import { imageToEvents } from "../src/core/image/imageToEvents.js"
 import { command, tenant } from "./commands.js"
 import { MemoryCluster, memberOf, type RunningNode, until } from "./support/MemoryCluster.js"
 

@@ -1,5 +1,5 @@
 /** Commands for the tests: short makers, and random ones over few names, so that they meet each other. */
-import { implicitGroup } from "../src/core/Groups.js"
+import { implicitGroup } from "../src/core/placement/Groups.js"
 import type { CommandOf, MetadataCommand, MetadataCommandTag } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as fc from "fast-check"
 

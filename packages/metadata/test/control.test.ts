@@ -1,8 +1,8 @@
 /** What whoever changes the cluster is told where only a part of it was done. */
-import { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
+import { MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
-import * as Control from "../src/internal/Control.js"
+import * as Control from "../src/membership/Control.js"
 import { memberOf } from "./support/MemoryCluster.js"
 
 /** Through node 1, which leads until the membership is changed. */

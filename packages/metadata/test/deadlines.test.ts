@@ -1,7 +1,7 @@
 /** Waits that end when their time is over, in one look for all of them. */
 import { expect, test } from "vitest"
 import * as Effect from "effect/Effect"
-import { Deadlines } from "../src/internal/Deadlines.js"
+import { Deadlines } from "../src/time/Deadlines.js"
 import { until } from "./support/MemoryCluster.js"
 
 const soon = () => performance.now() + 1

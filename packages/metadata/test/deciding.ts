@@ -2,9 +2,9 @@
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Result from "effect/Result"
 import { expect } from "vitest"
-import { apply } from "../src/core/apply.js"
-import { decide } from "../src/core/decide.js"
-import { emptyImage, type Image } from "../src/core/Image.js"
+import { apply } from "../src/core/image/apply.js"
+import { decide } from "../src/core/deciders/decide.js"
+import { emptyImage, type Image } from "../src/core/image/Image.js"
 import { command, tenant } from "./commands.js"
 
 /** Carries commands out, with clocks that agree with theirs; a refused one is a failure of the test. */

@@ -1,9 +1,9 @@
 /** When the leader waits longer for a silent node. */
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import { expect, it } from "vitest"
-import { implicitGroup } from "../src/core/Groups.js"
-import { emptyImage } from "../src/core/Image.js"
-import { FencingPatience } from "../src/internal/FencingPatience.js"
+import { implicitGroup } from "../src/core/placement/Groups.js"
+import { emptyImage } from "../src/core/image/Image.js"
+import { FencingPatience } from "../src/liveness/FencingPatience.js"
 
 /** Node 1 was fenced and came back so often, all at time 0. Node 2 took over a group at 10 s. */
 const after = (fences: number, hasStopped = false) => {

@@ -4,7 +4,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { describe, expect, it } from "vitest"
 import { type ClusterPeersService, PeerUnavailable } from "../src/ClusterPeers.js"
-import { introduce } from "../src/internal/Introduction.js"
+import { introduce } from "../src/membership/Introduction.js"
 import { memberOf, until } from "./support/MemoryCluster.js"
 
 type Identity = Effect.Success<ReturnType<ReturnType<ClusterPeersService["at"]>["identify"]>>

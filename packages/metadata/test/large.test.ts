@@ -1,11 +1,11 @@
 /** A hundred thousand topics: a member that comes anew loads them from a snapshot, while the event loop goes on turning. */
-import { make as makeStore } from "@effectmq/raft/MemoryRaftStore"
+import { make as makeStore } from "@effectmq/raft/stores/MemoryRaftStore"
 import * as Effect from "effect/Effect"
 import { afterAll, expect, it } from "vitest"
-import { apply } from "../src/core/apply.js"
-import { emptyImage, type Image } from "../src/core/Image.js"
+import { apply } from "../src/core/image/apply.js"
+import { emptyImage, type Image } from "../src/core/image/Image.js"
 import { limits } from "../src/core/limits.js"
-import { seed } from "../src/internal/seed.js"
+import { seed } from "../src/recovery/seed.js"
 import { command, tenant } from "./commands.js"
 import { MemoryCluster, memberOf } from "./support/MemoryCluster.js"
 

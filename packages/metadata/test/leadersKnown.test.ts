@@ -3,7 +3,7 @@ import type { RaftNodeService, RaftStatus } from "@effectmq/raft/RaftNode"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { describe, expect, it } from "vitest"
-import * as Leaders from "../src/internal/Leaders.js"
+import * as Leaders from "../src/membership/Leaders.js"
 import { memberOf } from "./support/MemoryCluster.js"
 
 const members = [1, 2, 3].map(memberOf)

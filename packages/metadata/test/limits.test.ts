@@ -2,11 +2,11 @@
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import { decide } from "../src/core/decide.js"
-import { emptyImage, type Image, withAcl } from "../src/core/Image.js"
+import { decide } from "../src/core/deciders/decide.js"
+import { emptyImage, type Image, withAcl } from "../src/core/image/Image.js"
 import { limits } from "../src/core/limits.js"
-import { Table } from "../src/core/Table.js"
-import { TenantAcl } from "../src/core/TenantAcl.js"
+import { Table } from "../src/core/image/Table.js"
+import { TenantAcl } from "../src/core/image/TenantAcl.js"
 import { command, tenant } from "./commands.js"
 
 /** So many, of which nothing is asked but that they are there. */

@@ -1,7 +1,7 @@
 /** Which tries of a command the leader takes for outrun by a later one, and how many it remembers. */
 import type { SubmitOutcome } from "@effectmq/schemas/rpc/MetadataRpcs"
 import { describe, expect, it } from "vitest"
-import { attemptsMax, defaultOptions, MetadataMachine } from "../src/MetadataMachine.js"
+import { attemptsMax, defaultOptions, MetadataMachine } from "../src/replication/MetadataMachine.js"
 import { command, tenant } from "./commands.js"
 
 /** What is answered at once to a try that is taken back then; undefined where it would have been decided. */

@@ -3,9 +3,9 @@ import type { FollowerStatus, RaftNodeService, RaftStatus } from "@effectmq/raft
 import { RaftUnavailable } from "@effectmq/raft/RaftUnavailable"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest"
-import { ImageView } from "../src/internal/ImageView.js"
-import * as MemberPeer from "../src/internal/MemberPeer.js"
-import type { MetadataMachine } from "../src/MetadataMachine.js"
+import { ImageView } from "../src/views/ImageView.js"
+import * as MemberPeer from "../src/peers/MemberPeer.js"
+import type { MetadataMachine } from "../src/replication/MetadataMachine.js"
 import { memberOf } from "./support/MemoryCluster.js"
 
 const follower = (nodeId: number, matchIndex: number, silentMs: number): FollowerStatus => ({

@@ -6,9 +6,9 @@ import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { type ClusterPeersService, PeerUnavailable } from "../src/ClusterPeers.js"
-import { emptyImage } from "../src/core/Image.js"
-import { watchMembership, type MembershipWatchParts } from "../src/internal/MembershipWatch.js"
-import { MembershipState } from "../src/internal/MembershipState.js"
+import { emptyImage } from "../src/core/image/Image.js"
+import { watchMembership, type MembershipWatchParts } from "../src/membership/MembershipWatch.js"
+import { MembershipState } from "../src/membership/MembershipState.js"
 import { memberOf, until } from "./support/MemoryCluster.js"
 
 const nothing = { voters: [], outgoingVoters: [], learners: [], members: [] }

@@ -1,6 +1,6 @@
 /** Which nodes the leader has heard of. */
 import { expect, it } from "vitest"
-import { NodeLiveness } from "../src/internal/NodeLiveness.js"
+import { NodeLiveness } from "../src/liveness/NodeLiveness.js"
 
 it("counts a node that was taken back as heard, so that it is not fenced again before its first sign of life", () => {
   const nodeLiveness = new NodeLiveness()

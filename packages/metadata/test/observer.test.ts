@@ -2,7 +2,7 @@
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Effect from "effect/Effect"
 import { afterEach, describe, expect, it } from "vitest"
-import { hashToHex } from "../src/core/EntryChain.js"
+import { hashToHex } from "../src/core/log/EntryChain.js"
 import { command, tenant } from "./commands.js"
 import { MemoryCluster, memberOf, type RunningNode, until } from "./support/MemoryCluster.js"
 

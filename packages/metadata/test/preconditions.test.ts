@@ -1,8 +1,8 @@
 /** Commands that were computed from an image which has changed since. */
 import { describe, expect, it } from "vitest"
-import { isConflict } from "../src/core/expectationOf.js"
-import { aclRulesOf, userOf } from "../src/core/Image.js"
-import { sameAccounts, sameConfig, sameTenant, sameUser, sameUserRules } from "../src/core/preconditions.js"
+import { isConflict } from "../src/core/deciders/expectationOf.js"
+import { aclRulesOf, userOf } from "../src/core/image/Image.js"
+import { sameAccounts, sameConfig, sameTenant, sameUser, sameUserRules } from "../src/core/deciders/preconditions.js"
 import { command, tenant } from "./commands.js"
 import { after, begun, refusal } from "./deciding.js"
 

@@ -9,7 +9,7 @@ import { expect, it } from "vitest"
  */
 const script = `
   import { GCProfiler } from "node:v8"
-  import { Table } from "@effectmq/metadata/core/Table"
+  import { Table } from "@effectmq/metadata/core/image/Table"
   const versions = [Table.empty()]
   for (let at = 0; at < 30000; at++) versions.push(versions[at].set(String(at), at))
   let table = versions.at(-1)

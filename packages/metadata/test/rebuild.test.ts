@@ -1,8 +1,8 @@
 /** A member that has lost its Raft store gets a new one from the leader, and takes no part in Raft before that. */
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
-import { implicitGroup } from "../src/core/Groups.js"
-import { Waits } from "../src/Waits.js"
+import { implicitGroup } from "../src/core/placement/Groups.js"
+import { Waits } from "../src/membership/Waits.js"
 import { command, tenant } from "./commands.js"
 import { MemoryCluster, type RunningNode, until } from "./support/MemoryCluster.js"
 

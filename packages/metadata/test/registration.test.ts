@@ -1,12 +1,12 @@
 /** How a node registers while it cannot be sure what became of a try, and when it serves without being registered. */
-import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
+import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
-import { emptyImage } from "../src/core/Image.js"
+import { emptyImage } from "../src/core/image/Image.js"
 import type { ControllerService } from "../src/Controller.js"
-import { register, usable } from "../src/internal/Registration.js"
+import { register, usable } from "../src/membership/Registration.js"
 import type { MetadataService } from "../src/Metadata.js"
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }))

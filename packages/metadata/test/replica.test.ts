@@ -2,12 +2,12 @@
 import { createHash } from "node:crypto"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { apply } from "../src/core/apply.js"
-import { decideOffers, type Offered } from "../src/core/decideOffers.js"
-import { chainAfter, chainStart, entryData, entryLines, hashOfHex, hashToHex } from "../src/core/EntryChain.js"
-import { emptyImage, type Image } from "../src/core/Image.js"
-import { RecentEntries } from "../src/core/RecentEntries.js"
-import { Table } from "../src/core/Table.js"
+import { apply } from "../src/core/image/apply.js"
+import { decideOffers, type Offered } from "../src/core/deciders/decideOffers.js"
+import { chainAfter, chainStart, entryData, entryLines, hashOfHex, hashToHex } from "../src/core/log/EntryChain.js"
+import { emptyImage, type Image } from "../src/core/image/Image.js"
+import { RecentEntries } from "../src/core/log/RecentEntries.js"
+import { Table } from "../src/core/image/Table.js"
 import { command, tenant } from "./commands.js"
 
 describe("the chain", () => {

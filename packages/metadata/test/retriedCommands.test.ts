@@ -2,9 +2,9 @@
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import { decide } from "../src/core/decide.js"
-import { emptyImage, topicOf } from "../src/core/Image.js"
-import { generationMax, reachesBackTo } from "../src/core/RecentCommands.js"
+import { decide } from "../src/core/deciders/decide.js"
+import { emptyImage, topicOf } from "../src/core/image/Image.js"
+import { generationMax, reachesBackTo } from "../src/core/image/RecentCommands.js"
 import { command, tenant } from "./commands.js"
 import { after, begun, orders, refusal, withTopic } from "./deciding.js"
 

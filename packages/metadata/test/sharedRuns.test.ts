@@ -3,8 +3,8 @@ import { expect, test } from "vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { Deadlines } from "../src/internal/Deadlines.js"
-import { sharedRuns } from "../src/internal/shared.js"
+import { Deadlines } from "../src/time/Deadlines.js"
+import { sharedRuns } from "../src/time/sharedRuns.js"
 import { until } from "./support/MemoryCluster.js"
 
 const setup = (waitMsMax: number) =>

@@ -2,7 +2,7 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, test } from "vitest"
-import { Sweeps } from "../src/internal/Sweeps.js"
+import { Sweeps } from "../src/time/Sweeps.js"
 import { until } from "./support/MemoryCluster.js"
 
 test("sweeps come again while they are needed, none while they are not, and begin anew", async () => {

@@ -5,9 +5,9 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { describe, expect, it } from "vitest"
 import { type ClusterPeersService, PeerUnavailable } from "../src/ClusterPeers.js"
-import { emptyImage, type Image } from "../src/core/Image.js"
-import { settledMembership, watchMembership } from "../src/internal/MembershipWatch.js"
-import { MembershipState } from "../src/internal/MembershipState.js"
+import { emptyImage, type Image } from "../src/core/image/Image.js"
+import { settledMembership, watchMembership } from "../src/membership/MembershipWatch.js"
+import { MembershipState } from "../src/membership/MembershipState.js"
 import { memberOf, until } from "./support/MemoryCluster.js"
 
 type Identity = Effect.Success<ReturnType<ReturnType<ClusterPeersService["at"]>["identify"]>>

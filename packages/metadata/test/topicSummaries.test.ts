@@ -1,8 +1,8 @@
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { expect, it } from "vitest"
-import { emptyImage, type Image, nameKey } from "../src/core/Image.js"
-import { offsetsTopic } from "../src/core/Placement.js"
-import { hasUndecidedTopic, partitionCountsByGroup, topicsWhere, topicsWithIds } from "../src/core/topicSummaries.js"
+import { emptyImage, type Image, nameKey } from "../src/core/image/Image.js"
+import { offsetsTopic } from "../src/core/placement/Placement.js"
+import { hasUndecidedTopic, partitionCountsByGroup, topicsWhere, topicsWithIds } from "../src/core/image/topicSummaries.js"
 
 const topicOf = (topicId: number, fields: Partial<Topic> = {}) =>
   ({ tenant: "default", name: `t${topicId}`, topicId, partitions: 1, owners: [1 + (topicId % 2)], ...fields }) as Topic

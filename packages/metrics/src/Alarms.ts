@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import * as Clock from "effect/Clock"
-import { HeapWatch, heapProblem, memoryHigh } from "./HeapWatch.js"
+import { HeapWatch, heapProblem, memoryHigh } from "./process/HeapWatch.js"
 import { Meters } from "./Meters.js"
 
 export interface Alarm {

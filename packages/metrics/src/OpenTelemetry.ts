@@ -6,8 +6,8 @@ import { type TracerProvider, trace } from "@opentelemetry/api"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
-import { startWith } from "./internal/startWith.js"
-import { Spans } from "./Spans.js"
+import { startWith } from "./tracing/startWith.js"
+import { Spans } from "./tracing/Spans.js"
 
 export interface OpenTelemetryOptions {
   /** Default: the provider that is registered globally. */

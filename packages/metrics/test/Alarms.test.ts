@@ -1,5 +1,5 @@
 import * as Alarms from "@effectmq/metrics/Alarms"
-import * as HeapWatch from "@effectmq/metrics/HeapWatch"
+import * as HeapWatch from "@effectmq/metrics/process/HeapWatch"
 import * as Meters from "@effectmq/metrics/PrometheusMeters"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -3,7 +3,7 @@ import { once } from "node:events"
 import { createServer, type ServerResponse } from "node:http"
 import type { AddressInfo } from "node:net"
 import { expect, it, onTestFinished } from "vitest"
-import { Collector } from "../src/internal/Collector.js"
+import { Collector } from "../src/tracing/Collector.js"
 
 type Answer = (response: ServerResponse) => unknown
 

@@ -4,7 +4,7 @@ import { expect, it } from "vitest"
 
 /** Fills its heap, frees it, and then allocates nothing more. It imports the built module. */
 const program = `
-  import { HeapWatch } from "@effectmq/metrics/HeapWatch"
+  import { HeapWatch } from "@effectmq/metrics/process/HeapWatch"
   const watch = HeapWatch.defaultValue()
   const turn = () => new Promise((resolve) => setTimeout(resolve, 1))
   let kept = []

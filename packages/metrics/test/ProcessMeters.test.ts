@@ -3,9 +3,9 @@ import { jobSteps } from "@effectmq/runtime/scheduler/Scheduler"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as TestClock from "effect/testing/TestClock"
-import { jobNamesMax } from "../src/internal/JobTimes.js"
+import { jobNamesMax } from "../src/process/JobTimes.js"
 import { Meters } from "../src/Meters.js"
-import * as ProcessMeters from "../src/ProcessMeters.js"
+import * as ProcessMeters from "../src/process/ProcessMeters.js"
 import * as PrometheusMeters from "../src/PrometheusMeters.js"
 
 it.live("ProcessMeters reads the process", () =>

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { formatTraceparent, parseTraceparent } from "../src/core/Traceparent.js"
+import { formatTraceparent, parseTraceparent } from "../src/tracing/core/Traceparent.js"
 
 const [traceId, spanId] = ["4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"]
 

@@ -3,7 +3,7 @@ import * as HttpClientResponse from "effect/http/HttpClientResponse"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as Tracing from "../src/Tracing.js"
+import * as Tracing from "../src/tracing/Tracing.js"
 
 it.live("Tracing sends spans to the collector", () =>
   Effect.gen(function* () {

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import * as HeapWatch from "../src/HeapWatch.js"
+import * as HeapWatch from "../src/process/HeapWatch.js"
 
 /** Whether a heap of 100 bytes is nearly full after each collection, if the caches claim to free so many bytes. */
 const fullAfter = (freedBytes: number, collections: ReadonlyArray<number>) => {

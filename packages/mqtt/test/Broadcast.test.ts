@@ -2,7 +2,7 @@
 import { headerName } from "@effectmq/schemas/record/Headers"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Session } from "../src/core/Session.js"
+import { Session } from "../src/sessions/core/Session.js"
 import { MqttWorld, type WorldClient } from "./support/MqttWorld.js"
 import { payloads } from "./support/payloads.js"
 

@@ -1,7 +1,7 @@
 /** A clean start is answered only when a crash can no longer restore the client's previous session [MQTT-3.1.2-4]. */
-import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
-import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
-import { NodeTransport } from "@effectmq/network/NodeTransport"
+import type { BrokerNodes } from "@effectmq/messaging/cluster/BrokerNodes"
+import { MemoryNodes } from "@effectmq/network/nodes/MemoryNodeTransport"
+import { NodeTransport } from "@effectmq/network/nodes/NodeTransport"
 import { batchLimitsOf } from "@effectmq/storage/batches/batchLimitsOf"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -9,7 +9,7 @@ import * as Layer from "effect/Layer"
 import * as mqtt from "mqtt-packet"
 import { expect, it, vi } from "vitest"
 import * as ClientClaims from "../src/cluster/ClientClaims.js"
-import { endingMsMax } from "../src/internal/EndingSessions.js"
+import { endingMsMax } from "../src/sessions/EndingSessions.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const withOldSession = async () => {

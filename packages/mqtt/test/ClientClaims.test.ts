@@ -1,14 +1,14 @@
 /** Two groups compare their sessions of one client, which may connect while the answer is on its way. */
-import type { BrokerNodes } from "@effectmq/messaging/BrokerNodes"
-import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
-import { NodeTransport } from "@effectmq/network/NodeTransport"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import type { BrokerNodes } from "@effectmq/messaging/cluster/BrokerNodes"
+import { MemoryNodes } from "@effectmq/network/nodes/MemoryNodeTransport"
+import { NodeTransport } from "@effectmq/network/nodes/NodeTransport"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it } from "vitest"
 import * as ClientClaims from "../src/cluster/ClientClaims.js"
-import type { SessionRegistry } from "../src/SessionRegistry.js"
+import type { SessionRegistry } from "../src/sessions/SessionRegistry.js"
 
 const targets = [1, 2].map((nodeId) => ({ nodeId, address: `node-${nodeId}:1` }))
 

@@ -1,11 +1,11 @@
 /** The owner of client ids asks only the groups that its directory lists, and asks every group whose list may be stale. */
-import type { NodeLink } from "@effectmq/network/NodeTransport"
+import type { NodeLink } from "@effectmq/network/nodes/NodeTransport"
 import type { DirectoryRequest } from "@effectmq/schemas/rpc/ClientDirectory"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it, vi } from "vitest"
 import type { Granted } from "@effectmq/schemas/rpc/ClientClaims"
-import { ClientDirectory } from "../src/internal/ClientDirectory.js"
-import { DirectoryCaller } from "../src/internal/DirectoryCaller.js"
+import { ClientDirectory } from "../src/cluster/ClientDirectory.js"
+import { DirectoryCaller } from "../src/cluster/DirectoryCaller.js"
 
 const groupIds = [2, 3, 4]
 const key = "default\0device"

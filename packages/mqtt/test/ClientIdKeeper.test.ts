@@ -1,5 +1,5 @@
 /** Who gets a client id when several want it, and other nodes answer or do not. */
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it } from "vitest"
 import type { Claim, ClaimWord, Granted } from "@effectmq/schemas/rpc/ClientClaims"
 import { ClientIdKeeper, silentMsMax } from "../src/cluster/ClientIdKeeper.js"

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest"
-import { ClientLines } from "@effectmq/network/core/ClientLines"
+import { ClientLines } from "@effectmq/network/clients/core/ClientLines"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 describe("lines about clients", () => {

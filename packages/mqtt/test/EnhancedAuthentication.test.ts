@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest"
-import type { Login, LoginAnswer } from "../src/core/ConnectionContext.js"
+import type { Login, LoginAnswer } from "../src/connections/core/ConnectionContext.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 /** Asks for the same word twice. */

@@ -1,5 +1,5 @@
 /** Clients cannot add to a full queue of broadcasts, not even by connecting again. */
-import type { Message } from "@effectmq/messaging/Message"
+import type { Message } from "@effectmq/messaging/messages/Message"
 import { expect, it } from "vitest"
 import { MqttWorld } from "./support/MqttWorld.js"
 

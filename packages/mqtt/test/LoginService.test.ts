@@ -1,11 +1,11 @@
 /** Who counts as one that connects again and again. */
 import { AuthenticationFailed, type AuthenticatorService, type Credentials } from "@effectmq/security/Authenticator"
-import { withImmediateCheck } from "@effectmq/security/ImmediateCheck"
+import { withImmediateCheck } from "@effectmq/security/authentication/ImmediateCheck"
 import * as Effect from "effect/Effect"
 import * as Context from "effect/Context"
 import { expect, it } from "vitest"
-import type { Login, LoginAnswer, LoginExchange } from "../src/core/ConnectionContext.js"
-import { type LoginParts, makeLogin } from "../src/LoginService.js"
+import type { Login, LoginAnswer, LoginExchange } from "../src/connections/core/ConnectionContext.js"
+import { type LoginParts, makeLogin } from "../src/connections/LoginService.js"
 
 const of = (clientId: string, password: string): Credentials => ({
   tenant: "default",

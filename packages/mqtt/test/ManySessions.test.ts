@@ -1,10 +1,10 @@
 /** Work that must not visit all sessions in one turn, or at all. */
-import { Message } from "@effectmq/messaging/Message"
-import { ClientLines } from "@effectmq/network/core/ClientLines"
+import { Message } from "@effectmq/messaging/messages/Message"
+import { ClientLines } from "@effectmq/network/clients/core/ClientLines"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Session } from "../src/core/Session.js"
-import { droppingMax } from "../src/core/SessionPorts.js"
+import { Session } from "../src/sessions/core/Session.js"
+import { droppingMax } from "../src/sessions/core/SessionPorts.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const persistent = { clean: false, properties: { sessionExpiryInterval: 1000 } } as const

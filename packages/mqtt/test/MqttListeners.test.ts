@@ -2,9 +2,9 @@ import { resolve, settingsWith } from "@effectmq/schemas/config/Settings"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Result from "effect/Result"
 import { describe, expect, it } from "vitest"
-import { furtherListeners } from "../src/internal/FurtherListeners.js"
-import { isLoopback } from "@effectmq/network/Loopback"
-import { mqttListeners } from "../src/internal/MqttListeners.js"
+import { furtherListeners } from "../src/server/FurtherListeners.js"
+import { isLoopback } from "@effectmq/network/sockets/Loopback"
+import { mqttListeners } from "../src/server/MqttListeners.js"
 
 const places = (overrides: Partial<Settings>, open: boolean) =>
   Result.map(mqttListeners(settingsWith(overrides), open), (listeners) =>

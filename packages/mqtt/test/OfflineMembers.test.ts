@@ -1,6 +1,6 @@
 /** A shared subscription finds a connected member without visiting the offline ones. */
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Session } from "../src/core/Session.js"
+import { Session } from "../src/sessions/core/Session.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 import { payloads } from "./support/payloads.js"
 

@@ -1,15 +1,15 @@
 /**
  * Subscribers get what a shard has committed, whoever appended it: in the MQTT log, and in stored topics that are bound to a filter.
  */
-import { Message } from "@effectmq/messaging/Message"
+import { Message } from "@effectmq/messaging/messages/Message"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { Streams } from "@effectmq/messaging/bound/Streams"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
-import type { ManualShard } from "@effectmq/testing/ManualShard"
+import { imageOfTopics } from "@effectmq/testing/fakes/imageOfTopics"
+import type { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Logger from "effect/Logger"

@@ -1,4 +1,4 @@
-import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
+import { imageOfTopics } from "@effectmq/testing/fakes/imageOfTopics"
 import * as Effect from "effect/Effect"
 import { withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { describe, expect, it } from "vitest"

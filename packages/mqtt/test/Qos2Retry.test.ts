@@ -1,10 +1,10 @@
 /**
  * A QoS 2 publish that is stored in some of its destinations and fails in another, and the client's retry of it [MQTT-4.3.3-10].
  */
-import { type Acknowledger, outOfOrder } from "@effectmq/messaging/Publish"
-import { sourceIdOfMessage } from "@effectmq/messaging/sourceIdOfMessage"
+import { type Acknowledger, outOfOrder } from "@effectmq/messaging/routing/Publish"
+import { sourceIdOfMessage } from "@effectmq/messaging/messages/sourceIdOfMessage"
 import { StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
-import { imageOfTopics } from "@effectmq/testing/imageOfTopics"
+import { imageOfTopics } from "@effectmq/testing/fakes/imageOfTopics"
 import * as Effect from "effect/Effect"
 import { generate, type IPublishPacket } from "mqtt-packet"
 import { beforeEach, expect, it } from "vitest"

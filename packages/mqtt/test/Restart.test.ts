@@ -1,11 +1,11 @@
 /**
  * What a restart makes of messages that were on their way: in flight and replaced meanwhile, delayed, wills.
  */
-import { Message } from "@effectmq/messaging/Message"
+import { Message } from "@effectmq/messaging/messages/Message"
 import type { SpacePeers } from "@effectmq/messaging/SpacePeers"
 import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
 import type { Packet } from "./support/MemoryConnection.js"

@@ -1,10 +1,10 @@
 /** When MQTT gives up the space of a tenant that has no sessions. */
 import type { MessagingService } from "@effectmq/messaging/Messaging"
-import type { SpaceHolder } from "@effectmq/messaging/SpaceHolder"
+import type { SpaceHolder } from "@effectmq/messaging/space/SpaceHolder"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import type { SessionStoreService } from "../src/SessionStore.js"
-import { TenantTable } from "../src/TenantTable.js"
+import { TenantTable } from "../src/shardGroups/TenantTable.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const isIdleWith = async (members: Pick<SessionStoreService, "remove">) => {

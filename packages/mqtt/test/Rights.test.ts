@@ -1,6 +1,6 @@
 /** What users may have of each other's sessions, and what becomes of a client whose rights change. */
-import { intersects } from "@effectmq/security/core/FilterRelation"
-import type { RightsChange, RightsLoss } from "@effectmq/security/Rights"
+import { intersects } from "@effectmq/security/acl/core/FilterRelation"
+import type { RightsChange, RightsLoss } from "@effectmq/security/login/Rights"
 import { describe, expect, it } from "vitest"
 import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
 import { payloads } from "./support/payloads.js"

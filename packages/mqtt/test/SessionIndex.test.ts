@@ -1,11 +1,11 @@
 /** The index of undecoded records gives the same sessions as decoding every record in order. */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it } from "vitest"
-import * as Records from "../src/core/SessionRecords.js"
-import { applyRecord, emptySession } from "../src/internal/LoadedSession.js"
-import { SessionIndex } from "../src/internal/SessionIndex.js"
+import * as Records from "../src/sessions/core/SessionRecords.js"
+import { applyRecord, emptySession } from "../src/persistence/LoadedSession.js"
+import { SessionIndex } from "../src/persistence/SessionIndex.js"
 
 const will = {
   topic: "w",

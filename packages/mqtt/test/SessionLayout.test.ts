@@ -4,7 +4,7 @@
  */
 import { setFlagsFromString } from "node:v8"
 import { expect, it } from "vitest"
-import { Session } from "../src/core/Session.js"
+import { Session } from "../src/sessions/core/Session.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 setFlagsFromString("--allow-natives-syntax")

@@ -26,7 +26,7 @@ import {
   subscriptionKey,
   UnknownSessionRecord,
   willOriginOf
-} from "../src/core/SessionRecords.js"
+} from "../src/sessions/core/SessionRecords.js"
 
 const golden = (name: string): Buffer => readFileSync(new URL(`../../../schemas/golden/session-${name}.bin`, import.meta.url))
 

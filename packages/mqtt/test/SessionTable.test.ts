@@ -1,6 +1,6 @@
 import { partSizeMax } from "@effectmq/runtime/collections/LargeMap"
 import { expect, it } from "vitest"
-import { SessionTable } from "../src/internal/SessionTable.js"
+import { SessionTable } from "../src/sessions/SessionTable.js"
 
 const tableOf = (count: number) => {
   const table = new SessionTable<{ clientId: string }>()

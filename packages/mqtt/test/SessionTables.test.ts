@@ -1,12 +1,12 @@
 /** The small tables and queues of a session, against the plain thing each stands for. */
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { AckQueue } from "../src/core/AckQueue.js"
+import { AckQueue } from "../src/connections/core/AckQueue.js"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
-import { InboundQos2 } from "../src/core/InboundQos2.js"
-import { PacketTable } from "../src/core/PacketTable.js"
-import { type Timed, TimerHeap } from "../src/core/TimerHeap.js"
-import { InboundAliases, OutboundAliases } from "../src/core/TopicAliases.js"
+import { InboundQos2 } from "../src/sessions/core/InboundQos2.js"
+import { PacketTable } from "../src/sessions/core/outbound/PacketTable.js"
+import { type Timed, TimerHeap } from "../src/sessions/core/TimerHeap.js"
+import { InboundAliases, OutboundAliases } from "../src/connections/core/TopicAliases.js"
 
 describe("PacketTable", () => {
   it("is a map whose identifiers are never in use twice", async () => {

@@ -1,8 +1,8 @@
 /** The end of a session deletes the keys of the client's next session, so it must never be the last thing that is written. */
 import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { expect, it, vi } from "vitest"
-import { decodeHeader, headerKey } from "../src/core/SessionRecords.js"
-import { SessionWriter } from "../src/SessionWriter.js"
+import { decodeHeader, headerKey } from "../src/sessions/core/SessionRecords.js"
+import { SessionWriter } from "../src/persistence/SessionWriter.js"
 import { full, manualRounds } from "./support/manualRounds.js"
 
 const setUp = async () => {

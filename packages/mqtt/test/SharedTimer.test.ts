@@ -1,5 +1,5 @@
 import * as fc from "fast-check"
-import { SharedTimer } from "@effectmq/mqtt/features/SharedTimer"
+import { SharedTimer } from "@effectmq/mqtt/server/SharedTimer"
 import { describe, expect, it } from "vitest"
 
 /** Time that the test moves, and how many timers were set at once. */

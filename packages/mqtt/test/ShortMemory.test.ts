@@ -3,13 +3,13 @@
  */
 import { type MemoryStage, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, onTestFinished, vi } from "vitest"
-import type { ClientConnection } from "../src/core/ClientConnection.js"
-import { inboundUseBytes } from "../src/core/InboundQos2.js"
-import { UnreleasedCount } from "../src/core/internal/UnreleasedCount.js"
-import { carriedMessageOf, messageOf } from "../src/internal/handover/CarriedDeliveries.js"
+import type { ClientConnection } from "../src/connections/core/ClientConnection.js"
+import { inboundUseBytes } from "../src/sessions/core/InboundQos2.js"
+import { UnreleasedCount } from "../src/sessions/core/UnreleasedCount.js"
+import { carriedMessageOf, messageOf } from "../src/handover/CarriedDeliveries.js"
 import type { Packet } from "./support/MemoryConnection.js"
 import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
 

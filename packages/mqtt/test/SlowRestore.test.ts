@@ -1,11 +1,11 @@
 /** A restore of a million sessions takes a minute or more, during which their clients cannot resume them. */
-import { makeSlices } from "@effectmq/messaging/makeSlices"
-import { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { makeSlices } from "@effectmq/messaging/scheduling/makeSlices"
+import { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import { expect, it, onTestFinished, vi } from "vitest"
-import type { Session } from "../src/core/Session.js"
-import type { SessionContext } from "../src/core/SessionPorts.js"
-import { RestorePeriod } from "../src/internal/RestorePeriod.js"
-import { SessionTable } from "../src/internal/SessionTable.js"
+import type { Session } from "../src/sessions/core/Session.js"
+import type { SessionContext } from "../src/sessions/core/SessionPorts.js"
+import { RestorePeriod } from "../src/sessions/RestorePeriod.js"
+import { SessionTable } from "../src/sessions/SessionTable.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const persistent = (seconds: number) => ({ clean: false, properties: { sessionExpiryInterval: seconds } })

@@ -1,5 +1,5 @@
 import * as fc from "fast-check"
-import { SlowSubscribers } from "@effectmq/mqtt/features/SlowSubscribers"
+import { SlowSubscribers } from "@effectmq/mqtt/sessions/SlowSubscribers"
 import { describe, expect, it } from "vitest"
 
 const options = { enabled: true, thresholdMs: 500, countMax: 3, windowSeconds: 300 }

@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest"
 import { ReasonCode } from "../src/codec/ReasonCode.js"
-import { StalledPublishers } from "../src/internal/StalledPublishers.js"
+import { StalledPublishers } from "../src/cluster/StalledPublishers.js"
 
 const publisherOwed = (oldestOwed: number | undefined) => ({ answers: { oldestOwed }, end: vi.fn() })
 

@@ -1,9 +1,9 @@
-import { noClientEvents } from "../src/core/ClientEvents.js"
-import { LoadAverages } from "@effectmq/mqtt/features/core/LoadAverages"
-import { figureText, levelsOfMeter } from "@effectmq/mqtt/features/core/SysFigures"
+import { noClientEvents } from "../src/sessions/core/ClientEvents.js"
+import { LoadAverages } from "@effectmq/mqtt/sys/core/LoadAverages"
+import { figureText, levelsOfMeter } from "@effectmq/mqtt/sys/core/SysFigures"
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { describe, expect, it } from "vitest"
-import { figuresOf } from "../src/MqttMeters.js"
+import { figuresOf } from "../src/server/MqttMeters.js"
 import type { Packet } from "./support/MemoryConnection.js"
 import { MqttWorld, type WorldClient } from "./support/MqttWorld.js"
 

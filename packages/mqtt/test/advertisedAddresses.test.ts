@@ -1,6 +1,6 @@
 import { type Settings, settingsWith } from "@effectmq/schemas/config/Settings"
 import { expect, it } from "vitest"
-import { advertisedAddresses } from "../src/internal/redirectableClients.js"
+import { advertisedAddresses } from "../src/cluster/redirectableClients.js"
 
 const listeners = [
   { kind: "tcp", host: "0.0.0.0", port: 1883 },

@@ -1,7 +1,7 @@
 import { expect, it } from "vitest"
 import type { ConnectPacket } from "../src/codec/Packets.js"
-import type { ConnectionMachine } from "../src/core/ConnectionMachine.js"
-import { credentialsOf } from "../src/core/packets/Connect.js"
+import type { ConnectionMachine } from "../src/connections/core/ConnectionMachine.js"
+import { credentialsOf } from "../src/connections/core/packets/Connect.js"
 
 it.each([
   [false, "mqtt.tls"],

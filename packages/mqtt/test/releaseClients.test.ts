@@ -3,8 +3,8 @@
  */
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { Parking } from "../src/internal/handover/ParkedClient.js"
-import { releaseClients } from "../src/internal/handover/releaseClients.js"
+import { Parking } from "../src/handover/ParkedClient.js"
+import { releaseClients } from "../src/shardGroups/releaseClients.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 it("handles the last packets of a client whose queue is too long to move", async () => {

@@ -10,7 +10,7 @@ import { type Live, liveOf, type Options } from "@effectmq/schemas/config/Live"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { defaultMemoryBytesMax, MemoryBudget } from "./MemoryBudget.js"
+import { defaultMemoryBytesMax, MemoryBudget } from "./budgets/MemoryBudget.js"
 
 export const refusalReasons = [
   "total-limit",

@@ -3,7 +3,7 @@
  */
 import { connect, isIP } from "node:net"
 import { connect as connectWithTls } from "node:tls"
-import { lookupInTurn } from "./internal/lookupInTurn.js"
+import { lookupInTurn } from "./sockets/lookupInTurn.js"
 
 export interface DialTarget {
   readonly host: string

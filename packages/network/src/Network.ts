@@ -6,11 +6,11 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
-import type { ConnectionAcceptor } from "./Connection.js"
+import type { ConnectionAcceptor } from "./connections/Connection.js"
 import type { ConnectionLimits } from "./ConnectionLimits.js"
-import { type BoundListener, listen } from "./Listener.js"
-import { ListenError, listenPlace } from "./ListenError.js"
-import type { AnyListenOptions, ListenOptions, QuicListenOptions } from "./ListenOptions.js"
+import { type BoundListener, listen } from "./listeners/Listener.js"
+import { ListenError, listenPlace } from "./listeners/ListenError.js"
+import type { AnyListenOptions, ListenOptions, QuicListenOptions } from "./listeners/ListenOptions.js"
 
 export interface NetworkService {
   /** Listens until the scope closes; then takes no more connections, tells the handlers and waits for them, see `Listener`. */

@@ -1,12 +1,12 @@
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { budgetOf, workUnitsPerTurn } from "../src/ConnectionBudget.js"
-import { defaultConnectionOptions } from "../src/ConnectionOptions.js"
-import type { Carrier } from "../src/internal/Carrier.js"
-import { ConnectionHome } from "../src/internal/ConnectionHome.js"
-import { TickFlush } from "../src/internal/TickFlush.js"
-import { MemoryAccount, MemoryBudget } from "../src/MemoryBudget.js"
+import { budgetOf, workUnitsPerTurn } from "../src/budgets/ConnectionBudget.js"
+import { defaultConnectionOptions } from "../src/connections/ConnectionOptions.js"
+import type { Carrier } from "../src/connections/Carrier.js"
+import { ConnectionHome } from "../src/connections/ConnectionHome.js"
+import { TickFlush } from "../src/pacing/TickFlush.js"
+import { MemoryAccount, MemoryBudget } from "../src/budgets/MemoryBudget.js"
 
 const nothing = () => {}
 /** Keeps what it is sent until the test calls `onSent`. Its socket is the number of unread bytes. */

@@ -1,7 +1,7 @@
 /** One suite for every kind of network: what `Connection` promises. */
 import { describe, it } from "@effect/vitest"
 import { Meters } from "@effectmq/metrics/Meters"
-import type { Connection } from "@effectmq/network/Connection"
+import type { Connection } from "@effectmq/network/connections/Connection"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"

@@ -1,13 +1,13 @@
 /** A scan of deadlines must not visit all connections, nor end all that are due in one turn. */
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { expect, it, vi } from "vitest"
-import { defaultConnectionOptions } from "../src/ConnectionOptions.js"
-import type { Carrier } from "../src/internal/Carrier.js"
-import { expiriesPerTurn, scanIntervalMs } from "../src/internal/ConnectionDeadlines.js"
-import { ConnectionHome } from "../src/internal/ConnectionHome.js"
-import { ConnectionSet, idsPerPart } from "../src/internal/ConnectionSet.js"
-import { closing } from "../src/internal/ConnectionState.js"
-import { TickFlush } from "../src/internal/TickFlush.js"
+import { defaultConnectionOptions } from "../src/connections/ConnectionOptions.js"
+import type { Carrier } from "../src/connections/Carrier.js"
+import { expiriesPerTurn, scanIntervalMs } from "../src/connections/ConnectionDeadlines.js"
+import { ConnectionHome } from "../src/connections/ConnectionHome.js"
+import { ConnectionSet, idsPerPart } from "../src/connections/ConnectionSet.js"
+import { closing } from "../src/connections/ConnectionState.js"
+import { TickFlush } from "../src/pacing/TickFlush.js"
 import { Peer } from "./support/Peer.js"
 
 const nothing = () => {}

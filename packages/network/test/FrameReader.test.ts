@@ -1,8 +1,8 @@
 /** Frames in chunks of any size, and lines that a log gets. */
 import * as fc from "fast-check"
 import { describe, expect, it, vi } from "vitest"
-import { FrameReader, FrameTooLarge } from "../src/core/FrameReader.js"
-import { LineBudget } from "../src/core/LineBudget.js"
+import { FrameReader, FrameTooLarge } from "../src/connections/core/FrameReader.js"
+import { LineBudget } from "../src/budgets/core/LineBudget.js"
 
 const framed = (frames: ReadonlyArray<Uint8Array>): Buffer =>
   Buffer.concat(

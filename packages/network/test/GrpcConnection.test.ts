@@ -4,7 +4,7 @@ import { type ClientHttp2Session, connect, constants } from "node:http2"
 import { type AddressInfo, createServer } from "node:net"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { callBytes, GrpcConnection, type GrpcService } from "../src/GrpcConnection.js"
+import { callBytes, GrpcConnection, type GrpcService } from "../src/clients/GrpcConnection.js"
 
 /** A server with room for ten calls with short headers, beside the first of each connection. It never answers. */
 const serve = async (limitBytes = 2 ** 28) => {

@@ -3,7 +3,7 @@ import { PassThrough } from "node:stream"
 import { setImmediate as nextTurn } from "node:timers/promises"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished } from "vitest"
-import type { Arrival } from "../src/internal/AcceptGate.js"
+import type { Arrival } from "../src/listeners/AcceptGate.js"
 import {
   contendedHandshakeMsMax,
   handshakeBytes,
@@ -11,7 +11,7 @@ import {
   HandshakeLine,
   orderlyWaitMsMax,
   promptHandshakesMax
-} from "../src/internal/HandshakeLine.js"
+} from "../src/listeners/tls/HandshakeLine.js"
 
 const recordOf = (text: string) => Buffer.from(`\x16\x03\x01\x00${String.fromCharCode(text.length)}${text}`)
 

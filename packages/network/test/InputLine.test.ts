@@ -1,16 +1,16 @@
 /** A burst of short packets from very many connections is handled over several turns, and nothing is lost or reordered. */
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { expect, it } from "vitest"
-import type { ConnectionAcceptor } from "../src/Connection.js"
-import { defaultConnectionOptions } from "../src/ConnectionOptions.js"
-import { RelayKind, textFrame } from "../src/core/RelayFrame.js"
-import type { Carrier } from "../src/internal/Carrier.js"
-import { ConnectionHome } from "../src/internal/ConnectionHome.js"
-import { closed, ending, open } from "../src/internal/ConnectionState.js"
-import { overdueMs, promptChunks, turnMsMax, waitingBytesMax } from "../src/internal/InputLine.js"
-import { RelayHost } from "../src/internal/RelayHost.js"
-import type { StreamConnection } from "../src/internal/StreamConnection.js"
-import { TickFlush } from "../src/internal/TickFlush.js"
+import type { ConnectionAcceptor } from "../src/connections/Connection.js"
+import { defaultConnectionOptions } from "../src/connections/ConnectionOptions.js"
+import { RelayKind, textFrame } from "../src/nodes/relay/core/RelayFrame.js"
+import type { Carrier } from "../src/connections/Carrier.js"
+import { ConnectionHome } from "../src/connections/ConnectionHome.js"
+import { closed, ending, open } from "../src/connections/ConnectionState.js"
+import { overdueMs, promptChunks, turnMsMax, waitingBytesMax } from "../src/pacing/InputLine.js"
+import { RelayHost } from "../src/nodes/relay/RelayHost.js"
+import type { StreamConnection } from "../src/connections/StreamConnection.js"
+import { TickFlush } from "../src/pacing/TickFlush.js"
 
 const address = { remoteAddress: "192.0.2.1", remotePort: 1, localPort: 2, localAddress: undefined }
 const nothing = () => {}

@@ -1,7 +1,7 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import * as KnownAddresses from "../src/KnownAddresses.js"
-import { type NodeLink, NodeUnreachable } from "../src/NodeTransport.js"
+import * as KnownAddresses from "../src/nodes/KnownAddresses.js"
+import { type NodeLink, NodeUnreachable } from "../src/nodes/NodeTransport.js"
 
 type Answer = "link" | "refused" | "unreachable" | "silent"
 

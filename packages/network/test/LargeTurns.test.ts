@@ -2,7 +2,7 @@
 import { expect, it } from "@effect/vitest"
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { MemoryNetworkService } from "@effectmq/network/MemoryNetwork"
-import { LargeTurns } from "../src/internal/LargeTurns.js"
+import { LargeTurns } from "../src/pacing/LargeTurns.js"
 import { makePeers } from "./support/Peer.js"
 
 class Writer {

@@ -1,4 +1,4 @@
-import { MemoryNodes } from "../src/MemoryNodeTransport.js"
+import { MemoryNodes } from "../src/nodes/MemoryNodeTransport.js"
 import { nodeOf, nodeTransportSuite } from "./NodeTransportSuite.js"
 
 const hub = new MemoryNodes()

@@ -2,7 +2,7 @@
 import { expect, it } from "@effect/vitest"
 import { layerMemory } from "@effectmq/metrics/PrometheusMeters"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
-import { listen } from "@effectmq/network/Listener"
+import { listen } from "@effectmq/network/listeners/Listener"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { tcpClient, webSocketClient } from "./support/Clients.js"

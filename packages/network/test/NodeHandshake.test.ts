@@ -1,7 +1,7 @@
 /** The handshake between nodes, without sockets: who gets in, who does not and what both are told, and what an eavesdropper has. */
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import type { Belonging } from "../src/core/Belonging.js"
+import type { Belonging } from "../src/nodes/core/Belonging.js"
 import {
   CallerHandshake,
   type CallerOptions,
@@ -10,7 +10,7 @@ import {
   type HandshakeStep,
   handshakeFrameBytesMax,
   nonceBytes
-} from "../src/core/NodeHandshake.js"
+} from "../src/nodes/core/NodeHandshake.js"
 
 const secret = "a secret that all nodes know"
 

@@ -2,8 +2,8 @@
 import { streamMark, streamOverheadBytes, streamWindowBytes } from "@effectmq/schemas/rpc/StreamFrames"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
-import { NodeStream } from "../src/NodeStream.js"
-import { nodeFrameBytesMax } from "../src/NodeTransport.js"
+import { NodeStream } from "../src/nodes/NodeStream.js"
+import { nodeFrameBytesMax } from "../src/nodes/NodeTransport.js"
 
 const mebibyte = 1024 * 1024
 

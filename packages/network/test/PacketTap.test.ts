@@ -1,7 +1,7 @@
 import { expect, it } from "vitest"
-import type { Connection } from "../src/Connection.js"
-import { type PacketFormat, PacketTap } from "../src/PacketTap.js"
-import { PacketWatches } from "../src/PacketTraces.js"
+import type { Connection } from "../src/connections/Connection.js"
+import { type PacketFormat, PacketTap } from "../src/clients/PacketTap.js"
+import { PacketWatches } from "../src/clients/PacketTraces.js"
 
 /** A size of two bytes, then a letter again and again. */
 const format: PacketFormat = {

@@ -1,11 +1,11 @@
 /** Short answers to very many connections are written over several ticks, and each connection's bytes keep their order. */
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { describe, expect, it } from "vitest"
-import { defaultConnectionOptions } from "../src/ConnectionOptions.js"
-import type { Carrier } from "../src/internal/Carrier.js"
-import { ConnectionHome } from "../src/internal/ConnectionHome.js"
-import type { StreamConnection } from "../src/internal/StreamConnection.js"
-import { postponedWritesPerTick, promptWritesPerTick, TickFlush } from "../src/internal/TickFlush.js"
+import { defaultConnectionOptions } from "../src/connections/ConnectionOptions.js"
+import type { Carrier } from "../src/connections/Carrier.js"
+import { ConnectionHome } from "../src/connections/ConnectionHome.js"
+import type { StreamConnection } from "../src/connections/StreamConnection.js"
+import { postponedWritesPerTick, promptWritesPerTick, TickFlush } from "../src/pacing/TickFlush.js"
 import { makePeers } from "./support/Peer.js"
 
 const address = { remoteAddress: "192.0.2.1", remotePort: 1, localPort: 2, localAddress: undefined }

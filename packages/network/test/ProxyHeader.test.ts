@@ -1,5 +1,5 @@
 import { describe, expect, it } from "@effect/vitest"
-import { parseProxyHeader, proxyHeaderRestBytesMax } from "@effectmq/network/core/ProxyHeader"
+import { parseProxyHeader, proxyHeaderRestBytesMax } from "@effectmq/network/listeners/proxy/core/ProxyHeader"
 import * as fc from "fast-check"
 import { isIPv6 } from "node:net"
 

@@ -1,6 +1,6 @@
 /** A connection that sends without end leaves the others their turn. */
 import { describe, expect, it } from "vitest"
-import { ReadTurns } from "../src/internal/ReadTurns.js"
+import { ReadTurns } from "../src/pacing/ReadTurns.js"
 
 const world = () => {
   const tasks: Array<() => void> = []

@@ -1,9 +1,9 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import type { Connection } from "../src/Connection.js"
-import { RelayKind, type RelayOpening, readRelayFrame, relayWindowBytes } from "../src/core/RelayFrame.js"
-import { RelayCaller } from "../src/internal/RelayCaller.js"
-import type { NodeTransportService } from "../src/NodeTransport.js"
+import type { Connection } from "../src/connections/Connection.js"
+import { RelayKind, type RelayOpening, readRelayFrame, relayWindowBytes } from "../src/nodes/relay/core/RelayFrame.js"
+import { RelayCaller } from "../src/nodes/relay/RelayCaller.js"
+import type { NodeTransportService } from "../src/nodes/NodeTransport.js"
 
 it.each(["close", "shutdown"] as const)("sends the input that waits for credit before the frame %s", (kind) => {
   const transport = { connect: () => Effect.void } as unknown as NodeTransportService

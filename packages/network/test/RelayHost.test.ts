@@ -1,6 +1,6 @@
 import { expect, it, vi } from "vitest"
-import { RelayKind, textFrame } from "../src/core/RelayFrame.js"
-import { RelayHost } from "../src/internal/RelayHost.js"
+import { RelayKind, textFrame } from "../src/nodes/relay/core/RelayFrame.js"
+import { RelayHost } from "../src/nodes/relay/RelayHost.js"
 
 it("ends the link at an opening that does not match its schema", () => {
   const [accept, close] = [vi.fn(), vi.fn()]

@@ -2,7 +2,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import { expect, it } from "vitest"
-import { makeRpcConnection } from "../src/internal/RpcConnection.js"
+import { makeRpcConnection } from "../src/nodes/rpc/RpcConnection.js"
 
 it.each([0, 1, 2, 3])("a call fails if its client is closed %i microtasks after it has asked for a link", async (steps) => {
   const scope = Effect.runSync(Scope.make())

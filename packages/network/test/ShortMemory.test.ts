@@ -7,7 +7,7 @@ import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemo
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { afterEach, expect, it } from "vitest"
-import { Admission } from "../src/internal/Admission.js"
+import { Admission } from "../src/listeners/Admission.js"
 
 const mebibyte = 1024 * 1024
 

@@ -1,7 +1,7 @@
 /** The suite over the simulated twin, in a world of its own that stands in for the host meanwhile. */
-import { SimulatedNetwork } from "@effectmq/testing/SimulatedNetwork"
-import { SimulatedNodes } from "@effectmq/testing/SimulatedNodeTransport"
-import { VirtualWorld } from "@effectmq/testing/VirtualWorld"
+import { SimulatedNetwork } from "@effectmq/testing/network/SimulatedNetwork"
+import { SimulatedNodes } from "@effectmq/testing/network/SimulatedNodeTransport"
+import { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
 import { afterAll, beforeAll } from "vitest"
 import { nodeOf, nodeTransportSuite } from "./NodeTransportSuite.js"
 

@@ -1,7 +1,7 @@
 import { Writable } from "node:stream"
 import { expect, it } from "vitest"
-import { socketCarrier } from "../src/internal/SocketCarrier.js"
-import type { StreamConnection } from "../src/internal/StreamConnection.js"
+import { socketCarrier } from "../src/sockets/SocketCarrier.js"
+import type { StreamConnection } from "../src/connections/StreamConnection.js"
 
 /** A connection whose socket finishes no write, as if the system's buffer were full. */
 const stalled = (transport: string) => {

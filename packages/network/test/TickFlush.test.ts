@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest"
-import { type Flushable, TickFlush } from "../src/internal/TickFlush.js"
+import { type Flushable, TickFlush } from "../src/pacing/TickFlush.js"
 
 /** As a connection does: marks itself, then writes; a flush in between would take its buffer away. */
 class Writer implements Flushable {

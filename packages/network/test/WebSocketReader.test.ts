@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest"
-import { type FrameFault, WebSocketReader } from "@effectmq/network/core/WebSocketReader"
+import { type FrameFault, WebSocketReader } from "@effectmq/network/listeners/websocket/core/WebSocketReader"
 
 /** A frame as a client sends it. */
 const frame = (first: number, payload: string): Buffer => {

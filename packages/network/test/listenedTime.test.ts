@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest"
-import { listenedTime } from "../src/internal/listenedTime.js"
+import { listenedTime } from "../src/connections/listenedTime.js"
 
 describe("listenedTime", () => {
   it("leaves out the time in which the process stood still", () => {

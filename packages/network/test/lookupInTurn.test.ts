@@ -1,6 +1,6 @@
 import dns from "node:dns"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { lookupInTurn } from "../src/internal/lookupInTurn.js"
+import { lookupInTurn } from "../src/sockets/lookupInTurn.js"
 
 it("answers equal lookups with one call, and asks again afterwards", async () => {
   const answers: Array<(error: null, address: string, family: number) => void> = []

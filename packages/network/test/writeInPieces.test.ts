@@ -2,7 +2,7 @@ import { randomBytes } from "node:crypto"
 import { Duplex } from "node:stream"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished } from "vitest"
-import { writeInPieces } from "../src/internal/writeInPieces.js"
+import { writeInPieces } from "../src/sockets/writeInPieces.js"
 
 class SecureSocket extends Duplex {
   readonly encrypted = true

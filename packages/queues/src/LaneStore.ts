@@ -1,9 +1,9 @@
 /**
  * What a lane needs of its store: a log of messages with dense offsets that knows which of them are settled.
  */
-import type { DestinationSources } from "@effectmq/eventsource/DestinationSources"
-import type { QueueMessage } from "./QueueMessage.js"
-import type { Entry } from "./Entry.js"
+import type { DestinationSources } from "@effectmq/eventsource/deduplication/DestinationSources"
+import type { QueueMessage } from "./messages/QueueMessage.js"
+import type { Entry } from "./delivery/Entry.js"
 import type { Publisher } from "./Queue.js"
 
 export interface StoredMessage {

@@ -3,9 +3,9 @@
  */
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import type { Death, Buried } from "./Death.js"
+import type { Death, Buried } from "./messages/Death.js"
 import type { StreamFilter } from "./Queue.js"
-import type { QueueMessage } from "./QueueMessage.js"
+import type { QueueMessage } from "./messages/QueueMessage.js"
 
 export interface StreamWriter {
   append(builder: RecordBatchBuilder, message: QueueMessage, arrivedAtMs: number): void

@@ -12,7 +12,7 @@
 import type { LinkedConsumeOptions, LinkedQueueState, QueueDeclaration } from "@effectmq/schemas/rpc/QueueLink"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
-import type { QueueMessage } from "./QueueMessage.js"
+import type { QueueMessage } from "./messages/QueueMessage.js"
 import type { QueueKind, QueueSettings } from "./QueueSettings.js"
 
 export type { QueueDeclaration }

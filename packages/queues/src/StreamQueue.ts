@@ -4,18 +4,18 @@
  * Each consumer has a place of its own. An acknowledgement makes room for another message and says nothing else; what a consumer gives
  * back it has had.
  */
-import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
-import type { SourceId } from "@effectmq/eventsource/SourceId"
+import type { SourcedShard } from "@effectmq/eventsource/deduplication/DeduplicatingShard"
+import type { SourceId } from "@effectmq/eventsource/deduplication/SourceId"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import { decompressBatch } from "@effectmq/storage/DecompressBatch"
-import { compressBatch, type TopicCompression } from "@effectmq/storage/topics/internal/TopicCompression"
+import { compressBatch, type TopicCompression } from "@effectmq/storage/topics/TopicCompression"
 import type { AppendCallback } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import type { QueueMessage } from "./QueueMessage.js"
+import type { QueueMessage } from "./messages/QueueMessage.js"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { MessageFormats, StreamWriter } from "./MessageFormats.js"
 import type {
@@ -31,11 +31,11 @@ import type {
   Subscription
 } from "./Queue.js"
 import type { QueueSettings } from "./QueueSettings.js"
-import { Receipts } from "./Receipts.js"
-import { queueChanges } from "./QueueChanges.js"
-import type { Turns, TurnTaker } from "./Turns.js"
-import { work } from "./Work.js"
-import type { WritePressure } from "./WritePressure.js"
+import { Receipts } from "./publishing/Receipts.js"
+import { queueChanges } from "./scheduling/QueueChanges.js"
+import type { Turns, TurnTaker } from "./scheduling/Turns.js"
+import { work } from "./scheduling/Work.js"
+import type { WritePressure } from "./scheduling/WritePressure.js"
 
 const readBytesMax = 256 * 1024
 const readRetryMs = 1000

@@ -1,6 +1,6 @@
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it } from "vitest"
-import { HeldById } from "../src/internal/HeldById.js"
+import { HeldById } from "../src/links/server/HeldById.js"
 
 it("behaves like a map, also for values that stay while the ring moves on", () => {
   const random = new SeededRandom(1, 1)

@@ -1,7 +1,7 @@
 /**
  * Leases under random commands, beside a model that keeps the state of every record.
  */
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it } from "vitest"
 import { type DeliveredRun, Leases } from "../src/core/Leases.js"
 

@@ -1,16 +1,16 @@
 /**
  * Queues behind a link that a test carries frame by frame, and breaks.
  */
-import type { NodeLinkHandler } from "@effectmq/network/NodeTransport"
-import { QueueLink } from "../src/QueueLink.js"
-import { QueueServer, type QueueServerPorts } from "../src/QueueServer.js"
-import { RemoteQueue } from "../src/RemoteQueue.js"
-import { MemoryBudget } from "../src/MemoryBudget.js"
+import type { NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
+import { QueueLink } from "../src/links/client/QueueLink.js"
+import { QueueServer, type QueueServerPorts } from "../src/links/server/QueueServer.js"
+import { RemoteQueue } from "../src/links/client/RemoteQueue.js"
+import { MemoryBudget } from "../src/scheduling/MemoryBudget.js"
 import { MessageQueue } from "../src/MessageQueue.js"
 import type { Queue, QueueDeclaration } from "../src/Queue.js"
 import { plainSettings, type QueueSettings } from "../src/QueueSettings.js"
 import { noStorage } from "../src/QueueStorage.js"
-import { WritePressure } from "../src/WritePressure.js"
+import { WritePressure } from "../src/scheduling/WritePressure.js"
 import { plainFormats, QueueWorld } from "./QueueWorld.js"
 
 export class LinkedWorld extends QueueWorld {

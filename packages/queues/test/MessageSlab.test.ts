@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { MessageSlab } from "../src/MessageSlab.js"
+import { MessageSlab } from "../src/messages/MessageSlab.js"
 import { messageOf } from "./QueueWorld.js"
 
 it("a slab begins with the size of its messages, and grows to 8 KiB", () => {

@@ -1,4 +1,4 @@
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { describe, expect, it } from "vitest"
 import { OffsetLedger, pageOffsets } from "../src/core/OffsetLedger.js"
 import { SettledOffsets, type SettledPage } from "../src/core/SettledOffsets.js"

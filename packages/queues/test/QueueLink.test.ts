@@ -2,7 +2,7 @@
  * The end of a link that has many queues.
  */
 import { expect, it, onTestFinished, vi } from "vitest"
-import { RemoteQueue } from "../src/RemoteQueue.js"
+import { RemoteQueue } from "../src/links/client/RemoteQueue.js"
 import { LinkedWorld, manyRemotes } from "./LinkedWorld.js"
 import { messageOf, plainConsume, TestConsumer } from "./QueueWorld.js"
 

@@ -1,4 +1,4 @@
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { describe, expect, it } from "vitest"
 import { type Item, QueueModel } from "./QueueModel.js"
 import { idOf, messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"

@@ -2,7 +2,7 @@
  * Passes over very many unchanged queues are skipped, but for a shorter time if retention may have shortened a stream.
  */
 import { expect, it, onTestFinished, vi } from "vitest"
-import { QueuePasses, queueChanges } from "../src/QueueChanges.js"
+import { QueuePasses, queueChanges } from "../src/scheduling/QueueChanges.js"
 
 it.each([
   [false, 600_000],

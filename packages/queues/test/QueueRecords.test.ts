@@ -4,7 +4,7 @@
 import { readFileSync } from "node:fs"
 import { describe, expect, it } from "vitest"
 import { pageOffsets, SettledOffsets, type SettledPage } from "../src/core/SettledOffsets.js"
-import { decodeHead, decodePage, encodeHead, encodePage } from "../src/SettledRecords.js"
+import { decodeHead, decodePage, encodeHead, encodePage } from "../src/storage/SettledRecords.js"
 
 const golden = (name: string): Buffer => readFileSync(new URL(`../../../schemas/golden/amqp-${name}.bin`, import.meta.url))
 

@@ -1,18 +1,18 @@
 /**
  * A queue stores a message with a source id once, and gives its dead letters ids that a restart does not change.
  */
-import { sourceIdOf } from "@effectmq/eventsource/SourceId"
+import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
 import { liveOf } from "@effectmq/schemas/config/Live"
 import { shardIdToString } from "@effectmq/schemas/ShardId"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import type { QueueDeclaration } from "../src/Queue.js"
 import { plainSettings, type QueueSettings } from "../src/QueueSettings.js"
-import { StoredQueues } from "../src/StoredQueues.js"
-import { WritePressure } from "../src/WritePressure.js"
+import { StoredQueues } from "../src/storage/StoredQueues.js"
+import { WritePressure } from "../src/scheduling/WritePressure.js"
 import { LinkedWorld } from "./LinkedWorld.js"
 import { type MessageOptions, messageOf, plainConsume, TestConsumer } from "./QueueWorld.js"
 

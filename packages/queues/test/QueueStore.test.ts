@@ -1,13 +1,13 @@
 /**
  * Messages that wait in a shard: their expiry and their space.
  */
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
 import type { QueueSettings } from "../src/QueueSettings.js"
 import { noStorage } from "../src/QueueStorage.js"
-import { ShardLane } from "../src/ShardLane.js"
-import { WritePressure } from "../src/WritePressure.js"
+import { ShardLane } from "../src/storage/ShardLane.js"
+import { WritePressure } from "../src/scheduling/WritePressure.js"
 import { messageOf, plainConsume, QueueWorld, TestConsumer } from "./QueueWorld.js"
 
 const mebibyte = 1024 * 1024

@@ -1,9 +1,9 @@
 /**
  * What the tests of queues stand on: messages with a number, a host that writes down, a consumer that keeps what it gets.
  */
-import { ManualTime } from "@effectmq/testing/ManualTime"
-import type { Buried } from "../src/Death.js"
-import { MemoryBudget } from "../src/MemoryBudget.js"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
+import type { Buried } from "../src/messages/Death.js"
+import { MemoryBudget } from "../src/scheduling/MemoryBudget.js"
 import type { MessageFormats } from "../src/MessageFormats.js"
 import { MessageQueue } from "../src/MessageQueue.js"
 import type {
@@ -16,10 +16,10 @@ import type {
   QueueDeclaration,
   QueueHost
 } from "../src/Queue.js"
-import { frameLeadBytes, frameTailBytes, QueueMessage } from "../src/QueueMessage.js"
+import { frameLeadBytes, frameTailBytes, QueueMessage } from "../src/messages/QueueMessage.js"
 import { plainSettings, type QueueSettings } from "../src/QueueSettings.js"
 import { noStorage, type QueueStorage } from "../src/QueueStorage.js"
-import { Turns } from "../src/Turns.js"
+import { Turns } from "../src/scheduling/Turns.js"
 
 export interface MessageOptions {
   readonly priority?: number

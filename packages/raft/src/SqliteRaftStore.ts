@@ -1,7 +1,7 @@
 /**
  * A Raft store in one SQLite file, in WAL mode. A commit is answered when SQLite's log is synced up to it: what `synchronous = FULL`
  * does, done beside other work (docs/adr/0005-raft-store.md). Beside the file lies a witness of what was acknowledged
- * (internal/store/Witness), so that a store which lost some of that is not opened.
+ * (stores/sqlite/Witness), so that a store which lost some of that is not opened.
  *
  * Invariants
  * - Every change is one statement that inserts one row, so it is there whole or not at all. The newest row of the log says which rows
@@ -12,20 +12,20 @@
 import * as SqlClient from "effect/sql/SqlClient"
 import type { Ballast } from "@effectmq/storage/disk/Ballast"
 import { Disk, type DiskError } from "@effectmq/storage/disk/Disk"
-import * as NodeDisk from "@effectmq/storage/NodeDisk"
+import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
 import * as SqliteClient from "@effectmq/storage/sqlite/SqliteClient"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type * as Scope from "effect/Scope"
 import * as Stream from "effect/Stream"
-import { checkPagesInThread } from "./internal/store/checkPagesInThread.js"
-import { serve } from "./internal/store/ServedStore.js"
-import { checkPages, checkTables, connect } from "./internal/store/SqliteFile.js"
-import { readContent } from "./internal/store/StoreContent.js"
-import { guarded } from "./internal/store/StoreFailure.js"
-import { bytesOf, checkPresent, makeIfMissing, openLog, openWitness, refuseIfDeleted } from "./internal/store/StoreFiles.js"
-import { withBallast } from "./internal/store/withBallast.js"
+import { checkPagesInThread } from "./stores/sqlite/checkPagesInThread.js"
+import { serve } from "./stores/sqlite/ServedStore.js"
+import { checkPages, checkTables, connect } from "./stores/sqlite/SqliteFile.js"
+import { readContent } from "./stores/sqlite/StoreContent.js"
+import { guarded } from "./stores/sqlite/StoreFailure.js"
+import { bytesOf, checkPresent, makeIfMissing, openLog, openWitness, refuseIfDeleted } from "./stores/sqlite/StoreFiles.js"
+import { withBallast } from "./stores/sqlite/withBallast.js"
 import { RaftStore, type RaftStoreError, type RaftStoreService } from "./RaftStore.js"
 
 export interface SqliteRaftStoreOptions {

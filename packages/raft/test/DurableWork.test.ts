@@ -8,9 +8,9 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
-import { persist } from "../src/internal/DurableWork.js"
-import { meters } from "../src/internal/RaftMeters.js"
-import { emptyContents, make } from "../src/MemoryRaftStore.js"
+import { persist } from "../src/driver/DurableWork.js"
+import { meters } from "../src/driver/RaftMeters.js"
+import { emptyContents, make } from "../src/stores/MemoryRaftStore.js"
 import { RaftStoreError } from "../src/RaftStore.js"
 
 /** A write under way on a disk that can be given space, and what is told of it. */

@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import type { RaftMachine } from "../src/core/RaftMachine.js"
-import { makeHandOver } from "../src/internal/HandOver.js"
+import { makeHandOver } from "../src/driver/HandOver.js"
 import { RaftUnavailable } from "../src/RaftUnavailable.js"
 
 const follower = (nodeId: number, matchIndex: number) => ({ nodeId, matchIndex, heardEver: true, silentTicks: 0 })

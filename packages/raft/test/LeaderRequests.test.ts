@@ -3,7 +3,7 @@
  */
 import { describe, expect, it } from "vitest"
 import type { RaftMachine } from "../src/core/RaftMachine.js"
-import { LeaderRequests } from "../src/internal/LeaderRequests.js"
+import { LeaderRequests } from "../src/driver/LeaderRequests.js"
 import { RaftUnavailable } from "../src/RaftUnavailable.js"
 
 const standing = {

@@ -2,7 +2,7 @@
  * Reads that wait on a member: when each of them is answered, and that none is twice.
  */
 import { beforeEach, describe, expect, it } from "vitest"
-import { ReadBarriers } from "../src/internal/ReadBarriers.js"
+import { ReadBarriers } from "../src/driver/ReadBarriers.js"
 import { RaftUnavailable } from "../src/RaftUnavailable.js"
 
 const late = () => new RaftUnavailable({ reason: "timeout", message: "late" })

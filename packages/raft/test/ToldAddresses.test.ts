@@ -1,6 +1,6 @@
 /** Where others say they are: the newest word counts, and only so many are kept. */
 import { expect, it } from "vitest"
-import { ToldAddresses } from "../src/internal/ToldAddresses.js"
+import { ToldAddresses } from "../src/transports/ToldAddresses.js"
 
 it("keeps the newest address of each, and of so many nodes", () => {
   const told = new ToldAddresses(3)

@@ -12,7 +12,7 @@ import type { Authorizer } from "@effectmq/security/Authorizer"
 import type { Bans } from "@effectmq/security/Bans"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { restHandler } from "./internal/rest/restHandler.js"
+import { restHandler } from "./rest/restHandler.js"
 
 type Needs = AdminServer | ServerSettings | Metadata | Controller | Authenticator | Authorizer | Bans | Audit
 

@@ -1,19 +1,19 @@
 /**
  * Decodes and encodes payloads by the schemas of the registry. Synchronous: it reads this node's image, and keeps what it has parsed.
  */
-import type { Image } from "@effectmq/metadata/core/Image"
+import type { Image } from "@effectmq/metadata/core/image/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { indirectWork } from "@effectmq/metrics/core/IndirectWork"
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import type { Framing, StoredSchema } from "@effectmq/schemas/metadata/Registry"
-import { framed, frameOf } from "./Frame.js"
-import { lengthOf, parsedBytesOf } from "./internal/inspect.js"
-import { idOfGuid, isLive, schemaOf, sourceOf, versionsOf } from "./internal/storedSchemas.js"
-import { Steps } from "./internal/values.js"
+import { framed, frameOf } from "./payloads/Frame.js"
+import { lengthOf, parsedBytesOf } from "./inspection/inspect.js"
+import { idOfGuid, isLive, schemaOf, sourceOf, versionsOf } from "./subjects/storedSchemas.js"
+import { Steps } from "./payloads/values.js"
 import { limits } from "./limits.js"
 import type { ParsedSchema, SchemaSource } from "./ParsedSchema.js"
 import { PayloadError } from "./PayloadError.js"
-import { parseSchema } from "./parseSchema.js"
+import { parseSchema } from "./formats/parseSchema.js"
 
 export interface SubjectOptions {
   readonly subject: string

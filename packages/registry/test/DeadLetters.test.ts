@@ -1,9 +1,9 @@
 import type { MessageSource } from "@effectmq/messaging/Interceptor"
-import { Message } from "@effectmq/messaging/Message"
+import { Message } from "@effectmq/messaging/messages/Message"
 import { TopicDraft } from "@effectmq/messaging/pipeline/TopicDraft"
 import type { SchemaBinding } from "@effectmq/schemas/metadata/Registry"
 import { expect, it } from "vitest"
-import { DeadLetters } from "../src/internal/DeadLetters.js"
+import { DeadLetters } from "../src/bindings/DeadLetters.js"
 
 it("a dead letter has the same source id in every attempt, and another for each message and destination", async () => {
   const sourceIds: Array<string | undefined> = []

@@ -3,7 +3,7 @@ import { Ajv } from "ajv"
 import * as Result from "effect/Result"
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
-import { parseSchema } from "../src/parseSchema.js"
+import { parseSchema } from "../src/formats/parseSchema.js"
 
 const parse = (schema: unknown) => parseSchema({ type: "JSON", schema: JSON.stringify(schema), dependencies: [] })
 const accepts = (parsed: ReturnType<typeof parse>, value: unknown) =>

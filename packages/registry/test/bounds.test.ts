@@ -1,12 +1,12 @@
 /** Schemas and payloads that are small for the work they ask for. Without its bound, each case takes minutes or gigabytes. */
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import type { SchemaType } from "@effectmq/schemas/metadata/Registry"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
-import { problemsOf } from "../src/internal/registration.js"
-import type { SubjectCatalog } from "../src/internal/SubjectCatalog.js"
+import { problemsOf } from "../src/subjects/registration.js"
+import type { SubjectCatalog } from "../src/subjects/SubjectCatalog.js"
 import { limits } from "../src/limits.js"
-import { parseSchema } from "../src/parseSchema.js"
+import { parseSchema } from "../src/formats/parseSchema.js"
 
 const sourceOf = (type: SchemaType, schema: unknown) => ({
   type,

@@ -7,7 +7,7 @@ import protobuf from "protobufjs"
 import { describe, expect, it } from "vitest"
 import { InvalidSchema, type ParsedSchema } from "../src/ParsedSchema.js"
 import { PayloadError } from "../src/PayloadError.js"
-import { parseSchema } from "../src/parseSchema.js"
+import { parseSchema } from "../src/formats/parseSchema.js"
 
 const parse = (type: SchemaType, schema: unknown, dependencies: Record<string, string> = {}): ParsedSchema => {
   const parsed = parseSchema(

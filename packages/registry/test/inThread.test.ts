@@ -3,7 +3,7 @@ import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
-import { inThread } from "../src/internal/inThread.js"
+import { inThread } from "../src/inspection/inThread.js"
 
 const mebibyte = 2 ** 20
 

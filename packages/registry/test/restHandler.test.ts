@@ -6,14 +6,14 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as Logger from "effect/Logger"
 import { expect, it, onTestFinished } from "vitest"
 // The first request would load this module, which is slow from sources.
-import "../src/internal/rest/restApp.js"
-import { restHandler } from "../src/internal/rest/restHandler.js"
+import "../src/rest/restApp.js"
+import { restHandler } from "../src/rest/restHandler.js"
 
 it("ends a request whose client disconnects before its body is read", async () => {
   const isSynced = Latch.makeUnsafe()

@@ -2,7 +2,7 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { SchemaType } from "@effectmq/schemas/metadata/Registry"
 import { afterEach, expect, it } from "vitest"
-import { parseSchema } from "../src/parseSchema.js"
+import { parseSchema } from "../src/formats/parseSchema.js"
 
 const useSmallNode = () => Object.assign(processMemory, { limitBytes: 256 * 2 ** 20, workingBytes: 80 * 2 ** 20 })
 

@@ -3,7 +3,7 @@
  */
 import { define, withFallbacks } from "@effectmq/admin/Protocol"
 import { type ProtocolListener, protocolLimits, protocolListeners } from "@effectmq/admin/protocols/ProtocolListeners"
-import type { BoundListener } from "@effectmq/network/Listener"
+import type { BoundListener } from "@effectmq/network/listeners/Listener"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -30,7 +30,7 @@ export const registration = define({
   limits,
   start: (live, listeners) =>
     Effect.gen(function* () {
-      const server = live.current["rocketmq.enabled"] ? yield* Effect.promise(() => import("./internal/serve.js")) : undefined
+      const server = live.current["rocketmq.enabled"] ? yield* Effect.promise(() => import("./serve.js")) : undefined
       const started = server === undefined ? { listeners: [], admin: {} } : yield* server.serve(live, listeners)
       return { ...started, context: Context.make(RocketMqServer, { listeners: started.listeners }) }
     })

@@ -1,6 +1,6 @@
 import { readFileSync } from "node:fs"
-import { linesOf, shardOf } from "@effectmq/testing/goldenRecords"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { linesOf, shardOf } from "@effectmq/testing/fakes/goldenRecords"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { type Cursor, Cursors } from "../src/consumers/Cursors.js"

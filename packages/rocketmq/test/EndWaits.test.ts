@@ -1,7 +1,7 @@
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Refusal } from "../src/internal/core/Refusal.js"
-import { waitForEnds } from "../src/internal/remoting/EndWaits.js"
+import { Refusal } from "../src/core/Refusal.js"
+import { waitForEnds } from "../src/remoting/EndWaits.js"
 
 /** Pulls at offset 5 that wait for a second, and the calls that they make. */
 const queue = () => {

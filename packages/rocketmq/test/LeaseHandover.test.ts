@@ -2,7 +2,7 @@
  * The leases that a shard group's next owner continues after a planned move.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { Cursors, stateOf } from "../src/consumers/Cursors.js"

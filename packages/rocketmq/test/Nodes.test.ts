@@ -1,11 +1,11 @@
 /**
  * The bounds of the lists that a node gives to RocketMQ's admin tools.
  */
-import { nodeFrameBytesMax } from "@effectmq/network/NodeTransport"
+import { nodeFrameBytesMax } from "@effectmq/network/nodes/NodeTransport"
 import * as Effect from "effect/Effect"
 import * as Logger from "effect/Logger"
 import { expect, it } from "vitest"
-import { makeNodes, type Nodes } from "../src/internal/Nodes.js"
+import { makeNodes, type Nodes } from "../src/broker/Nodes.js"
 
 const tenant = "default"
 

@@ -1,6 +1,6 @@
-import { workUnitsPerTurn } from "@effectmq/network/ConnectionBudget"
+import { workUnitsPerTurn } from "@effectmq/network/budgets/ConnectionBudget"
 import { expect, it } from "vitest"
-import { RemotingConnection } from "../src/internal/remoting/RemotingConnection.js"
+import { RemotingConnection } from "../src/remoting/RemotingConnection.js"
 
 const frameOf = (header: object): Buffer => {
   const json = Buffer.from(JSON.stringify(header))

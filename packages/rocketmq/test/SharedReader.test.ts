@@ -1,7 +1,7 @@
 /** What gRPC consumers can make a process with a small memory budget hold. */
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, expect, it, onTestFinished, vi } from "vitest"

@@ -1,8 +1,8 @@
 import { expect, it } from "@effect/vitest"
-import { type Ownership, soleOwnership } from "@effectmq/cluster/Ownership"
+import { type Ownership, soleOwnership } from "@effectmq/cluster/ownership/Ownership"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { admitCall } from "../src/internal/admitCall.js"
+import { admitCall } from "../src/consumers/admitCall.js"
 
 const cutOff = new StorageError({ reason: "not-owner", message: "no majority confirms the owner" })
 

@@ -1,11 +1,11 @@
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { type Cursor, Cursors, moveCursor } from "../src/consumers/Cursors.js"
 import { SharedReader } from "../src/consumers/SharedReader.js"
-import { sendBack } from "../src/internal/remoting/produce.js"
-import { Request, success } from "../src/internal/remoting/Request.js"
+import { sendBack } from "../src/remoting/produce.js"
+import { Request, success } from "../src/remoting/Request.js"
 
 const topic = { tenant: "default", name: "orders", topicId: 7, createdAtMs: 1, partitions: 1 }
 const place = { group: "billing", topic: "orders", topicId: 7, partition: 0 }

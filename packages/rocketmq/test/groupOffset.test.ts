@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { refused } from "../src/consumers/ConsumerPorts.js"
-import { groupOffset } from "../src/internal/remoting/consume.js"
+import { groupOffset } from "../src/remoting/consume.js"
 
 const askWith = (Position: () => Effect.Effect<number, unknown>) => {
   const broker = { topics: { readable: () => ({ partitions: 1 }) }, consumers: { Position } }

@@ -3,7 +3,7 @@ import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
-import { pull, shortReadsPerTurn } from "../src/internal/remoting/consume.js"
+import { pull, shortReadsPerTurn } from "../src/remoting/consume.js"
 
 type Run = (read: () => Effect.Effect<unknown>, done: (result: unknown) => void) => void
 

@@ -4,13 +4,13 @@
 import { LiveCell } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { Cursors } from "../src/consumers/Cursors.js"
 import { SharedReader } from "../src/consumers/SharedReader.js"
-import { Capacities } from "../src/internal/Capacities.js"
-import { groupRules } from "../src/internal/groupRules.js"
+import { Capacities } from "../src/broker/Capacities.js"
+import { groupRules } from "../src/broker/groupRules.js"
 
 it("a group at the limit gets no new messages until the limit is raised, and the log names the setting", async () => {
   const limitedTo = (max: number) => ({ "rocketmq.groups.unacknowledgedMax": max }) as Settings

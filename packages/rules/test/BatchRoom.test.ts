@@ -2,7 +2,7 @@ import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemo
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest"
-import { BatchRoom } from "../src/internal/BatchRoom.js"
+import { BatchRoom } from "../src/memory/BatchRoom.js"
 
 const mebibyte = 2 ** 20
 

@@ -3,18 +3,10 @@ import type { Content } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, onTestFinished, vi } from "vitest"
-import {
-  ErrorResponse,
-  type LogRecord,
-  type Objection,
-  Outage,
-  type Outcomes,
-  Refusal,
-  type Sink
-} from "../src/internal/Connector.js"
-import { deliverBatch } from "../src/internal/deliverBatch.js"
-import { Job, type JobHost } from "../src/internal/Job.js"
-import { Tallies } from "../src/internal/Tallies.js"
+import { ErrorResponse, type LogRecord, type Objection, Outage, type Outcomes, Refusal, type Sink } from "../src/Connector.js"
+import { deliverBatch } from "../src/delivery/deliverBatch.js"
+import { Job, type JobHost } from "../src/jobs/Job.js"
+import { Tallies } from "../src/jobs/Tallies.js"
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance", "Date"] }))
 afterEach(() => void vi.useRealTimers())

@@ -1,5 +1,12 @@
 import { expect, it } from "vitest"
-import { decodeEvidence, type Evidence, encodeEvidence, extendEvidence, isInTimeOf, noEvidence } from "../src/core/Evidence.js"
+import {
+  decodeEvidence,
+  type Evidence,
+  encodeEvidence,
+  extendEvidence,
+  isInTimeOf,
+  noEvidence
+} from "../src/positions/core/Evidence.js"
 
 const recordAt = (offset: number) => ({ offset, timestampMs: (offset * 7919) % 1000, key: undefined, value: Buffer.of(offset) })
 

@@ -1,6 +1,6 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished } from "vitest"
-import { InboundWindow, windowMessagesMax } from "../src/internal/connectors/InboundWindow.js"
+import { InboundWindow, windowMessagesMax } from "../src/connectors/mqtt/InboundWindow.js"
 
 /** A broker with an endless backlog. */
 const receiving = (sizeBytes: number) => {

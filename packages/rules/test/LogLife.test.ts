@@ -6,7 +6,7 @@ import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { LogLife } from "../src/internal/LogLife.js"
+import { LogLife } from "../src/positions/LogLife.js"
 
 const options = { durability: "fsync", cleanup: "delete" } as const
 

@@ -3,12 +3,12 @@
  */
 import { randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
-import { ancestorsOf, type Table, type TableChange } from "../src/core/iceberg/Table.js"
-import { Outage } from "../src/internal/Connector.js"
-import { readAvro } from "../src/internal/connectors/iceberg/avroFile.js"
-import { type ManifestEntry, readManifestList } from "../src/internal/connectors/iceberg/manifests.js"
-import type { Catalog } from "../src/internal/connectors/iceberg/RestCatalog.js"
-import type { Warehouse } from "../src/internal/connectors/iceberg/Warehouse.js"
+import { ancestorsOf, type Table, type TableChange } from "../src/connectors/iceberg/core/Table.js"
+import { Outage } from "../src/Connector.js"
+import { readAvro } from "../src/connectors/iceberg/avroFile.js"
+import { type ManifestEntry, readManifestList } from "../src/connectors/iceberg/manifests.js"
+import type { Catalog } from "../src/connectors/iceberg/RestCatalog.js"
+import type { Warehouse } from "../src/connectors/iceberg/Warehouse.js"
 
 type Definition = Pick<Table, "location"> & {
   readonly schema: Table["schemas"][number]

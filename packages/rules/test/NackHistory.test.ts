@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { NackHistory } from "../src/core/NackHistory.js"
+import { NackHistory } from "../src/connectors/shovel/core/NackHistory.js"
 
 /** The first of 30 requests after which a message of 10 bytes, which is nacked in each, counts as rejected. */
 const rejectedIn = (laterOf: (round: number) => { bytes: number; isNacked: boolean } | undefined) => {

@@ -1,6 +1,6 @@
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { afterEach, expect, it } from "vitest"
-import { OutputRoom } from "../src/internal/OutputRoom.js"
+import { OutputRoom } from "../src/memory/OutputRoom.js"
 
 const mebibyte = 2 ** 20
 

@@ -1,7 +1,7 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
-import { hasRoomFor, holdReceived, PendingProposals } from "../src/internal/connectors/iceberg/PendingProposals.js"
+import { hasRoomFor, holdReceived, PendingProposals } from "../src/connectors/iceberg/PendingProposals.js"
 
 const file = {
   path: "",

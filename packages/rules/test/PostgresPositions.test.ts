@@ -1,6 +1,6 @@
 import type pg from "pg"
 import { expect, it } from "vitest"
-import { preparePositions, targetIdOf } from "../src/internal/connectors/PostgresPositions.js"
+import { preparePositions, targetIdOf } from "../src/connectors/postgres/PostgresPositions.js"
 
 it("the id of a target depends on `options`, but not on the login or other parameters", () => {
   const idOf = (rest: string) => targetIdOf({ type: "postgres", url: `postgres://${rest}`, table: "t" })

@@ -1,9 +1,9 @@
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
-import { parseVerbatim } from "@effectmq/schemas/ExactJson"
+import { parseVerbatim } from "@effectmq/schemas/json/ExactJson"
 import { expect, it } from "vitest"
 import { type Environment, Frame } from "../src/core/Frame.js"
 import { StoredInput } from "../src/core/Inputs.js"
-import { PostgresTable } from "../src/core/PostgresTable.js"
+import { PostgresTable } from "../src/connectors/postgres/core/PostgresTable.js"
 
 const payload = '{"note":"[1]"}'
 

@@ -2,10 +2,10 @@
 import { once } from "node:events"
 import { type AddressInfo, createServer } from "node:net"
 import { expect, it, onTestFinished } from "vitest"
-import { connectorProblem } from "../src/core/connectorProblem.js"
-import { parsePostgresUrl } from "../src/core/PostgresUrl.js"
-import { withoutSecrets } from "../src/core/secrets.js"
-import { dialPostgres } from "../src/internal/connectors/postgresClient.js"
+import { connectorProblem } from "../src/definitions/core/connectorProblem.js"
+import { parsePostgresUrl } from "../src/definitions/core/PostgresUrl.js"
+import { withoutSecrets } from "../src/definitions/core/secrets.js"
+import { dialPostgres } from "../src/connectors/postgres/postgresClient.js"
 
 const pem = encodeURIComponent("-----BEGIN CERTIFICATE-----\na+b\n")
 const authenticatedAndReady = Buffer.from("5200000008000000005a0000000549", "hex")

@@ -1,16 +1,16 @@
-import { sourceIdOf } from "@effectmq/eventsource/SourceId"
+import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
 import type { Content, QueueConsumer } from "@effectmq/messaging/publisher/BrokerPublisher"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { CompiledRule } from "../src/core/CompiledRule.js"
 import { StoredInput } from "../src/core/Inputs.js"
-import { Tally } from "../src/core/Tally.js"
-import type { LogRecord, Outcomes } from "../src/internal/Connector.js"
-import { EventQueue } from "../src/internal/EventQueue.js"
-import type { Job } from "../src/internal/Job.js"
-import { outputIdsIn, sharedRunOf } from "../src/internal/outputIds.js"
-import { type Origin, RunningRule } from "../src/internal/RunningRule.js"
+import { Tally } from "../src/jobs/core/Tally.js"
+import type { LogRecord, Outcomes } from "../src/Connector.js"
+import { EventQueue } from "../src/evaluation/EventQueue.js"
+import type { Job } from "../src/jobs/Job.js"
+import { outputIdsIn, sharedRunOf } from "../src/evaluation/outputIds.js"
+import { type Origin, RunningRule } from "../src/evaluation/RunningRule.js"
 
 const hostWith = (bytesMax: number) => ({
   currentSettings: () => ({ "limits.rules.outputBytesMax": bytesMax, "limits.rules.eventBytesMax": bytesMax })

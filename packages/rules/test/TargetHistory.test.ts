@@ -1,18 +1,18 @@
 /** A data directory is replaced by an older copy, while the targets keep their records. */
 import type { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import type { Fork, Opening } from "@effectmq/schemas/state/PartitionForks"
-import type { PartitionHistory } from "@effectmq/storage/topics/PartitionHistory"
+import type { PartitionHistory } from "@effectmq/storage/ports/PartitionHistory"
 import type { Shard } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { describe, expect, it } from "vitest"
-import type { LogRecord, Sink, StoredPosition } from "../src/internal/Connector.js"
-import type { Job } from "../src/internal/Job.js"
-import { LogLife } from "../src/internal/LogLife.js"
-import { ReaderPosition } from "../src/internal/ReaderPosition.js"
+import type { LogRecord, Sink, StoredPosition } from "../src/Connector.js"
+import type { Job } from "../src/jobs/Job.js"
+import { LogLife } from "../src/positions/LogLife.js"
+import { ReaderPosition } from "../src/positions/ReaderPosition.js"
 
 const run = Effect.runPromise
 

@@ -1,12 +1,12 @@
 import type { Proposal } from "@effectmq/schemas/rpc/IcebergRpcs"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { ancestorsOf, type Table } from "../src/core/iceberg/Table.js"
-import { judgeProposals, positionIn } from "../src/core/iceberg/tablePositions.js"
-import { ownPrefixOf, snapshotsToExpire } from "../src/core/iceberg/upkeep.js"
-import { commitProposals } from "../src/internal/connectors/iceberg/commitProposals.js"
-import { addedEntryOf, readManifestList, writeManifest, writeManifestList } from "../src/internal/connectors/iceberg/manifests.js"
-import { inFolder } from "../src/internal/connectors/iceberg/Warehouse.js"
+import { ancestorsOf, type Table } from "../src/connectors/iceberg/core/Table.js"
+import { judgeProposals, positionIn } from "../src/connectors/iceberg/core/tablePositions.js"
+import { ownPrefixOf, snapshotsToExpire } from "../src/connectors/iceberg/core/upkeep.js"
+import { commitProposals } from "../src/connectors/iceberg/commitProposals.js"
+import { addedEntryOf, readManifestList, writeManifest, writeManifestList } from "../src/connectors/iceberg/manifests.js"
+import { inFolder } from "../src/connectors/iceberg/Warehouse.js"
 import { contentOf, MemoryCatalog, memoryWarehouse, newTable } from "./MemoryCatalog.js"
 
 const setUp = () => {

@@ -6,9 +6,9 @@ import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/me
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { expect, it } from "vitest"
-import { shovel } from "../src/internal/connectors/shovel.js"
-import { webhook } from "../src/internal/connectors/webhook.js"
-import type { Job } from "../src/internal/Job.js"
+import { shovel } from "../src/connectors/shovel/shovel.js"
+import { webhook } from "../src/connectors/webhook/webhook.js"
+import type { Job } from "../src/jobs/Job.js"
 
 const atLevel = <A>(level: number, use: (job: Job) => Effect.Effect<A, unknown, Scope>): Promise<A> =>
   Effect.gen(function* () {

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { commitOf, type Destination, positionsToTry } from "../src/core/copyPositions.js"
+import { commitOf, type Destination, positionsToTry } from "../src/positions/core/copyPositions.js"
 
 const here: Destination = { log: "51/0", forkId: 0, stored: undefined, hasForked: false, hasLostRecords: false, isShared: false }
 const stored = { next: 100, last: { offset: 99, checksum: 7 } }

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { commitOf, type Destination, positionsToTry } from "../src/core/copyPositions.js"
+import { commitOf, type Destination, positionsToTry } from "../src/positions/core/copyPositions.js"
 
 const fresh: Destination = {
   log: "17/0",

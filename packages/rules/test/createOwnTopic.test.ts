@@ -1,13 +1,13 @@
 import { expect, it } from "@effect/vitest"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { topicOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { connectorSetting } from "@effectmq/schemas/metadata/Connector"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
-import { createOwnTopic } from "../src/internal/admin/topics.js"
+import { createOwnTopic } from "../src/admin/topics.js"
 
 it.live("a connector that takes over a topic keeps a setting that is changed at the same time", () =>
   Effect.gen(function* () {

@@ -3,7 +3,7 @@ import type { Requester } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { afterEach, expect, it, vi } from "vitest"
-import { decompressionPace } from "../src/internal/decompressionPace.js"
+import { decompressionPace } from "../src/memory/decompressionPace.js"
 
 const mebibyte = 2 ** 20
 

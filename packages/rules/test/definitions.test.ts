@@ -2,9 +2,9 @@ import { Connector, type ConnectorOptions } from "@effectmq/schemas/metadata/Con
 import { Rule } from "@effectmq/schemas/metadata/Rule"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
-import { connectorProblem } from "../src/core/connectorProblem.js"
-import { referencesIn, withoutSecrets, withSecrets } from "../src/core/secrets.js"
-import { byPeriod } from "../src/internal/connectors/parquet.js"
+import { connectorProblem } from "../src/definitions/core/connectorProblem.js"
+import { referencesIn, withoutSecrets, withSecrets } from "../src/definitions/core/secrets.js"
+import { byPeriod } from "../src/connectors/parquet.js"
 
 const run = { run: "0123456789ab", startOffsets: { 3: [0, 17] } }
 const common = { user: "u", deadLetterTopic: "dead", isPaused: true }

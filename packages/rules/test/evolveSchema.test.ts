@@ -1,8 +1,8 @@
 import type { IcebergField, IcebergType } from "@effectmq/export/IcebergField"
 import { expect, it } from "vitest"
 import { messageOf } from "../src/core/CompiledRule.js"
-import { evolveSchema, firstFieldsOf } from "../src/core/iceberg/evolveSchema.js"
-import { type Field, schemaOf, type Table } from "../src/core/iceberg/Table.js"
+import { evolveSchema, firstFieldsOf } from "../src/connectors/iceberg/core/evolveSchema.js"
+import { type Field, schemaOf, type Table } from "../src/connectors/iceberg/core/Table.js"
 import { changed, newTable } from "./MemoryCatalog.js"
 
 const tableOf = (fields: ReadonlyArray<Field>) =>

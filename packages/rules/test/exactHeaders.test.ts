@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { readExactHeaders } from "../src/internal/connectors/exactHeaders.js"
+import { readExactHeaders } from "../src/connectors/shovel/exactHeaders.js"
 
 it.each(["l", "L"])("reads every digit of a 64-bit header of the type %s", (letter) => {
   const table = Buffer.concat([Buffer.from(`\x01n${letter}`), Buffer.from("0020000000000001", "hex")])

@@ -3,7 +3,7 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
 import { expect, it } from "vitest"
-import { finishFirst } from "../src/internal/finishFirst.js"
+import { finishFirst } from "../src/delivery/finishFirst.js"
 
 it.each([
   { answerMs: 1500, isPointless: false, events: ["answered at 1500", "stopped at 1500"] },

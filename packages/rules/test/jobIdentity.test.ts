@@ -1,6 +1,6 @@
 import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
 import { expect, it } from "vitest"
-import { hasRelativeTarget, inboundIdOf, sharedIdOfConnector } from "../src/internal/jobIdentity.js"
+import { hasRelativeTarget, inboundIdOf, sharedIdOfConnector } from "../src/definitions/jobIdentity.js"
 
 const hook = (url: string) => ({ type: "webhook", url }) as const
 const bucketAt = (endpoint: string) =>

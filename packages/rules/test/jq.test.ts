@@ -4,7 +4,7 @@ import type { Environment } from "../src/core/Frame.js"
 import { compileColumns } from "../src/core/Query.js"
 import { Template } from "../src/core/Template.js"
 import { tryRuleWithJq } from "../src/core/tryRule.js"
-import { runJq } from "../src/internal/jq/runJq.js"
+import { runJq } from "../src/jq/runJq.js"
 
 let count = 0
 const environment = { nowMs: () => ++count, random: () => ++count } as unknown as Environment

@@ -2,7 +2,7 @@ import { Worker } from "node:worker_threads"
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { runJq } from "../src/internal/jq/runJq.js"
+import { runJq } from "../src/jq/runJq.js"
 
 const run = (program: string) => runJq("default", { program, input: "0", timeoutMs: 60_000 })
 

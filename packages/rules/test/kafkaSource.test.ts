@@ -1,12 +1,12 @@
-import { RemoteTopic } from "@effectmq/kafka/client/internal/RemoteTopic"
+import { RemoteTopic } from "@effectmq/kafka/client/RemoteTopic"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Tally } from "../src/core/Tally.js"
-import { kafkaSource } from "../src/internal/connectors/kafkaSource.js"
-import type { Job } from "../src/internal/Job.js"
+import { Tally } from "../src/jobs/core/Tally.js"
+import { kafkaSource } from "../src/connectors/kafka/kafkaSource.js"
+import type { Job } from "../src/jobs/Job.js"
 
 const partitions = Array.from({ length: 10 }, (_, partition) => partition)
 const recordsPerPartition = 3

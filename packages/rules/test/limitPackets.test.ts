@@ -1,6 +1,6 @@
 import { EventEmitter } from "node:events"
 import { expect, it } from "vitest"
-import { limitPackets, mqttLength } from "../src/internal/connectors/limitPackets.js"
+import { limitPackets, mqttLength } from "../src/connectors/mqtt/limitPackets.js"
 
 const filled = (head: ReadonlyArray<number>, length: number) => Buffer.concat([Buffer.from(head), Buffer.alloc(length, 0xff)])
 

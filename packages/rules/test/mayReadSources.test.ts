@@ -1,7 +1,7 @@
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { expect, it } from "vitest"
 import { parseSource } from "../src/core/Source.js"
-import { mayReadSources } from "../src/internal/mayReadSources.js"
+import { mayReadSources } from "../src/definitions/mayReadSources.js"
 
 const clients = "$SYS/brokers/+/clients/#"
 

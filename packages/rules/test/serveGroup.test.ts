@@ -3,7 +3,7 @@
  */
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import { Messaging } from "@effectmq/messaging/Messaging"
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Scope from "effect/Scope"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { serveGroup, type Work } from "../src/internal/serveGroup.js"
+import { serveGroup, type Work } from "../src/engine/serveGroup.js"
 
 type Carrier = Parameters<NonNullable<ActiveGroup["carry"]>>[1]
 

@@ -1,12 +1,12 @@
 import { expect, it } from "vitest"
-import { type BulkAction, compileLines } from "../src/core/batchLines.js"
-import { connectorProblem } from "../src/core/connectorProblem.js"
+import { type BulkAction, compileLines } from "../src/connectors/webhook/core/batchLines.js"
+import { connectorProblem } from "../src/definitions/core/connectorProblem.js"
 import { type Environment, Frame } from "../src/core/Frame.js"
 import { StoredInput } from "../src/core/Inputs.js"
-import { type Batch, type LogRecord, Outage, Refusal } from "../src/internal/Connector.js"
-import { bulkOutcomes } from "../src/internal/connectors/bulkOutcomes.js"
-import { httpObjection, quoterOf } from "../src/internal/connectors/httpObjection.js"
-import { recordId } from "../src/internal/connectors/recordId.js"
+import { type Batch, type LogRecord, Outage, Refusal } from "../src/Connector.js"
+import { bulkOutcomes } from "../src/connectors/webhook/bulkOutcomes.js"
+import { httpObjection, quoterOf } from "../src/connectors/webhook/httpObjection.js"
+import { recordId } from "../src/connectors/webhook/recordId.js"
 
 const influx = (template: string, payload: object) =>
   compileLines("influxdb", template)(

@@ -2,7 +2,7 @@ import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { withCopyRoom } from "../src/internal/withCopyRoom.js"
+import { withCopyRoom } from "../src/memory/withCopyRoom.js"
 
 const mebibyte = 2 ** 20
 const job = {}

@@ -1,5 +1,5 @@
 /**
- * Says what a client may do by the ACL rules in metadata; what they mean is in `core/AclRules`.
+ * Says what a client may do by the ACL rules in metadata; what they mean is in `acl/core/AclRules`.
  *
  * Decisions are remembered per client and topic, up to a bound, and forgotten when the tenant's rules, its default, its roles or the user
  * change, or a validity begins or ends: a change holds from the next packet on. Superusers may do everything.
@@ -10,7 +10,7 @@ import type { AclOperation, AclRule } from "@effectmq/schemas/metadata/AclRule"
 import type { AclEffect, Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
-import { aclOf, type Image, userOf } from "@effectmq/metadata/core/Image"
+import { aclOf, type Image, userOf } from "@effectmq/metadata/core/image/Image"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
 import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
@@ -31,15 +31,15 @@ import {
   rulesOfAnybody,
   rulesOfSubject,
   type SubjectRule
-} from "./core/AclRules.js"
-import { aclChanges } from "./core/aclChanges.js"
-import { isConnectorTopic, mayBeConnectorTopic } from "./core/connectorTopics.js"
-import { DecisionCache } from "./core/DecisionCache.js"
-import { KeyRules } from "./core/KeyRules.js"
-import { aclGrantsSomeWrite, grantsByAction } from "./core/kafkaOperations.js"
-import type { ValidityClock } from "./core/ValidityClock.js"
-import { Timetable } from "./internal/Timetable.js"
-import { rolesOf } from "./Roles.js"
+} from "./acl/core/AclRules.js"
+import { aclChanges } from "./acl/core/aclChanges.js"
+import { isConnectorTopic, mayBeConnectorTopic } from "./acl/core/connectorTopics.js"
+import { DecisionCache } from "./acl/core/DecisionCache.js"
+import { KeyRules } from "./acl/core/KeyRules.js"
+import { aclGrantsSomeWrite, grantsByAction } from "./acl/core/kafkaOperations.js"
+import type { ValidityClock } from "./acl/core/ValidityClock.js"
+import { Timetable } from "./acl/Timetable.js"
+import { rolesOf } from "./acl/Roles.js"
 
 export interface AclAuthorizerOptions {
   /** The decision if no rule matches and the tenant has no default of its own. */

@@ -10,8 +10,8 @@ import { Meters } from "@effectmq/metrics/Meters"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit, type AuditEvent, type AuditKind } from "./Audit.js"
-import { AuditTrail } from "./AuditTrail.js"
-import { TokenBucket } from "./core/TokenBucket.js"
+import { AuditTrail } from "./audit/AuditTrail.js"
+import { TokenBucket } from "./rates/core/TokenBucket.js"
 
 export interface AuditLogOptions {
   /** The maximum number of log lines per second for each kind of event. Default 20. */

@@ -8,7 +8,7 @@ import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdenti
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import type * as Effect from "effect/Effect"
-import type { FollowRights } from "./Rights.js"
+import type { FollowRights } from "./login/Rights.js"
 
 /** Called for each step of a login, with the name of the component and a description. The text contains no secrets. */
 export type Explain = (by: string, text: string) => void

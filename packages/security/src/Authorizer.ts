@@ -5,7 +5,7 @@
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 import * as Context from "effect/Context"
 import type { Principal } from "./Authenticator.js"
-import type { FollowRights } from "./Rights.js"
+import type { FollowRights } from "./login/Rights.js"
 
 export interface Subject {
   readonly principal: Principal

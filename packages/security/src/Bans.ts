@@ -14,9 +14,9 @@ import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
-import { type BanEntry, type BanSubject, BanTable } from "./core/BanTable.js"
+import { type BanEntry, type BanSubject, BanTable } from "./bans/core/BanTable.js"
 import { Listeners } from "./core/Listeners.js"
-import type { FollowRights, RightsChange } from "./Rights.js"
+import type { FollowRights, RightsChange } from "./login/Rights.js"
 
 export interface BanQuestion extends BanSubject {
   readonly tenant: string

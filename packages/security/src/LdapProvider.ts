@@ -9,10 +9,10 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { AndFilter, EqualityFilter, FilterParser, OrFilter, ResultCodeError } from "ldapts"
 import { AuthenticationFailed, badCredentials, type Explain, passwordText } from "./Authenticator.js"
-import type { Identity, IdentityProvider } from "./IdentityProvider.js"
-import { CircuitBreaker } from "./internal/CircuitBreaker.js"
-import { LdapConnection, valuesOf } from "./internal/ldap/LdapConnection.js"
-import { causeText, RemoteLogins, type RemoteOptions, timeoutMsDefault } from "./internal/RemoteLogins.js"
+import type { Identity, IdentityProvider } from "./providers/IdentityProvider.js"
+import { CircuitBreaker } from "./providers/CircuitBreaker.js"
+import { LdapConnection, valuesOf } from "./providers/LdapConnection.js"
+import { causeText, RemoteLogins, type RemoteOptions, timeoutMsDefault } from "./providers/RemoteLogins.js"
 
 export interface LdapProviderOptions extends RemoteOptions {
   /** The provider's name in chains. Default `ldap`. */

@@ -9,9 +9,9 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
-import { type ClientError, type ClientErrors, ErrorTable } from "./core/ErrorTable.js"
+import { type ClientError, type ClientErrors, ErrorTable } from "./audit/core/ErrorTable.js"
 
-export type { ClientError, ClientErrors } from "./core/ErrorTable.js"
+export type { ClientError, ClientErrors } from "./audit/core/ErrorTable.js"
 
 export interface ErringClient {
   readonly tenant: string

@@ -12,13 +12,13 @@
  */
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { userOf } from "@effectmq/metadata/core/Image"
+import { userOf } from "@effectmq/metadata/core/image/Image"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
 import { AuthenticationFailed, type Credentials } from "./Authenticator.js"
-import type { FollowRights } from "./Rights.js"
+import type { FollowRights } from "./login/Rights.js"
 
 export interface TenancyService {
   /** The credentials as the tenant's authenticator is to see them. Refusals (`not-authorized`) are recorded. */

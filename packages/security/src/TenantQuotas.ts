@@ -2,13 +2,13 @@
  * The port that says what a tenant may use. Adapters: `layer` (quotas in metadata over defaults), `layerNone`, `fixed` for the same for all.
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { makeTenantMap, type TenantMap } from "@effectmq/metadata/TenantMap"
+import { makeTenantMap, type TenantMap } from "@effectmq/metadata/views/TenantMap"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { RateLimiter, type RateLimits } from "./core/RateLimiter.js"
+import { RateLimiter, type RateLimits } from "./rates/core/RateLimiter.js"
 
 export interface TenantQuotasService {
   /** As it is now; without any field where nothing is limited. */

@@ -9,12 +9,12 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { decodeJwt, errors, type JWTVerifyOptions, jwtVerify } from "jose"
 import { AuthenticationFailed, type Explain, type SignOn } from "./Authenticator.js"
-import { type ClaimMapping, type Claims, identityOf, otherUseOf, textsOf } from "./core/Claims.js"
-import { isJwt } from "./core/OAuthBearer.js"
-import type { Identity, IdentityProvider } from "./IdentityProvider.js"
-import { attempt, RemoteLogins, type RemoteOptions, timeoutMsDefault } from "./internal/RemoteLogins.js"
-import { Issuer, type OAuthClient, RequestRefused } from "./internal/token/Issuer.js"
-import { SigningKeys } from "./internal/token/SigningKeys.js"
+import { type ClaimMapping, type Claims, identityOf, otherUseOf, textsOf } from "./providers/core/Claims.js"
+import { isJwt } from "./sasl/core/OAuthBearer.js"
+import type { Identity, IdentityProvider } from "./providers/IdentityProvider.js"
+import { attempt, RemoteLogins, type RemoteOptions, timeoutMsDefault } from "./providers/RemoteLogins.js"
+import { Issuer, type OAuthClient, RequestRefused } from "./providers/token/Issuer.js"
+import { SigningKeys } from "./providers/token/SigningKeys.js"
 
 export interface TokenProviderOptions extends ClaimMapping, RemoteOptions {
   /** The provider's name in chains. Default `token`. */

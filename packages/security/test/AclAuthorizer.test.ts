@@ -11,8 +11,8 @@ import * as AclAuthorizer from "../src/AclAuthorizer.js"
 import type { AuditEvent } from "../src/Audit.js"
 import * as AuditLog from "../src/AuditLog.js"
 import { Authorizer, type AuthorizerService, type Permissions, type Subject } from "../src/Authorizer.js"
-import { AclRules, judgePublish, judgeSubscribe, mayDenyNames, publishesAll, substitute } from "../src/core/AclRules.js"
-import { intersects, matches } from "../src/core/FilterRelation.js"
+import { AclRules, judgePublish, judgeSubscribe, mayDenyNames, publishesAll, substitute } from "../src/acl/core/AclRules.js"
+import { intersects, matches } from "../src/acl/core/FilterRelation.js"
 import { rule, TestMetadata } from "./support/TestMetadata.js"
 
 const subject = (parts: Partial<Subject> = {}, user: string | undefined = "anna", superuser = false): Subject => ({

@@ -1,5 +1,5 @@
-import { chained, chainProblem } from "@effectmq/schemas/AuditChain"
-import { AuditQueue } from "@effectmq/security/core/AuditQueue"
+import { chained, chainProblem } from "@effectmq/schemas/admin/AuditChain"
+import { AuditQueue } from "@effectmq/security/audit/core/AuditQueue"
 import { expect, it } from "vitest"
 
 const entry = (by: string) => ({ atMs: 1, nodeId: 1, kind: "login", tenant: "default", by })

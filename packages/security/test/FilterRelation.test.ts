@@ -1,6 +1,6 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
-import { covers, intersects, matches } from "../src/core/FilterRelation.js"
+import { covers, intersects, matches } from "../src/acl/core/FilterRelation.js"
 
 /** Every list of 1 to `lengthMax` of the letters. */
 const lists = (letters: ReadonlyArray<string>, lengthMax: number): ReadonlyArray<ReadonlyArray<string>> => {

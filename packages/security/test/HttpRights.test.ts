@@ -2,12 +2,12 @@
  * The requests to an HTTP service, and the cache of its answers.
  */
 import { expect, it } from "vitest"
-import type { Verdict } from "../src/core/internal/LoginRules.js"
-import { requestOf } from "../src/core/internal/RequestTemplate.js"
-import { make } from "../src/internal/HttpProvider.js"
-import { AskedRights } from "../src/internal/http/AskedRights.js"
-import { ClientQuestions } from "../src/internal/http/ClientQuestions.js"
-import { ServiceDown } from "../src/internal/http/HttpService.js"
+import type { Verdict } from "../src/providers/core/LoginRules.js"
+import { requestOf } from "../src/providers/core/RequestTemplate.js"
+import { make } from "../src/providers/http/HttpProvider.js"
+import { AskedRights } from "../src/providers/http/AskedRights.js"
+import { ClientQuestions } from "../src/providers/http/ClientQuestions.js"
+import { ServiceDown } from "../src/providers/http/HttpService.js"
 
 const template = { url: "http://auth/u/${username}", method: "POST", headers: {}, body: { in: { user: "${username}" } } } as const
 

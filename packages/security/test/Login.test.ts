@@ -1,6 +1,6 @@
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
-import { Login, LoginRefused } from "../src/Login.js"
+import { Login, LoginRefused } from "../src/login/Login.js"
 import * as TenantQuotas from "../src/TenantQuotas.js"
 
 beforeEach(() => void vi.useFakeTimers({ now: 0 }))

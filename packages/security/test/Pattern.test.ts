@@ -3,8 +3,8 @@ import { indirectWork } from "@effectmq/metrics/core/IndirectWork"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as fc from "fast-check"
 import { expect, it, vi } from "vitest"
-import { findsName } from "../src/core/AclRules.js"
-import { Pattern } from "../src/Pattern.js"
+import { findsName } from "../src/acl/core/AclRules.js"
+import { Pattern } from "../src/patterns/Pattern.js"
 
 const atoms = String.raw`a a b . \. \s \S \w \W \d [^a] [a-c\s] [^] [] \u0061 \z \x62 😀 [😀] { \cJ ^ $ \b \B`.split(" ")
 const quantifiers = ["", "", "", "*", "+", "?", "*?", "{2}", "{1,2}", "{0,}?"]

@@ -1,8 +1,8 @@
 /** An expression that is too large is recognized without compiling it. */
 import { createRequire } from "node:module"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Pattern, patternSizeProblem } from "../src/Pattern.js"
-import { expandsTooFar, expansionProblem } from "../src/PatternSize.js"
+import { Pattern, patternSizeProblem } from "../src/patterns/Pattern.js"
+import { expandsTooFar, expansionProblem } from "../src/patterns/PatternSize.js"
 
 const { RE2JS } = createRequire(import.meta.url)("re2js") as typeof import("re2js")
 const body = "a.".repeat(400)

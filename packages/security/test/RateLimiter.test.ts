@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
-import { RateLimiter } from "../src/core/RateLimiter.js"
-import { TokenBucket } from "../src/core/TokenBucket.js"
+import { RateLimiter } from "../src/rates/core/RateLimiter.js"
+import { TokenBucket } from "../src/rates/core/TokenBucket.js"
 
 describe("TokenBucket", () => {
   it("lets a burst through, then the rate", () => {

@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest"
-import { ErrorTable } from "../src/core/ErrorTable.js"
+import { ErrorTable } from "../src/audit/core/ErrorTable.js"
 
 const error = (detail: string, atMs = 1) => ({ atMs, what: "client refused", detail, address: "10.0.0.1" })
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "@effect/vitest"
 import * as fc from "fast-check"
 import { pbkdf2Sync } from "node:crypto"
-import { saslPrep } from "../src/core/SaslPrep.js"
+import { saslPrep } from "../src/sasl/core/SaslPrep.js"
 import {
   challenge,
   clientFinal,
@@ -12,7 +12,7 @@ import {
   type ScramHash,
   type ScramKeys,
   verifyClientFinal
-} from "../src/core/Scram.js"
+} from "../src/sasl/core/Scram.js"
 
 const salted = (hash: ScramHash, password: string, salt: Uint8Array, iterations: number) =>
   pbkdf2Sync(password, salt, iterations, { sha1: 20, sha256: 32, sha512: 64 }[hash], hash)

@@ -1,6 +1,6 @@
 import type { User } from "@effectmq/schemas/metadata/User"
 import { expect, it } from "vitest"
-import { ScramIterations } from "../src/internal/ScramIterations.js"
+import { ScramIterations } from "../src/authentication/ScramIterations.js"
 
 const userWith = (iterations?: number) => ({ scram: iterations && { iterations } }) as unknown as User
 

@@ -2,7 +2,7 @@ import { expect, it } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
-import { SharedChecks } from "../src/internal/SharedChecks.js"
+import { SharedChecks } from "../src/authentication/SharedChecks.js"
 import * as PasswordHash from "../src/PasswordHash.js"
 
 const started = <A, E>(effect: Effect.Effect<A, E>) =>

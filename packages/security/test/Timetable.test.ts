@@ -4,8 +4,8 @@ import { roleGrants } from "@effectmq/schemas/metadata/Role"
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { Timetable } from "../src/internal/Timetable.js"
-import type { RightsChange } from "../src/Rights.js"
+import { Timetable } from "../src/acl/Timetable.js"
+import type { RightsChange } from "../src/login/Rights.js"
 import { rule, TestMetadata } from "./support/TestMetadata.js"
 
 it("decodes only grants with a validity, one in a step, and keeps what changes between steps", () => {

@@ -6,7 +6,7 @@ import { text } from "node:stream/consumers"
 import * as Effect from "effect/Effect"
 import { exportJWK, generateKeyPair, SignJWT, UnsecuredJWT } from "jose"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { parseBearerMessage } from "../src/core/OAuthBearer.js"
+import { parseBearerMessage } from "../src/sasl/core/OAuthBearer.js"
 import * as TokenProvider from "../src/TokenProvider.js"
 
 const keyOf = async (kid: string) => {

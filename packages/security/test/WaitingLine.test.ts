@@ -1,4 +1,4 @@
-import { type Place, WaitingLine } from "@effectmq/security/core/WaitingLine"
+import { type Place, WaitingLine } from "@effectmq/security/legacy/WaitingLine"
 import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 

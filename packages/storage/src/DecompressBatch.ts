@@ -5,8 +5,8 @@ import { BytesError } from "@effectmq/bytes/BytesError"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { batchCompression, batchHeaderSizeBytes, batchSizeBytes, type Compression } from "@effectmq/schemas/record/RecordBatch"
-import { codecOf } from "./batches/internal/Codecs.js"
-import { withPackedRecords } from "./batches/internal/withPackedRecords.js"
+import { codecOf } from "./batches/Codecs.js"
+import { withPackedRecords } from "./batches/withPackedRecords.js"
 
 /** The maximum decompressed size of a batch's records. */
 export const unpackedBytesMax = 64 * 1024 * 1024

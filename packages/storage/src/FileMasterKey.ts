@@ -8,9 +8,9 @@ import { createHmac } from "node:crypto"
 import { readFile } from "node:fs/promises"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { unwrapKey, wrapKey } from "./encryption/internal/keyWrap.js"
+import { unwrapKey, wrapKey } from "./encryption/keyWrap.js"
 import { MasterKey, type MasterKeyService } from "./encryption/MasterKey.js"
-import { definiteError } from "./shards/WriteOutcome.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface FileMasterKeyOptions {
   readonly path: string

@@ -5,7 +5,7 @@
  * filters of MQTT, whose topics are the keys of its messages.
  */
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { batchPasses } from "./shards/internal/BatchTail.js"
+import { batchPasses } from "./shards/BatchTail.js"
 import type { ReadOptions } from "./Shard.js"
 
 const matches = (pattern: ReadonlyArray<string>, parts: ReadonlyArray<string>): boolean => {

@@ -12,7 +12,7 @@
 import type * as Effect from "effect/Effect"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import type { PartitionForks } from "@effectmq/schemas/state/PartitionForks"
-import type { TieredPrefix } from "./tier/SharedTier.js"
+import type { TieredPrefix } from "./ports/SharedTier.js"
 import type { OffsetOutOfRange, StorageError } from "./StorageError.js"
 
 /** When an append counts as durable. `fsync`: after fdatasync. `interval`: within `syncIntervalMs`. `os`: once written. */

@@ -7,13 +7,13 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as FileEngine from "./FileEngine.js"
-import { ShardMoves } from "./topics/internal/ShardMoves.js"
+import { ShardMoves } from "./moves/ShardMoves.js"
 import * as MemoryEngine from "./MemoryEngine.js"
-import type { PartitionHistory } from "./topics/PartitionHistory.js"
+import type { PartitionHistory } from "./ports/PartitionHistory.js"
 import type { ShardOptions } from "./Shard.js"
 import { ShardEngine, type ShardEngineService } from "./ShardEngine.js"
 import type { StorageError } from "./StorageError.js"
-import { definiteError } from "./shards/WriteOutcome.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface ShardEnginesService {
   /** Fails with `no-engine` where this deployment does not have it. */

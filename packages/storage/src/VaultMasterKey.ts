@@ -10,7 +10,7 @@ import { retryAfterMs } from "@effectmq/schemas/limits/HttpAnswers"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { MasterKey, type MasterKeyService } from "./encryption/MasterKey.js"
-import { definiteError } from "./shards/WriteOutcome.js"
+import { definiteError } from "./WriteOutcome.js"
 
 export interface VaultMasterKeyOptions {
   readonly url: string

@@ -1,7 +1,7 @@
 /**
  * botocore has computed the expected signatures. No request is sent.
  */
-import { AwsSigner } from "@effectmq/storage/objectStores/AwsSigner"
+import { AwsSigner } from "@effectmq/storage/objectStores/s3/AwsSigner"
 import { expect, it } from "vitest"
 
 const credentials = { source: "keys", accessKeyId: "key", secretAccessKey: "secret", sessionToken: "to/ken+=" } as const

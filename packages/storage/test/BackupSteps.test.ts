@@ -4,8 +4,8 @@
 import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { writeFully } from "../src/disk/Disk.js"
-import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
-import { Segment } from "../src/internal/file/Segment.js"
+import { prepareCopy } from "../src/engines/file/backup/FileLogCopy.js"
+import { Segment } from "../src/engines/file/segments/Segment.js"
 import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { append, idOf, readAll, seeded, startBare } from "./Support.js"
 

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { matchingBatches } from "../src/internal/file/BatchKeys.js"
+import { matchingBatches } from "../src/engines/file/segments/BatchKeys.js"
 
 it("asks a filter once about each key of the batches that a read gets to, and about no other", async () => {
   const batches = Array.from({ length: 100 }, (_, at) => ({

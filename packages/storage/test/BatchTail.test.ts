@@ -3,7 +3,7 @@ import { runInNewContext } from "node:vm"
 import { batchBaseOffset } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { describe, expect, it } from "vitest"
-import { BatchTail } from "../src/shards/internal/BatchTail.js"
+import { BatchTail } from "../src/shards/BatchTail.js"
 
 setFlagsFromString("--expose-gc")
 const collectGarbage = runInNewContext("gc") as () => void

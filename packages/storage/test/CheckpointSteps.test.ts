@@ -2,8 +2,8 @@
  * A checkpoint of very many shards lets the event loop turn.
  */
 import { expect, it, onTestFinished, vi } from "vitest"
-import type { FileShard } from "../src/internal/file/FileShard.js"
-import { WriteBehind } from "../src/internal/file/WriteBehind.js"
+import type { FileShard } from "../src/engines/file/FileShard.js"
+import { WriteBehind } from "../src/engines/file/checkpoints/WriteBehind.js"
 
 it("takes several turns for shards that need no write any more", async () => {
   const options = { segmentBytes: 1024, compactSegmentBytes: 1024, now: () => 0 }

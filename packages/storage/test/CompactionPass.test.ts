@@ -5,8 +5,8 @@ import { batchBaseOffset, batchRecordCount, setBaseOffset, transactionalAttribut
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { markerBatch } from "@effectmq/schemas/record/TransactionMarker"
 import { expect, it } from "vitest"
-import { CompactionPass } from "../src/internal/compaction/CompactionPass.js"
-import { KeysMemory } from "../src/internal/compaction/KeysMemory.js"
+import { CompactionPass } from "../src/compaction/CompactionPass.js"
+import { KeysMemory } from "../src/compaction/KeysMemory.js"
 
 it("keeps a key's value while its successor lies behind an open transaction", async () => {
   const open = { producerId: 1, producerEpoch: 0, baseSequence: 0, attributes: transactionalAttribute }

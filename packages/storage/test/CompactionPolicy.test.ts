@@ -1,6 +1,6 @@
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { type CompactedShard, dueCompactionEnd, runsMayNeedCompaction } from "../src/internal/compaction/CompactionPolicy.js"
+import { type CompactedShard, dueCompactionEnd, runsMayNeedCompaction } from "../src/compaction/CompactionPolicy.js"
 import { withoutCompaction } from "../src/topics/TopicShard.js"
 
 it("removes expired tombstones, except while compaction is paused", async () => {

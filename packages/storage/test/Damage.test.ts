@@ -3,10 +3,10 @@
  * does not read, and a segment can be replaced from a sound copy.
  */
 import { describe, expect, it, onTestFinished, vi } from "vitest"
-import { discardDamagedFiles, hasDamagedFiles, setAside } from "../src/recovery/DamagedFiles.js"
-import { scrubTails } from "../src/internal/file/Scrub.js"
+import { discardDamagedFiles, hasDamagedFiles, setAside } from "../src/engines/file/recovery/DamagedFiles.js"
+import { scrubTails } from "../src/engines/file/recovery/Scrub.js"
 import type { Shard, ShardOptions } from "../src/Shard.js"
-import type { SoundCopy } from "../src/recovery/ShardDamage.js"
+import type { SoundCopy } from "../src/ports/ShardDamage.js"
 import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { append, fileLayer, idOf, plainOptions, type Running, readAll, run, seeded, start, startBare } from "./Support.js"
 

@@ -1,6 +1,6 @@
 import { expect, it } from "vitest"
 import { envelopeLayout } from "../src/encryption/Envelope.js"
-import { DataKeys } from "../src/encryption/internal/DataKeys.js"
+import { DataKeys } from "../src/encryption/DataKeys.js"
 
 it("a data key repeats no nonce, and decrypts plaintexts of every small length", () => {
   const keys = new DataKeys()

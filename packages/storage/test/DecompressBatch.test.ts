@@ -12,8 +12,8 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { Decoder, Encoder } from "@toondepauw/node-zstd"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { decompressBatch, unpackedBytesMax, unpackRecords } from "@effectmq/storage/DecompressBatch"
-import { codecOf } from "../src/batches/internal/Codecs.js"
-import { compressBatch } from "../src/topics/internal/TopicCompression.js"
+import { codecOf } from "../src/batches/Codecs.js"
+import { compressBatch } from "../src/topics/TopicCompression.js"
 import { describe, expect, it, onTestFinished, vi } from "vitest"
 
 const load = createRequire(import.meta.url)

@@ -9,7 +9,7 @@ import { DiskReserve, Reserve } from "../src/disk/DiskReserve.js"
 import * as FileEngine from "../src/FileEngine.js"
 import type { Shard } from "../src/Shard.js"
 import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
-import { reserveReached, withinReserve } from "../src/disk/withinReserve.js"
+import { reserveReached, withinReserve } from "../src/shards/withinReserve.js"
 import { append, idOf, plainOptions, readAll, run, seeded, start, startBare, until } from "./Support.js"
 
 const mebibyte = 2 ** 20

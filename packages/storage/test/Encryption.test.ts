@@ -29,7 +29,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { afterAll, describe, expect, it, onTestFinished } from "vitest"
 import { suite } from "@effectmq/testing/EngineSuite"
-import type { NodeTier } from "../src/tier/internal/shared/NodeTier.js"
+import type { NodeTier } from "../src/tier/shared/NodeTier.js"
 import { engineOver, keysOf } from "./ObjectSupport.js"
 import {
   append,

@@ -1,5 +1,5 @@
 import { expect, it, vi } from "vitest"
-import { FileHandles } from "../src/internal/file/FileHandles.js"
+import { FileHandles } from "../src/engines/file/segments/FileHandles.js"
 import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { seeded } from "./Support.js"
 

@@ -1,9 +1,9 @@
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import { batchOf } from "./Support.js"
-import { decodeReference, encodeReference, headOf } from "../src/internal/file/BatchReference.js"
-import { decodeCatalog, encodeCatalog } from "../src/internal/file/Catalog.js"
-import { Segment } from "../src/internal/file/Segment.js"
-import { ChunkBuilder, decodeChunk, decodeDetails } from "../src/internal/file/SegmentIndex.js"
+import { decodeReference, encodeReference, headOf } from "../src/engines/file/wal/BatchReference.js"
+import { decodeCatalog, encodeCatalog } from "../src/engines/file/checkpoints/Catalog.js"
+import { Segment } from "../src/engines/file/segments/Segment.js"
+import { ChunkBuilder, decodeChunk, decodeDetails } from "../src/engines/file/segments/SegmentIndex.js"
 import {
   decodeWalHeader,
   encodeWalHeader,
@@ -12,9 +12,9 @@ import {
   scanWal,
   walHeaderSizeBytes,
   writeFrameHeader
-} from "../src/internal/file/WalFrame.js"
-import { BlockBuilder } from "../src/internal/file/TailsFile.js"
-import { decodeSplit, encodeSplit, positionInSplit, unfoldSplit } from "../src/internal/file/SplitBatch.js"
+} from "../src/engines/file/wal/WalFrame.js"
+import { BlockBuilder } from "../src/engines/file/checkpoints/TailsFile.js"
+import { decodeSplit, encodeSplit, positionInSplit, unfoldSplit } from "../src/engines/file/wal/SplitBatch.js"
 import { describe, expect, it } from "vitest"
 
 const bytesOf = (...lines: ReadonlyArray<string>) => Buffer.from(lines.join(""), "hex")

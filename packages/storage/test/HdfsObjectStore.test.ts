@@ -1,4 +1,4 @@
-import * as HdfsObjectStore from "@effectmq/storage/objectStores/HdfsObjectStore"
+import * as HdfsObjectStore from "@effectmq/storage/objectStores/hdfs/HdfsObjectStore"
 import { ObjectStore, type ObjectStoreService } from "@effectmq/storage/ObjectStore"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { KeyOffsets } from "../src/internal/compaction/KeyOffsets.js"
+import { KeyOffsets } from "../src/compaction/KeyOffsets.js"
 
 it("keeps the highest offset of each of many keys, in less than 50 bytes for each", () => {
   const offsets = new KeyOffsets()

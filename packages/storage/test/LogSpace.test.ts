@@ -5,8 +5,8 @@ import * as Effect from "effect/Effect"
 import * as TestClock from "effect/testing/TestClock"
 import { expect, it } from "vitest"
 import type { Reserve } from "../src/disk/DiskReserve.js"
-import type { FileLog } from "../src/internal/file/FileLog.js"
-import { watchSpace } from "../src/internal/file/LogSpace.js"
+import type { FileLog } from "../src/engines/file/FileLog.js"
+import { watchSpace } from "../src/engines/file/LogSpace.js"
 
 it("searches very many shards only after a trim, while a seal fails, and once a minute", async () => {
   const counts = { looks: 0, seals: 0 }

@@ -2,7 +2,7 @@ import * as Latch from "effect/Latch"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it } from "vitest"
-import { NamedTurns } from "../src/topics/internal/NamedTurns.js"
+import { NamedTurns } from "../src/moves/NamedTurns.js"
 
 it("runs the callers of one name in their order, although one is interrupted, and other names beside them", async () => {
   const turns = new NamedTurns()

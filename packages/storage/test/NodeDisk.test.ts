@@ -4,7 +4,7 @@
 import { cpSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import * as NodeDisk from "@effectmq/storage/NodeDisk"
+import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
 import { addTierWriter } from "@effectmq/storage/tier/TierWriters"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 

@@ -4,7 +4,7 @@ import type { ObjectEngineOptions } from "@effectmq/storage/ObjectEngine"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import * as Effect from "effect/Effect"
 import { beforeEach, expect, it, onTestFinished } from "vitest"
-import { decodeWhole } from "../src/internal/objects/CheckedJson.js"
+import { decodeWhole } from "../src/disk/CheckedJson.js"
 import { type ObjectNode, ObjectWorld, quickMerges, type StoreRequest } from "./ObjectWorld.js"
 import { append, idOf, plainOptions, readAll, run } from "./Support.js"
 

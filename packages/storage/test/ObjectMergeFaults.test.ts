@@ -1,5 +1,5 @@
 /** Merges of the object engine through crashes, pauses, takeovers, outages and deletions, on simulated time. */
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it } from "vitest"
 import { ObjectCluster } from "./ObjectCluster.js"
 import { storeFaults } from "./ObjectSupport.js"

@@ -10,7 +10,7 @@ import { SqliteError } from "../src/sqlite/SqliteError.js"
 it("too many open files", () => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-files-"))
   const program = `
-    import { make } from ${JSON.stringify(new URL("../dist/NodeDisk.js", import.meta.url))}
+    import { make } from ${JSON.stringify(new URL("../dist/disk/NodeDisk.js", import.meta.url))}
     import { openFilesMax } from ${JSON.stringify(new URL("../dist/disk/OpenFiles.js", import.meta.url))}
     const open = []
     try {

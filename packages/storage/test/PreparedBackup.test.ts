@@ -4,7 +4,7 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
-import * as NodeDisk from "@effectmq/storage/NodeDisk"
+import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
 import * as RocksEngine from "@effectmq/storage/RocksEngine"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"

@@ -1,8 +1,8 @@
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it, vi } from "vitest"
-import { ReadAhead } from "../src/internal/file/ReadAhead.js"
-import { Segment } from "../src/internal/file/Segment.js"
-import type { SegmentReader } from "../src/internal/file/SegmentReader.js"
+import { ReadAhead } from "../src/engines/file/segments/ReadAhead.js"
+import { Segment } from "../src/engines/file/segments/Segment.js"
+import type { SegmentReader } from "../src/engines/file/segments/SegmentReader.js"
 import { append, readAll, recordsOf, run, seeded, startBare, until } from "./Support.js"
 
 it("reads ahead for a reader of large pieces, and forgets what nobody asks for", async () => {

@@ -2,7 +2,7 @@
  * The recovery of the file engine visits its shards in steps.
  */
 import { expect, it, onTestFinished, vi } from "vitest"
-import { FileShard } from "../src/internal/file/FileShard.js"
+import { FileShard } from "../src/engines/file/FileShard.js"
 import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { seeded, startBare } from "./Support.js"
 

@@ -1,8 +1,8 @@
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs"
 import { tmpdir } from "node:os"
 import { join } from "node:path"
-import * as NodeDisk from "@effectmq/storage/NodeDisk"
-import { KeyRing, type PlainFetch, type S3Credentials } from "@effectmq/storage/objectStores/S3Credentials"
+import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
+import { KeyRing, type PlainFetch, type S3Credentials } from "@effectmq/storage/objectStores/s3/S3Credentials"
 import { expect, it, onTestFinished } from "vitest"
 
 const hourMs = 3_600_000

@@ -3,8 +3,8 @@
  */
 import { setFlagsFromString } from "node:v8"
 import { expect, it } from "vitest"
-import { FileShard, type ShardHost } from "../src/internal/file/FileShard.js"
-import { Segment } from "../src/internal/file/Segment.js"
+import { FileShard, type ShardHost } from "../src/engines/file/FileShard.js"
+import { Segment } from "../src/engines/file/segments/Segment.js"
 
 setFlagsFromString("--allow-natives-syntax")
 const haveSameLayout = new Function("one", "other", "return %HaveSameMap(one, other)") as (one: object, other: object) => boolean

@@ -2,11 +2,11 @@
  * A catalog describes the moment at which it was taken, although it is encoded in steps while the shards change.
  */
 import { afterEach, expect, it, vi } from "vitest"
-import { decodeCatalog, encodeCatalog, loadCatalog } from "../src/internal/file/Catalog.js"
-import type { FileLog } from "../src/internal/file/FileLog.js"
-import type { FileShard } from "../src/internal/file/FileShard.js"
-import type { ShardsSnapshot } from "../src/internal/file/ShardsSnapshot.js"
-import { withCatalog } from "../src/internal/file/withCatalog.js"
+import { decodeCatalog, encodeCatalog, loadCatalog } from "../src/engines/file/checkpoints/Catalog.js"
+import type { FileLog } from "../src/engines/file/FileLog.js"
+import type { FileShard } from "../src/engines/file/FileShard.js"
+import type { ShardsSnapshot } from "../src/engines/file/checkpoints/ShardsSnapshot.js"
+import { withCatalog } from "../src/engines/file/checkpoints/withCatalog.js"
 import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
 import { append, idOf, plainOptions, run, seeded, startBare } from "./Support.js"
 

@@ -9,7 +9,7 @@ import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { describe, expect, it } from "vitest"
-import { prepareCopy } from "../src/internal/file/FileLogCopy.js"
+import { prepareCopy } from "../src/engines/file/backup/FileLogCopy.js"
 import { batchOf, entryOf, isFiller, idOf, plainOptions, put, readAll, run, seeded, startBare } from "./Support.js"
 
 const seeds = process.env.EFFECTMQ_TEST_FULL === "1" ? 1500 : 60

@@ -3,7 +3,7 @@ import * as MemoryObjectStore from "@effectmq/storage/MemoryObjectStore"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import * as TestClock from "effect/testing/TestClock"
-import { StoreAvailability } from "../src/internal/objects/StoreAvailability.js"
+import { StoreAvailability } from "../src/objectStores/StoreAvailability.js"
 
 /** Reads from a store whose answers wait for `before`. */
 const reading = (before: (key: string) => Effect.Effect<void>) =>

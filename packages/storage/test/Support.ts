@@ -9,15 +9,15 @@ import { appendStored } from "@effectmq/storage/shards/appendStored"
 import type { ShardEngine, ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { idOf, plainOptions, type Running, run } from "@effectmq/testing/EngineHarness"
+import { idOf, plainOptions, type Running, run } from "@effectmq/testing/engines/EngineHarness"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import type { FileLog } from "../src/internal/file/FileLog.js"
-import { type FileLogOptions, resolveFileLogOptions } from "../src/internal/file/FileLogOptions.js"
-import { recover } from "../src/internal/file/Recovery.js"
-import { toStorageError } from "../src/internal/file/StorageFailure.js"
+import type { FileLog } from "../src/engines/file/FileLog.js"
+import { type FileLogOptions, resolveFileLogOptions } from "../src/engines/file/FileLogOptions.js"
+import { recover } from "../src/engines/file/recovery/Recovery.js"
+import { toStorageError } from "../src/disk/StorageFailure.js"
 
-export * from "@effectmq/testing/EngineHarness"
+export * from "@effectmq/testing/engines/EngineHarness"
 
 /** Small files, so that a few kilobytes exercise every path. */
 export const smallFiles = {

@@ -1,9 +1,9 @@
 import { readFileSync } from "node:fs"
-import { linesOf, shardOf } from "@effectmq/testing/goldenRecords"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { linesOf, shardOf } from "@effectmq/testing/fakes/goldenRecords"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { runOf } from "../src/internal/objects/Run.js"
+import { runOf } from "../src/objects/Run.js"
 import {
   begin,
   belongsTo,
@@ -15,7 +15,7 @@ import {
   putStart,
   putStoreMark,
   TierCatalog
-} from "../src/tier/internal/shared/TierCatalog.js"
+} from "../src/tier/shared/TierCatalog.js"
 
 const golden = readFileSync(new URL("../../../schemas/golden/state-shared-tier-1.txt", import.meta.url), "utf8")
 const shard = "default/a/0"

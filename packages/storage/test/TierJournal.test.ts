@@ -1,10 +1,10 @@
 import { readFileSync } from "node:fs"
-import { linesOf, shardOf } from "@effectmq/testing/goldenRecords"
-import { ManualShard } from "@effectmq/testing/ManualShard"
+import { linesOf, shardOf } from "@effectmq/testing/fakes/goldenRecords"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { runOf } from "../src/internal/objects/Run.js"
-import { forget, put, start, TierJournal } from "../src/tier/internal/TierJournal.js"
+import { runOf } from "../src/objects/Run.js"
+import { forget, put, start, TierJournal } from "../src/tier/TierJournal.js"
 
 const golden = readFileSync(new URL("../../../schemas/golden/state-tier-1.txt", import.meta.url), "utf8")
 const name = "default/a@b/0"

@@ -3,7 +3,7 @@
  */
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { describe, expect, it, vi } from "vitest"
-import { saveCatalog } from "../src/internal/file/Catalog.js"
+import { saveCatalog } from "../src/engines/file/checkpoints/Catalog.js"
 import { append, idOf, readAll, run, startBare, until } from "./Support.js"
 
 const records = (...values: ReadonlyArray<string>) => values.map((value) => ({ key: "k", value }))

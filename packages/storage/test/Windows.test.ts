@@ -6,10 +6,10 @@ import { syncBuiltinESMExports } from "node:module"
 import { tmpdir } from "node:os"
 import { setImmediate as nextTurn } from "node:timers/promises"
 import { readWhole, replaceWhole } from "@effectmq/storage/disk/Disk"
-import * as NodeDisk from "@effectmq/storage/NodeDisk"
+import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { retryWhileBusy } from "../src/disk/internal/systemFiles.js"
+import { retryWhileBusy } from "../src/disk/systemFiles.js"
 
 const errorOf = (code: string) => Object.assign(new Error(code), { code })
 

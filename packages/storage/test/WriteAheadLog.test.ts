@@ -2,7 +2,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { DiskError } from "@effectmq/storage/disk/Disk"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it } from "vitest"
-import { frameHeaderSizeBytes } from "../src/internal/file/WalFrame.js"
+import { frameHeaderSizeBytes } from "../src/engines/file/wal/WalFrame.js"
 import { append, fileLayer, idOf, plainOptions, seeded, start, startBare } from "./Support.js"
 
 it("writes a backlog of small batches in several turns, in order", async () => {

@@ -7,8 +7,8 @@ import { compressFrameSync, decompressFrameSync } from "lz4-napi"
 import { expect, it } from "vitest"
 import wabt from "wabt"
 import { leaveFrame } from "../src/batches/FrameMemory.js"
-import { codecOf } from "../src/batches/internal/Codecs.js"
-import { decoderBase64 } from "../src/batches/internal/lz4Blocks.js"
+import { codecOf } from "../src/batches/Codecs.js"
+import { decoderBase64 } from "../src/batches/lz4Blocks.js"
 
 const unpack = (frame: Buffer) => codecOf("lz4").unpack(frame, 2 ** 26)
 
@@ -68,7 +68,7 @@ it("decodes compressed and stored blocks of one frame, and shows nothing of what
 })
 
 it("runs the compiled form of lz4Block.wat", async () => {
-  const source = readFileSync(new URL("../src/batches/internal/lz4Block.wat", import.meta.url), "utf8")
+  const source = readFileSync(new URL("../src/batches/lz4Block.wat", import.meta.url), "utf8")
   const compiled = Buffer.from((await wabt()).parseWat("lz4Block.wat", source).toBinary({}).buffer).toString("base64")
   expect(decoderBase64, `set decoderBase64 to ${compiled}`).toBe(compiled)
 })

@@ -1,6 +1,6 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { expect, it, onTestFinished } from "vitest"
-import { withReadRoom } from "../src/internal/file/readRoom.js"
+import { withReadRoom } from "../src/engines/file/segments/readRoom.js"
 
 const mebibyte = 1024 * 1024
 

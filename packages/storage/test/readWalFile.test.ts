@@ -1,7 +1,7 @@
 import { expect, it } from "vitest"
 import { writeFully } from "../src/disk/Disk.js"
 import { SimulatedDisk } from "../src/disk/SimulatedDisk.js"
-import { pieceBytes, readWalFile } from "../src/internal/file/readWalFile.js"
+import { pieceBytes, readWalFile } from "../src/engines/file/wal/readWalFile.js"
 
 it.each([
   { lastAt: 10, pieces: 1 },

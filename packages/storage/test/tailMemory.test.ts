@@ -4,7 +4,7 @@
 import { emptyCaches } from "@effectmq/runtime/caches/ProcessCaches"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { EarlyCheckpoints, ticksBetweenCheckpoints } from "../src/internal/file/EarlyCheckpoints.js"
+import { EarlyCheckpoints, ticksBetweenCheckpoints } from "../src/engines/file/checkpoints/EarlyCheckpoints.js"
 import { appendBatch, batchOf, run, seeded, startBare } from "./Support.js"
 
 const withBatches = async (count: number) => {

@@ -24,10 +24,10 @@ import {
   start,
   type StoredRecord,
   until
-} from "./EngineHarness.js"
-import { batchCases } from "./internal/engine/batchCases.js"
-import { lifecycleCases } from "./internal/engine/lifecycleCases.js"
-import { startRestartable } from "./internal/engine/Restartable.js"
+} from "./engines/EngineHarness.js"
+import { batchCases } from "./engines/batchCases.js"
+import { lifecycleCases } from "./engines/lifecycleCases.js"
+import { startRestartable } from "./engines/Restartable.js"
 
 export interface Store {
   /** An empty engine that refuses batches over 4,096 bytes. If it has segments, they are a few KiB. */

@@ -2,7 +2,7 @@
  * The faults of an application's processes, as plain data. They happen at the same time as the faults of the cluster's nodes.
  */
 import { type Scenario, scenarioOf } from "./Scenario.js"
-import { SeededRandom } from "./SeededRandom.js"
+import { SeededRandom } from "./world/SeededRandom.js"
 
 const suddenKinds = ["kill", "powerLoss", "pause", "isolate", "disconnect"] as const
 

@@ -3,7 +3,7 @@
  */
 import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import * as fc from "fast-check"
-import { SeededRandom } from "./SeededRandom.js"
+import { SeededRandom } from "./world/SeededRandom.js"
 
 export const faultKinds = [
   "kill",

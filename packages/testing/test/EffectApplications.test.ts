@@ -10,7 +10,7 @@ import * as Effect3 from "effect3/Effect"
 import * as Random3 from "effect3/Random"
 import { describe, expect, it, onTestFinished } from "vitest"
 import type { Main } from "../src/Application.js"
-import { failureOf } from "../src/internal/application/failureOf.js"
+import { failureOf } from "../src/application/failureOf.js"
 import { simulateJob } from "./simulateJob.js"
 
 const print = (drawn: number) => console.log(Date.now(), drawn)

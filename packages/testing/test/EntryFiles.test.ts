@@ -10,7 +10,7 @@ import { tmpdir } from "node:os"
 import { dirname, join } from "node:path"
 import process from "node:process"
 import { expect, it, onTestFinished } from "vitest"
-import { problemOfEntry } from "../src/internal/application/modules/EntryProgram.js"
+import { problemOfEntry } from "../src/application/modules/EntryProgram.js"
 import { simulateJob } from "./simulateJob.js"
 
 type Files = Readonly<Record<string, string>>

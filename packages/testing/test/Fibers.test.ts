@@ -11,7 +11,7 @@ import * as Random from "effect/Random"
 import * as Schedule from "effect/Schedule"
 import * as Stream from "effect/Stream"
 import { expect, it } from "vitest"
-import { VirtualWorld } from "../src/VirtualWorld.js"
+import { VirtualWorld } from "../src/world/VirtualWorld.js"
 
 /** Forks, yields, sleeps, races and draws random numbers. It also counts long enough for the scheduler to interrupt it. */
 const busyWork = (note: (text: string) => void) =>

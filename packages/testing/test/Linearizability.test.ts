@@ -1,7 +1,12 @@
 import { describe, expect, it } from "vitest"
-import { checkLinearizability, type Linearizability, type Operation } from "../src/Linearizability.js"
-import { type RegisterInput, registerModel, type RegisterOutput, type RegisterValue } from "../src/RegisterModel.js"
-import { SeededRandom } from "../src/SeededRandom.js"
+import { checkLinearizability, type Linearizability, type Operation } from "../src/linearizability/Linearizability.js"
+import {
+  type RegisterInput,
+  registerModel,
+  type RegisterOutput,
+  type RegisterValue
+} from "../src/linearizability/RegisterModel.js"
+import { SeededRandom } from "../src/world/SeededRandom.js"
 
 type Op = Operation<RegisterInput, RegisterOutput>
 

@@ -20,8 +20,8 @@ import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import * as Effect from "effect/Effect"
 import { describe, expect, it, onTestFinished } from "vitest"
 import type { Main } from "../src/Application.js"
-import { checkNodeInternals } from "../src/internal/application/checkNodeInternals.js"
-import type { VirtualWorld } from "../src/VirtualWorld.js"
+import { checkNodeInternals } from "../src/application/sandbox/checkNodeInternals.js"
+import type { VirtualWorld } from "../src/world/VirtualWorld.js"
 import { simulateJob as simulate } from "./simulateJob.js"
 
 const [gzip, gunzip] = [promisify(zlib.gzip), promisify(zlib.gunzip)]

@@ -8,8 +8,8 @@ import * as Exit from "effect/Exit"
 import * as Fiber from "effect/Fiber"
 import * as Scope from "effect/Scope"
 import { describe, expect, it } from "vitest"
-import { SeededRandom } from "../src/SeededRandom.js"
-import { SimulatedSqlite, type SqliteMachine } from "../src/SimulatedSqlite.js"
+import { SeededRandom } from "../src/world/SeededRandom.js"
+import { SimulatedSqlite, type SqliteMachine } from "../src/disk/sqlite/SimulatedSqlite.js"
 
 const sqlite = await SimulatedSqlite.load()
 

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest"
-import { SeededRandom } from "../src/SeededRandom.js"
-import { VirtualHost } from "../src/VirtualHost.js"
+import { SeededRandom } from "../src/world/SeededRandom.js"
+import { VirtualHost } from "../src/world/VirtualHost.js"
 
 const withHost = async (body: (host: VirtualHost) => Promise<void>): Promise<void> => {
   const host = new VirtualHost({ startMs: 1_000_000, random: new SeededRandom(1).next })

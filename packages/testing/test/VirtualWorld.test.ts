@@ -6,8 +6,8 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Random from "effect/Random"
 import { describe, expect, it } from "vitest"
-import type { VirtualProcess } from "../src/VirtualProcess.js"
-import { VirtualWorld } from "../src/VirtualWorld.js"
+import type { VirtualProcess } from "../src/world/VirtualProcess.js"
+import { VirtualWorld } from "../src/world/VirtualWorld.js"
 
 /** A process that says `name` to the trace now and then. */
 const chatter = (world: VirtualWorld, one: VirtualProcess, everyMs: number) =>

@@ -3,7 +3,7 @@
  */
 import assert, { match, strict } from "node:assert"
 import { expect, it } from "vitest"
-import { failureOf } from "../src/internal/application/failureOf.js"
+import { failureOf } from "../src/application/failureOf.js"
 
 it.each([
   () => assert(true),

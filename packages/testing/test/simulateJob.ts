@@ -3,12 +3,12 @@
  */
 import * as Effect from "effect/Effect"
 import type { EntryFile, Main } from "../src/Application.js"
-import { Addresses } from "../src/internal/application/Addresses.js"
-import { ApplicationProcess } from "../src/internal/application/ApplicationProcess.js"
-import { Sandbox } from "../src/internal/application/Sandbox.js"
-import { SeededRandom } from "../src/SeededRandom.js"
-import { SimulatedNetwork } from "../src/SimulatedNetwork.js"
-import { VirtualWorld } from "../src/VirtualWorld.js"
+import { Addresses } from "../src/sockets/Addresses.js"
+import { ApplicationProcess } from "../src/application/ApplicationProcess.js"
+import { Sandbox } from "../src/application/sandbox/Sandbox.js"
+import { SeededRandom } from "../src/world/SeededRandom.js"
+import { SimulatedNetwork } from "../src/network/SimulatedNetwork.js"
+import { VirtualWorld } from "../src/world/VirtualWorld.js"
 
 /** `meanwhile` runs in the driver. */
 export const simulateJob = async (

@@ -1,9 +1,9 @@
 /**
  * The calls of `PartitionRpcs` on the partitions of this node's groups.
  */
-import { type Consistency, needsProof, requireOwnership } from "@effectmq/cluster/Ownership"
+import { type Consistency, needsProof, requireOwnership } from "@effectmq/cluster/ownership/Ownership"
 import { ofPartition, register } from "@effectmq/cluster/ShardGroups"
-import { topicWithId } from "@effectmq/metadata/core/Image"
+import { topicWithId } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { byShardId, byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
@@ -18,12 +18,12 @@ import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { ReadOptions, ReadResult, Shard } from "@effectmq/storage/Shard"
 import { ShardEngines, type ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import { usedPartitions } from "@effectmq/storage/topics/TopicShards"
 import * as Effect from "effect/Effect"
-import { ForwardedAppends } from "./internal/ForwardedAppends.js"
-import type { Deduplicate } from "./internal/PartitionSources.js"
+import { ForwardedAppends } from "./ForwardedAppends.js"
+import type { Deduplicate } from "./PartitionSources.js"
 import type { ShardEnds } from "./RemoteShard.js"
 
 type PartitionId = typeof Ends.payloadSchema.Type

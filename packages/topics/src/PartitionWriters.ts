@@ -4,7 +4,7 @@
  * Invariant: the appends to a partition are stored in the order of their calls, also if the topic changes or an append is refused
  * between them. So only one writer of a partition has appends under way.
  */
-import type { SourceId } from "@effectmq/eventsource/SourceId"
+import type { SourceId } from "@effectmq/eventsource/deduplication/SourceId"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -12,13 +12,13 @@ import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBui
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type { TopicCompression } from "@effectmq/storage/topics/internal/TopicCompression"
+import type { TopicCompression } from "@effectmq/storage/topics/TopicCompression"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
-import { withinReserve } from "@effectmq/storage/disk/withinReserve"
+import { withinReserve } from "@effectmq/storage/shards/withinReserve"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import { ownCompressionOf } from "./internal/ownCompressionOf.js"
-import { latestOf, optionalMetadata } from "./internal/latestOf.js"
+import { ownCompressionOf } from "./ownCompressionOf.js"
+import { latestOf, optionalMetadata } from "./latestOf.js"
 import { ShardWriter } from "./ShardWriter.js"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"

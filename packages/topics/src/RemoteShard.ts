@@ -7,13 +7,13 @@
  *   again, so it fails alone.
  * - Offsets are those that were given when it was made; nobody follows it.
  */
-import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
-import type { BatchSourceIds } from "@effectmq/eventsource/SourceId"
+import type { SourcedShard } from "@effectmq/eventsource/deduplication/DeduplicatingShard"
+import type { BatchSourceIds } from "@effectmq/eventsource/deduplication/SourceId"
 import type { ShardId } from "@effectmq/schemas/ShardId"
 import { batchLimitsOf } from "@effectmq/storage/batches/batchLimitsOf"
 import type { AppendCallback, ReadOptions, ReadResult } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import * as Effect from "effect/Effect"
 
 export interface ShardEnds {

@@ -5,13 +5,13 @@
  * - `onCommitted` is called once for every batch, in the order of appending, with its items in offset order.
  * - Items share a batch only within the engine's limit. So an item is refused as too large only if its own records are.
  */
-import type { SourcedShard } from "@effectmq/eventsource/DeduplicatingShard"
-import type { SourceId } from "@effectmq/eventsource/SourceId"
+import type { SourcedShard } from "@effectmq/eventsource/deduplication/DeduplicatingShard"
+import type { SourceId } from "@effectmq/eventsource/deduplication/SourceId"
 import { type BatchLimits, batchLimitsOf } from "@effectmq/storage/batches/batchLimitsOf"
 import { asLent } from "@effectmq/storage/batches/FrameMemory"
 import type { AppendCallback } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { compressBatch, type TopicCompression } from "@effectmq/storage/topics/internal/TopicCompression"
+import { compressBatch, type TopicCompression } from "@effectmq/storage/topics/TopicCompression"
 import { type FinishOptions, RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Time } from "@effectmq/runtime/clock/Time"
 

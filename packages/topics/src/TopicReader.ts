@@ -12,11 +12,11 @@ import { decompressBatchAsync } from "@effectmq/storage/DecompressBatch"
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { OffsetOutOfRange, type StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { openPartitionIn } from "@effectmq/storage/topics/TopicShard"
 import * as StoredShards from "@effectmq/storage/topics/TopicShards"
 import * as Effect from "effect/Effect"
-import { latestOf } from "./internal/latestOf.js"
+import { latestOf } from "./latestOf.js"
 import { topicPartitions } from "./TopicPartitions.js"
 
 export interface TopicRecord {

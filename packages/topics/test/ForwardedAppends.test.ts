@@ -3,7 +3,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
-import { ForwardedAppends } from "../src/internal/ForwardedAppends.js"
+import { ForwardedAppends } from "../src/ForwardedAppends.js"
 
 const batchesOf = (producerId: number, ...sequences: ReadonlyArray<number>) =>
   sequences.map((baseSequence) => {

@@ -1,6 +1,6 @@
 import { expect, it } from "@effect/vitest"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { topicOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"

@@ -1,7 +1,7 @@
 import { expect, it } from "@effect/vitest"
-import { SourceTable } from "@effectmq/eventsource/SourceTable"
+import { SourceTable } from "@effectmq/eventsource/deduplication/SourceTable"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { topicOf } from "@effectmq/metadata/core/Image"
+import { topicOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -9,7 +9,7 @@ import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import * as Effect from "effect/Effect"
 import { vi } from "vitest"
-import { activateSources } from "../src/internal/PartitionSources.js"
+import { activateSources } from "../src/PartitionSources.js"
 
 it.live("the deletion of a topic removes its source ids without a look at those of other topics", () =>
   Effect.gen(function* () {

@@ -1,7 +1,7 @@
 /**
  * What RabbitMQ's HTTP API needs of `/api/v1` beside queues and users: virtual hosts with limits, nodes, global parameters and shovels.
  */
-import { NonNegativeInt } from "../internal/fields.js"
+import { NonNegativeInt } from "../json/fields.js"
 import * as Schema from "effect/Schema"
 import { QueueType } from "../metadata/Tenant.js"
 import { AmqpArguments } from "./Amqp.js"

@@ -2,7 +2,7 @@
  * What requests may ask for behind the `?`: one schema per shape, shared by the routes that check it and the document that tells of it.
  */
 import * as Effect from "effect/Effect"
-import { NumberText } from "../internal/fields.js"
+import { NumberText } from "../json/fields.js"
 import { ConnectionProtocol } from "./Connections.js"
 import { watchesMax } from "./Events.js"
 import { traceSecondsMax } from "./Trace.js"

@@ -3,7 +3,7 @@
  */
 import * as SchemaTransformation from "effect/SchemaTransformation"
 import * as Effect from "effect/Effect"
-import { nullAsAbsent, nullAsDefault } from "../internal/fields.js"
+import { nullAsAbsent, nullAsDefault } from "../json/fields.js"
 import * as Schema from "effect/Schema"
 
 const text = nullAsDefault(Schema.String, "")

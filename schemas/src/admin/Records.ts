@@ -1,7 +1,7 @@
 /**
  * `/api/v1/records/<topic>`: `GET` browses and searches all partitions of a stored topic together, `POST` produces a record.
  */
-import { NonNegativeInt } from "../internal/fields.js"
+import { NonNegativeInt } from "../json/fields.js"
 import * as Schema from "effect/Schema"
 
 /** Longer keys, headers and values are cut, unless the request asks for a whole record. */

@@ -2,7 +2,7 @@
  * `POST /api/v1/routing/try`: where a message would go, and what would stop it. It is put together from `GET /subscribers` and
  * `GET /rocketmq-groups` of all nodes, and `GET /amqp/routing` of the node that has the virtual host.
  */
-import { NonNegativeInt } from "../internal/fields.js"
+import { NonNegativeInt } from "../json/fields.js"
 import * as Schema from "effect/Schema"
 import { contentFields } from "./Records.js"
 

@@ -2,7 +2,7 @@
  * What is wrong with a configuration: every problem at once, each with the key, where the value came from, and what was expected.
  */
 import * as Data from "effect/Data"
-import { redactText, redactValue } from "../internal/Redaction.js"
+import { redactText, redactValue } from "./Redaction.js"
 
 /**
  * Where a value came from. `name` is the file's path, the variable's name or the flag as written; `dynamic` is the metadata.

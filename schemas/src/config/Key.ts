@@ -2,11 +2,11 @@
  * One configuration key: its type, default, unit and words. The table in Keys.ts is made of these, and everything that has
  * to do with configuration (parsing, errors, `effectmq config show`, the documentation) is driven by that table.
  */
-import { issuesOf } from "../internal/issuesOf.js"
+import { issuesOf } from "../json/issuesOf.js"
 import * as Schema from "effect/Schema"
 import * as Result from "effect/Result"
 import { EngineName, engineNames } from "../Ids.js"
-import { type DurationUnit, parseDuration, parseSize } from "../Units.js"
+import { type DurationUnit, parseDuration, parseSize } from "./Units.js"
 
 /** How a value is read from text (environment, flags): as it stands, as JSON, or as JSON or a list with commas. */
 export type TextForm = "verbatim" | "json" | "comma-list"

@@ -6,7 +6,7 @@
  */
 import * as Result from "effect/Result"
 import { isObject } from "effect/Predicate"
-import { containsSecret, isSecretName } from "../internal/Redaction.js"
+import { containsSecret, isSecretName } from "./Redaction.js"
 import { ConfigError, mask } from "./ConfigError.js"
 import type { ConfigProblem, Source } from "./ConfigError.js"
 import { judge, valueOfText } from "./Key.js"

@@ -6,7 +6,7 @@
  *     at any time after position:  ping -> pong
  */
 import * as Schema from "effect/Schema"
-import { kind, orLaterKinds } from "../CheckedJson.js"
+import { kind, orLaterKinds } from "../json/CheckedJson.js"
 import { LogEnd, OpenOptions } from "./JournalState.js"
 
 export { LogEnd }

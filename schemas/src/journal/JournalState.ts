@@ -3,7 +3,7 @@
  * `__effectmq-journal/1`. That shard has a `Checkpoint` under the key `checkpoint`, and a `Catalogued` under the key of each shard.
  */
 import * as Schema from "effect/Schema"
-import { SentNumber } from "../CheckedJson.js"
+import { SentNumber } from "../json/CheckedJson.js"
 
 const Limit = Schema.optional(SentNumber)
 const Durability = Schema.Literals(["fsync", "interval", "os"])

@@ -8,7 +8,7 @@
  * The owner's entries carry its operations, which both sides number from 1. An entry of the primary carries the batches of the answer that follows it.
  */
 import * as Schema from "effect/Schema"
-import { kind, orLaterKinds, SentNumber } from "../CheckedJson.js"
+import { kind, orLaterKinds, SentNumber } from "../json/CheckedJson.js"
 import { OpenOptions } from "./JournalState.js"
 
 export const remoteShardsChannel = "shards/1"

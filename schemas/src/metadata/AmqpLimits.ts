@@ -1,7 +1,7 @@
 /**
  * RabbitMQ's limits of virtual hosts and users, and its global parameters. A tenant's quota has the limit of its connections.
  */
-import { NonNegativeInt } from "../internal/fields.js"
+import { NonNegativeInt } from "../json/fields.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 

@@ -5,7 +5,7 @@
 import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
-import { KafkaLogin } from "./internal/KafkaLogin.js"
+import { KafkaLogin } from "./KafkaLogin.js"
 
 const text = (lengthMax: number) => Schema.String.check(Schema.isMinLength(1), Schema.isMaxLength(lengthMax))
 
@@ -14,7 +14,7 @@ const Patterns = Schema.Array(text(255)).check(Schema.isMaxLength(1000))
 
 const secret = text(16_384)
 
-export { saslMechanisms } from "./internal/KafkaLogin.js"
+export { saslMechanisms } from "./KafkaLogin.js"
 
 export const MirrorOptions = Schema.Struct({
   /** Bootstrap brokers of the source, as `host:port`. */

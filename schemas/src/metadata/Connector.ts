@@ -4,7 +4,7 @@
 import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
-import { KafkaLogin, oauthFields, saslMechanisms } from "./internal/KafkaLogin.js"
+import { KafkaLogin, oauthFields, saslMechanisms } from "./KafkaLogin.js"
 import { filled, headerTemplates, jobFields, runFields, storedTopicName, text } from "./Rule.js"
 
 const optional = Schema.optional

@@ -5,7 +5,7 @@
  */
 import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
-import { issuesOf, issueText } from "../internal/issuesOf.js"
+import { issuesOf, issueText } from "../json/issuesOf.js"
 import { formOf, isKnownForm } from "./Forms.js"
 import { MetadataCommand } from "./MetadataCommand.js"
 import { MetadataEvent } from "./MetadataEvent.js"

@@ -4,7 +4,7 @@
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
-import { quicklyChecked } from "../CheckedJson.js"
+import { quicklyChecked } from "../json/CheckedJson.js"
 
 export const claimsChannel = "clients/2"
 /** @deprecated The channel of release 0.5, which nodes no longer speak. */

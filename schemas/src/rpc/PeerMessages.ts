@@ -9,7 +9,7 @@
  * | 2 | numbered messages in the compact form of `ForwardFrame`, for a host whose `welcome` has `routes` |
  */
 import * as Schema from "effect/Schema"
-import { kind, orLaterKinds } from "../CheckedJson.js"
+import { kind, orLaterKinds } from "../json/CheckedJson.js"
 import { ExternalIdentity } from "../metadata/ExternalIdentity.js"
 
 export const brokerStreamChannel = "broker/2"

@@ -24,7 +24,7 @@
  * with their size; the sizes of its properties and body; and both, with their frames if it is `framed`.
  */
 import * as Schema from "effect/Schema"
-import { kind, orLaterKinds, SentNumber } from "../CheckedJson.js"
+import { kind, orLaterKinds, SentNumber } from "../json/CheckedJson.js"
 
 export const queueLinkChannel = "queues/1"
 /** Between nodes. The new owner of a shard group asks each node whether it has consumers or deliveries of the group's queues. */

@@ -5,7 +5,7 @@
  * Unknown kinds and fields are ignored. The host ends the link if a `write` or `merge` names another layout than its own.
  */
 import * as Schema from "effect/Schema"
-import { kind, orLaterKinds } from "../CheckedJson.js"
+import { kind, orLaterKinds } from "../json/CheckedJson.js"
 
 export const retainedChannel = "retained/1"
 

@@ -7,7 +7,7 @@
  * | `<shard>@` | the start offset that a trim gave the shard, if it is in the middle of an object |
  */
 import * as Schema from "effect/Schema"
-import { SentNumber } from "../CheckedJson.js"
+import { SentNumber } from "../json/CheckedJson.js"
 
 /** `coming`: perhaps stored. `there`: readers find it. `going`: to be removed. */
 const TierState = Schema.Literals(["coming", "there", "going"])

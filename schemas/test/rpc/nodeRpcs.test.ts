@@ -12,7 +12,7 @@ import { AdminRpcs, adminChannel, TraceRpcs, traceChannel } from "../../src/rpc/
 import { BackupRpcs, backupChannel } from "../../src/rpc/BackupRpcs.js"
 import { ClaimRpcs, claimsChannel } from "../../src/rpc/ClientClaims.js"
 import { IcebergPartRpcs, icebergChannelOf } from "../../src/rpc/IcebergRpcs.js"
-import { KafkaForwardRpcs, kafkaForwardChannel } from "../../src/rpc/internal/KafkaForwardRpcs.js"
+import { KafkaForwardRpcs, kafkaForwardChannel } from "../../src/rpc/KafkaForwardRpcs.js"
 import { KafkaTraceRpcs, kafkaTraceChannel } from "../../src/rpc/KafkaTraceRpcs.js"
 import { LoadRpcs, loadChannel } from "../../src/rpc/LoadRpcs.js"
 import { CopyEnd, CopyRequest, copiesChannel } from "../../src/rpc/PartitionCopies.js"

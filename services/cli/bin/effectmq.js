@@ -29,6 +29,6 @@ if (!existsSync(from("../dist/main.js"))) {
   process.exit(1)
 }
 
-if (process.argv[2] !== "start" || (await import("../dist/internal/launcher.js")).launch() === "broker") {
+if (process.argv[2] !== "start" || (await import("../dist/launcher/launcher.js")).launch() === "broker") {
   await import(bundleIsFresh() ? bundle.href : "../dist/main.js")
 }

@@ -34,7 +34,7 @@ import { tenant } from "./commands/Tenant.js"
 import { topic } from "./commands/Topic.js"
 import { trace } from "./commands/Trace.js"
 import { user } from "./commands/User.js"
-import { rootCommand } from "./internal/rootCommand.js"
+import { rootCommand } from "./commandLine/rootCommand.js"
 
 /** In the order of the help: the commands that a new user needs come first. */
 export const commands = [

@@ -7,7 +7,7 @@ import type { AddressInfo } from "node:net"
 import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
-import { stopChildren } from "../src/internal/stopChildren.js"
+import { stopChildren } from "../src/processes/stopChildren.js"
 import { bin, launch, outcomeOf, temporaryDirectory } from "./cliProcess.js"
 
 const server = createServer()

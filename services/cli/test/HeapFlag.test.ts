@@ -1,7 +1,7 @@
 import { spawnSync } from "node:child_process"
 import process from "node:process"
 import { expect, it } from "vitest"
-import { allocatorVariables, heapFlag, sharedExecArgv, startFlags, startVariables } from "../src/internal/heapFlag.js"
+import { allocatorVariables, heapFlag, sharedExecArgv, startFlags, startVariables } from "../src/launcher/heapFlag.js"
 import { bin } from "./cliProcess.js"
 
 const gibibytes = (count: number) => count * 1024 ** 3

@@ -6,7 +6,7 @@ import { readFileSync } from "node:fs"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { failed } from "../src/CliFailure.js"
-import { publishTool, readingTools } from "../src/internal/mcp/tools.js"
+import { publishTool, readingTools } from "../src/mcp/tools.js"
 
 const recorded: { inputSchemas: object; refusals: Array<[tool: string, given: unknown, message: string]> } = JSON.parse(
   readFileSync(new URL("./golden/mcpTools.json", import.meta.url), "utf8")

@@ -2,7 +2,7 @@ import { EventEmitter, once } from "node:events"
 import type { Worker } from "node:cluster"
 import { type AddressInfo, createServer } from "node:net"
 import { expect, it } from "vitest"
-import { portClaims } from "../src/PortClaims.js"
+import { portClaims } from "../src/processes/PortClaims.js"
 
 it("refuses a port on which another program listens, and remembers its answer for later processes", async () => {
   const server = createServer().listen(0, "127.0.0.1")

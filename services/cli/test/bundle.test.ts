@@ -9,7 +9,7 @@ import { join } from "node:path"
 import process from "node:process"
 import { fileURLToPath } from "node:url"
 import { expect, it, onTestFinished } from "vitest"
-import { CodeCache, filesMax } from "../src/internal/CodeCache.js"
+import { CodeCache, filesMax } from "../src/launcher/CodeCache.js"
 
 const bundled = (name: string) => fileURLToPath(new URL(`../dist/bundle/${name}`, import.meta.url))
 

@@ -5,8 +5,8 @@ import process from "node:process"
 import { Readable } from "node:stream"
 import * as Effect from "effect/Effect"
 import { afterEach, expect, it, vi } from "vitest"
-import { confirmLoss, confirmSideEffect } from "../src/internal/confirmation.js"
-import { lossByChange } from "@effectmq/schemas/admin/internal/topicLoss"
+import { confirmLoss, confirmSideEffect } from "../src/options/confirmation.js"
+import { lossByChange } from "@effectmq/schemas/admin/topicLoss"
 
 afterEach(() => void vi.restoreAllMocks())
 

@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeSync } from "node:fs"
 import process from "node:process"
-import { launch } from "../dist/internal/launcher.js"
+import { launch } from "../dist/launcher/launcher.js"
 
 const say = (text) => writeSync(1, `${text}\n`)
 const block = (ms) => Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms)
@@ -30,7 +30,7 @@ const programs = {
   /** Its stop receives the duplicates of two signals, and then blocks the event loop for longer than duplicates are expected. */
   slowStop: async () => {
     const Effect = await import("effect/Effect")
-    const { runProcess } = await import("../dist/internal/runProcess.js")
+    const { runProcess } = await import("../dist/processes/runProcess.js")
     const duplicates = Effect.sync(() => {
       for (const signal of ["SIGINT", "SIGHUP"]) process.kill(process.pid, signal)
       block(700)

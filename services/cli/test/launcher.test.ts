@@ -8,9 +8,9 @@ import { fileURLToPath } from "node:url"
 import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
-import { awaitKilledOwner } from "../src/internal/awaitKilledOwner.js"
-import { startFlags } from "../src/internal/heapFlag.js"
-import { spawnWithLifeline } from "../src/internal/lifeline.js"
+import { awaitKilledOwner } from "../src/processes/awaitKilledOwner.js"
+import { startFlags } from "../src/launcher/heapFlag.js"
+import { spawnWithLifeline } from "../src/launcher/lifeline.js"
 import { outcomeOf, said } from "./cliProcess.js"
 
 const entry = fileURLToPath(new URL("./launchedProgram.mjs", import.meta.url))

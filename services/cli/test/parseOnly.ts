@@ -11,8 +11,8 @@ import * as References from "effect/References"
 import { vi } from "vitest"
 import { exitCodes } from "../src/CliFailure.js"
 import { commands } from "../src/Effectmq.js"
-import { rootCommand } from "../src/internal/rootCommand.js"
-import { runWords } from "../src/internal/runWords.js"
+import { rootCommand } from "../src/commandLine/rootCommand.js"
+import { runWords } from "../src/commandLine/runWords.js"
 
 export const wordsOf = (line: string) => Array.from(line.matchAll(/'([^']*)'|\S+/g), ([word, quoted]) => quoted ?? word)
 

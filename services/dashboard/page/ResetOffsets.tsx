@@ -2,7 +2,7 @@
  * The form that resets the offsets of a consumer group, for Kafka and RocketMQ. It shows how each offset would move, and asks.
  */
 import type { OffsetChange, ResetGroupBody } from "@effectmq/schemas/admin/Groups"
-import { resetSummary, skippedBy } from "@effectmq/schemas/admin/internal/offsetReset"
+import { resetSummary, skippedBy } from "@effectmq/schemas/admin/offsetReset"
 import { call } from "./api.js"
 import { ask } from "./ask.js"
 import { useMayChange } from "./rights.js"

@@ -1,7 +1,7 @@
 /**
  * The admin API as the page sees it: JSON in and out, and the token where one is wanted.
  */
-import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { signal } from "@preact/signals"
 
 const tokenKey = "effectmq-token"

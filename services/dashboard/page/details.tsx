@@ -1,7 +1,7 @@
 /**
  * What the detail pages share: a row of figures, forms that keep their input, and messages.
  */
-import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import type { ComponentChildren } from "preact"
 import { useState } from "preact/hooks"
 import { tableOf } from "./amqp/table.js"

@@ -1,8 +1,8 @@
 /**
  * Texts of others as people may safely read them, and figures as people read them. What comes from clients is shown and never obeyed.
  */
-import { indentJson } from "@effectmq/schemas/ExactJson"
-import { formatSize } from "@effectmq/schemas/Units"
+import { indentJson } from "@effectmq/schemas/json/ExactJson"
+import { formatSize } from "@effectmq/schemas/config/Units"
 
 const escaped = (character: string): string => `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`
 

@@ -8,15 +8,15 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as FiberMap from "effect/FiberMap"
 import { carryOut } from "./carryOut.js"
-import * as ClusterAdmin from "./ClusterAdmin.js"
+import * as ClusterAdmin from "./clients/ClusterAdmin.js"
 import { secretName, tokensName } from "./core/Names.js"
 import { isDeleted, type Kind, type KubeObject, type Pod } from "./core/Objects.js"
 import { reconcileCluster } from "./core/reconcileCluster.js"
 import * as Declarations from "./core/reconcileDeclarations.js"
 import type { ClusterResource, Declaration, UserResource } from "./core/Resources.js"
 import { labelNames } from "./core/Roster.js"
-import { RequestFailed } from "./Http.js"
-import { Kubernetes } from "./Kubernetes.js"
+import { RequestFailed } from "./clients/Http.js"
+import { Kubernetes } from "./clients/Kubernetes.js"
 
 const busyMs = 1000
 const idleMs = 3000

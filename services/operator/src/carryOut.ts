@@ -5,13 +5,13 @@ import { randomBytes, randomUUID } from "node:crypto"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import type { AdminCall } from "./ClusterAdmin.js"
+import type { AdminCall } from "./clients/ClusterAdmin.js"
 import { condition, isSameJson, referenceTo, stamped } from "./core/Objects.js"
 import type { Plan } from "./core/reconcileCluster.js"
 import type { Resource } from "./core/Resources.js"
 import { event, type Step } from "./core/Step.js"
-import type { RequestFailed } from "./Http.js"
-import { Kubernetes } from "./Kubernetes.js"
+import type { RequestFailed } from "./clients/Http.js"
+import { Kubernetes } from "./clients/Kubernetes.js"
 
 const now = Effect.map(DateTime.now, (time) => DateTime.formatIso(time).replace(/\.\d+/, ""))
 

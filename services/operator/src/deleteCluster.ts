@@ -4,7 +4,7 @@
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type { Declaration } from "./core/Resources.js"
-import { Kubernetes } from "./Kubernetes.js"
+import { Kubernetes } from "./clients/Kubernetes.js"
 import { releaseFinalizers } from "./releaseFinalizers.js"
 
 export const deleteCluster = (name: string) =>

@@ -4,8 +4,8 @@
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { apiGroup, type Kind, type KubeObject } from "./core/Objects.js"
-import type { RequestFailed } from "./Http.js"
-import { Kubernetes } from "./Kubernetes.js"
+import type { RequestFailed } from "./clients/Http.js"
+import { Kubernetes } from "./clients/Kubernetes.js"
 
 /** Kubernetes waits five seconds before it empties a deleted namespace. Until then the operator has its pod and its rights. */
 const pollMs = 1000

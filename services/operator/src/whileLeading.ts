@@ -5,7 +5,7 @@ import * as Clock from "effect/Clock"
 import * as DateTime from "effect/DateTime"
 import * as Effect from "effect/Effect"
 import { type Lease, leaseSeconds, mayTake, type Sighting, sighted } from "./core/Lease.js"
-import { Kubernetes } from "./Kubernetes.js"
+import { Kubernetes } from "./clients/Kubernetes.js"
 
 const name = "effectmq-operator"
 const renewMs = 2000

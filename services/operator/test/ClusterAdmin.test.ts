@@ -2,7 +2,7 @@ import * as HttpClient from "effect/http/HttpClient"
 import * as HttpClientResponse from "effect/http/HttpClientResponse"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { soundIdsOf } from "../src/ClusterAdmin.js"
+import { soundIdsOf } from "../src/clients/ClusterAdmin.js"
 import type { Pod } from "../src/core/Objects.js"
 import { labelNames } from "../src/core/Roster.js"
 

@@ -5,7 +5,7 @@ import { HttpClient } from "effect/http/HttpClient"
 import * as NodeHttpClient from "@effect/platform-node/NodeHttpClient"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
-import { requestJson } from "../src/Http.js"
+import { requestJson } from "../src/clients/Http.js"
 
 it("does not read a response beyond its limit", async () => {
   const server = createServer((_, response) => response.end(Buffer.alloc(65 * 1024 * 1024, " ")))

@@ -11,7 +11,7 @@ import * as ConfigProvider from "effect/ConfigProvider"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished } from "vitest"
-import * as Kubernetes from "../src/Kubernetes.js"
+import * as Kubernetes from "../src/clients/Kubernetes.js"
 
 it("trusts the service account's authority, also beside the client for the brokers", async () => {
   const folder = mkdtempSync(join(tmpdir(), "effectmq-account-"))

@@ -8,7 +8,7 @@ import type { Settings } from "@effectmq/schemas/config/Settings"
 import type { NodeStateService } from "@effectmq/admin/NodeState"
 import type { AnyProtocol } from "@effectmq/admin/Protocols"
 import { version } from "@effectmq/schemas/Version"
-import { allProtocols } from "./AllProtocols.js"
+import { allProtocols } from "./protocols/AllProtocols.js"
 
 const names: Readonly<Record<string, string>> = {
   "admin.http": "Admin API and metrics",

@@ -6,7 +6,7 @@ import { Messaging } from "@effectmq/messaging/Messaging"
 import { Waiting } from "@effectmq/messaging/pipeline/Pipeline"
 import * as Log from "@effectmq/metrics/Log"
 import { MqttServer } from "@effectmq/mqtt/MqttServer"
-import type { Inlet } from "@effectmq/network/internal/Inlet"
+import type { Inlet } from "@effectmq/network/listeners/Inlet"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
@@ -15,17 +15,17 @@ import * as Latch from "effect/Latch"
 import * as Layer from "effect/Layer"
 import * as ManagedRuntime from "effect/ManagedRuntime"
 import type { BrokerOptions, EmbeddedBroker } from "./BrokerTypes.js"
-import { checkOptions } from "./internal/embedded/checkOptions.js"
-import { ClientAccess } from "./internal/embedded/ClientAccess.js"
-import { ConnectedClients } from "./internal/embedded/ConnectedClients.js"
-import { handOver } from "./internal/embedded/handOver.js"
-import { protocolsOf, settingsOf } from "./internal/embedded/listeners.js"
-import { Reporter } from "./internal/embedded/Reporter.js"
-import { waitingInterceptor } from "./internal/embedded/waitingInterceptor.js"
-import { LocalSubscription, refusalOf } from "./internal/LocalSubscription.js"
-import * as YoungCollections from "./internal/memory/youngCollections.js"
-import * as Presets from "./internal/protocolPresets.js"
-import { awaitStop } from "./internal/withStopDeadline.js"
+import { checkOptions } from "./embedded/checkOptions.js"
+import { ClientAccess } from "./embedded/ClientAccess.js"
+import { ConnectedClients } from "./embedded/ConnectedClients.js"
+import { handOver } from "./embedded/handOver.js"
+import { protocolsOf, settingsOf } from "./embedded/listeners.js"
+import { Reporter } from "./embedded/Reporter.js"
+import { waitingInterceptor } from "./embedded/waitingInterceptor.js"
+import { LocalSubscription, refusalOf } from "./embedded/LocalSubscription.js"
+import * as YoungCollections from "./memory/youngCollections.js"
+import * as Presets from "./presets/protocolPresets.js"
+import { awaitStop } from "./lifecycle/withStopDeadline.js"
 import * as LocalMessages from "./LocalMessages.js"
 import type { BaseServices, PartError } from "./ServerTypes.js"
 
@@ -34,7 +34,7 @@ export type * from "./BrokerTypes.js"
 const storageOf = async (options: BrokerOptions): Promise<Layer.Layer<BaseServices, PartError>> =>
   options.directory === undefined
     ? Presets.inMemory(settingsOf(options))
-    : (await import("./internal/onDisk.js")).onDisk(options.directory, settingsOf(options))
+    : (await import("./presets/onDisk.js")).onDisk(options.directory, settingsOf(options))
 
 const inTermsOfOptions = (error: unknown): unknown =>
   error instanceof OpenBeyondLoopback ? new Error(`to listen on ${error.host}, pass the option authenticate`) : error
@@ -64,7 +64,7 @@ export const startBroker = async (options: BrokerOptions = {}): Promise<Embedded
     ManagedRuntime.make
   )
   const { directory } = options
-  const oldestDiskCall = directory === undefined ? undefined : (await import("./internal/onDisk.js")).oldestDiskCallIn(directory)
+  const oldestDiskCall = directory === undefined ? undefined : (await import("./presets/onDisk.js")).oldestDiskCallIn(directory)
   const publishes = new Set<Promise<unknown>>()
   const disposal = Effect.promise(() => Promise.all(publishes)).pipe(
     Effect.andThen(runtime.disposeEffect),

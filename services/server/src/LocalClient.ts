@@ -9,7 +9,7 @@ import type { Controller } from "@effectmq/metadata/Controller"
 import type { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { registerLocally } from "./internal/registerLocally.js"
+import { registerLocally } from "./embedded/registerLocally.js"
 
 export type LocalClientOptions = Omit<ClientOptions, "kafka" | "amqp" | "registry">
 

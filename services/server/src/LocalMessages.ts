@@ -2,7 +2,7 @@
  * Publishes and receives raw messages of the default tenant in the process of a broker, without a listener or a login. See docs/how-to/embedding.md.
  */
 import { types } from "node:util"
-import { copiedHeader } from "@effectmq/messaging/MessageHeaders"
+import { copiedHeader } from "@effectmq/messaging/messages/MessageHeaders"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { BrokerPublisher } from "@effectmq/messaging/publisher/BrokerPublisher"
 import { PublishFailed } from "@effectmq/registry/TypedTopic"
@@ -14,9 +14,9 @@ import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import * as Stream from "effect/Stream"
 import type { PublishOptions, ReceivedMessage, SubscribeOptions } from "./BrokerTypes.js"
-import { LocalSubscription, refusalOf, type SubscriptionFailed } from "./internal/LocalSubscription.js"
+import { LocalSubscription, refusalOf, type SubscriptionFailed } from "./embedded/LocalSubscription.js"
 
-export { SubscriptionFailed } from "./internal/LocalSubscription.js"
+export { SubscriptionFailed } from "./embedded/LocalSubscription.js"
 
 const sender = { tenant: defaultTenant, clientId: "$code" }
 

@@ -5,7 +5,7 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as References from "effect/References"
 import * as Scope from "effect/Scope"
-import { makeTestBroker } from "./internal/makeTestBroker.js"
+import { makeTestBroker } from "./testing/makeTestBroker.js"
 import type { RunningTestBroker, TestBrokerOptions } from "./TestBrokerService.js"
 
 export type { PublishedMessage, RunningTestBroker, TestBrokerOptions, TestBrokerService } from "./TestBrokerService.js"

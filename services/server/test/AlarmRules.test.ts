@@ -2,7 +2,7 @@ import { LiveCell } from "@effectmq/schemas/config/Live"
 import { settingsWith } from "@effectmq/schemas/config/Settings"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { describe, expect, it } from "vitest"
-import { alarmRules, type AlarmSources } from "../src/AlarmRules.js"
+import { alarmRules, type AlarmSources } from "../src/alarms/AlarmRules.js"
 
 const started = settingsWith({
   "limits.connectionsMax": 1000,

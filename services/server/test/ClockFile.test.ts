@@ -1,5 +1,5 @@
 import { expect, it } from "vitest"
-import { stateAfterStop } from "../src/internal/ClockFile.js"
+import { stateAfterStop } from "../src/storage/ClockFile.js"
 
 const dayMs = 86_400_000
 const stored = { trustedMs: 100 * dayMs, isAgreed: true, boot: { id: "first", uptimeMs: 5_000 } }

@@ -1,7 +1,7 @@
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import { expect, it } from "vitest"
-import { clusterAlarmRules } from "../src/ClusterAlarms.js"
+import { clusterAlarmRules } from "../src/alarms/ClusterAlarms.js"
 
 const nodeOf = (nodeId: number, fencedAtMs?: number): NodeState => ({
   nodeId,

@@ -1,8 +1,8 @@
-import { implicitGroup } from "@effectmq/metadata/core/Groups"
-import { emptyImage } from "@effectmq/metadata/core/Image"
+import { implicitGroup } from "@effectmq/metadata/core/placement/Groups"
+import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import type { NodeRole } from "@effectmq/schemas/metadata/Node"
 import { expect, it } from "vitest"
-import { clusterProblemOf } from "../src/ClusterReadiness.js"
+import { clusterProblemOf } from "../src/cluster/ClusterReadiness.js"
 
 interface Standing {
   readonly staleMs?: number

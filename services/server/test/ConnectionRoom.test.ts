@@ -1,6 +1,6 @@
 import { settingsWith } from "@effectmq/schemas/config/Settings"
 import { expect, it } from "vitest"
-import { connectionsPossible, roomWarning, withRoom } from "../src/ConnectionRoom.js"
+import { connectionsPossible, roomWarning, withRoom } from "../src/settings/ConnectionRoom.js"
 
 it("connections leave files to the logs, and the start says so", () => {
   const settings = settingsWith({ "limits.connectionsMax": 1000 })

@@ -16,11 +16,11 @@ import { join } from "node:path"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import type { FileSystem } from "effect/FileSystem"
 import { DiskError } from "@effectmq/storage/disk/Disk"
-import * as NodeDisk from "@effectmq/storage/NodeDisk"
+import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { afterEach, expect, it, onTestFinished, vi } from "vitest"
-import { makeFolderDurably, renameDurably, syncFolder, syncFoldersOf, writeDurably } from "../src/DurableNames.js"
+import { makeFolderDurably, renameDurably, syncFolder, syncFoldersOf, writeDurably } from "../src/backup/DurableNames.js"
 
 afterEach(() => vi.restoreAllMocks())
 

@@ -1,8 +1,8 @@
 /** A broker whose heap is nearly full. The test reports the results of the collections. */
-import { Message } from "@effectmq/messaging/Message"
+import { Message } from "@effectmq/messaging/messages/Message"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Alarms } from "@effectmq/metrics/Alarms"
-import * as HeapWatch from "@effectmq/metrics/HeapWatch"
+import * as HeapWatch from "@effectmq/metrics/process/HeapWatch"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { vi } from "vitest"

@@ -1,5 +1,5 @@
 /** What the first page of the dashboard asks: who is connected, where messages wait, what was changed. */
-import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
+import type { ConnectedClient } from "@effectmq/network/clients/ConnectedClient"
 import * as RecentChanges from "@effectmq/security/RecentChanges"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

@@ -4,8 +4,8 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { expect, it } from "vitest"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
-import { inMemory } from "../src/internal/protocolPresets.js"
-import { changesOf } from "../src/Reload.js"
+import { inMemory } from "../src/presets/protocolPresets.js"
+import { changesOf } from "../src/settings/Reload.js"
 
 const resolved = (...flags: ReadonlyArray<string>) => Result.getOrThrow(resolve({ flags }))
 

@@ -4,7 +4,7 @@ import * as UsersAuthenticator from "@effectmq/security/UsersAuthenticator"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import * as LocalAnonymous from "../src/LocalAnonymous.js"
+import * as LocalAnonymous from "../src/security/LocalAnonymous.js"
 
 const from = (address: string): Credentials => ({
   tenant: "default",

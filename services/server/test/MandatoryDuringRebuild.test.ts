@@ -1,6 +1,6 @@
 import { expect, it, vi } from "@effect/vitest"
 import { Messaging } from "@effectmq/messaging/Messaging"
-import { addStandIn } from "@effectmq/messaging/StandIn"
+import { addStandIn } from "@effectmq/messaging/space/StandIn"
 import amqp from "amqplib"
 import * as Effect from "effect/Effect"
 import mqtt from "mqtt"

@@ -2,9 +2,9 @@ import { registerCache } from "@effectmq/runtime/caches/ProcessCaches"
 import { type MemoryConsumer, memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { budgetBytesOf } from "../src/internal/memory/memoryBudget.js"
-import { failoverShare } from "../src/internal/MemoryMeters.js"
-import { MemoryWatch } from "../src/internal/memory/MemoryWatch.js"
+import { budgetBytesOf } from "../src/memory/memoryBudget.js"
+import { failoverShare } from "../src/memory/MemoryMeters.js"
+import { MemoryWatch } from "../src/memory/MemoryWatch.js"
 
 const mebibyte = 1024 * 1024
 

@@ -1,8 +1,8 @@
 /** The admin API of several nodes or processes, linked in memory. */
-import { Message } from "@effectmq/messaging/Message"
+import { Message } from "@effectmq/messaging/messages/Message"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
+import { MemoryNodes } from "@effectmq/network/nodes/MemoryNodeTransport"
 import { settingsWith } from "@effectmq/schemas/config/Settings"
 import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
@@ -13,7 +13,7 @@ import { layer as bare } from "@effectmq/admin/AdminApi"
 import { ServedProtocols } from "@effectmq/admin/Protocol"
 import * as AdminServer from "@effectmq/admin/AdminServer"
 import { NodeState } from "@effectmq/admin/NodeState"
-import { processStep } from "../src/ProcessPart.js"
+import { processStep } from "../src/processes/ProcessPart.js"
 import { parts, request } from "./adminHarness.js"
 
 const startNode = (

@@ -1,8 +1,8 @@
 import { resolve, settingsWith } from "@effectmq/schemas/config/Settings"
 import * as Result from "effect/Result"
 import { expect, it } from "vitest"
-import { automaticProcesses } from "../src/ProcessPart.js"
-import { kafkaListenersOf, mayBeUnreachable } from "../src/ProcessProtocols.js"
+import { automaticProcesses } from "../src/processes/ProcessPart.js"
+import { kafkaListenersOf, mayBeUnreachable } from "../src/protocols/ProcessProtocols.js"
 
 const portsOf = (index: number, port: number, step = 100) =>
   kafkaListenersOf(index, settingsWith({ "kafka.processPortStep": step }), [

@@ -3,7 +3,7 @@ import process from "node:process"
 import { expect, it, vi } from "@effect/vitest"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
-import { onHangup } from "../src/Reload.js"
+import { onHangup } from "../src/settings/Reload.js"
 
 it.live("reloads if its input is a terminal that does not control it, as under setsid", ({ onTestFinished }) =>
   Effect.gen(function* () {

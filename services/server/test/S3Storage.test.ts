@@ -1,7 +1,7 @@
 import { resolve, type Settings } from "@effectmq/schemas/config/Settings"
 import * as Result from "effect/Result"
 import { expect, it } from "vitest"
-import { credentialsOf } from "../src/S3Storage.js"
+import { credentialsOf } from "../src/storage/S3Storage.js"
 
 const settingsOf = (...flags: ReadonlyArray<string>): Settings => Result.getOrThrow(resolve({ flags })).settings
 const environment = { AWS_ACCESS_KEY_ID: "a", AWS_SECRET_ACCESS_KEY: "b", AWS_SESSION_TOKEN: "c" }

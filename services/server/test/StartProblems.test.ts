@@ -1,6 +1,6 @@
 import { fileURLToPath } from "node:url"
 import { load } from "@effectmq/server/ConfigFile"
-import { startProblems } from "@effectmq/server/StartProblems"
+import { startProblems } from "@effectmq/server/settings/StartProblems"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"

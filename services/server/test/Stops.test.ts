@@ -12,8 +12,8 @@ import * as Layer from "effect/Layer"
 import * as Scheduler from "effect/Scheduler"
 import * as TestClock from "effect/testing/TestClock"
 import { expect, vi } from "vitest"
-import { pausingScheduler } from "../src/internal/warmUp/pausingScheduler.js"
-import { withStopDeadline } from "../src/internal/withStopDeadline.js"
+import { pausingScheduler } from "../src/warmUp/pausingScheduler.js"
+import { withStopDeadline } from "../src/lifecycle/withStopDeadline.js"
 import * as Presets from "../src/Presets.js"
 
 /** The defects of a server with this finalizer, once it has been interrupted and the time has passed. */

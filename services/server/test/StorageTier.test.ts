@@ -6,7 +6,7 @@ import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it } from "vitest"
-import { withSharedTier } from "../src/StorageTier.js"
+import { withSharedTier } from "../src/storage/StorageTier.js"
 
 const options = { durability: "os", cleanup: "delete" } as const
 const catalogId = { tenant: "default~1001", topic: sharedTierTopic, partition: 0 }

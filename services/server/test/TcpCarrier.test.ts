@@ -2,7 +2,7 @@ import { subscribe, unsubscribe } from "node:diagnostics_channel"
 import { once } from "node:events"
 import { connect, type Socket } from "node:net"
 import { expect, it } from "@effect/vitest"
-import * as TcpCarrier from "@effectmq/network/TcpCarrier"
+import * as TcpCarrier from "@effectmq/network/sockets/TcpCarrier"
 import * as Effect from "effect/Effect"
 import { api, wholeServer } from "./adminHarness.js"
 

@@ -1,4 +1,4 @@
-import { Message } from "@effectmq/messaging/Message"
+import { Message } from "@effectmq/messaging/messages/Message"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"

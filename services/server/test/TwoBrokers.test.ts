@@ -12,7 +12,7 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { connectAsync } from "mqtt"
 import { expect } from "vitest"
-import { buildAlone } from "../src/internal/buildAlone.js"
+import { buildAlone } from "../src/lifecycle/buildAlone.js"
 import * as Presets from "../src/Presets.js"
 import * as TestBroker from "../src/TestBroker.js"
 

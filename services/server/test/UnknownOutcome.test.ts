@@ -6,7 +6,7 @@ import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { AppendCallback } from "@effectmq/storage/Shard"
-import { ExtraEngines } from "../src/Storage.js"
+import { ExtraEngines } from "../src/storage/Storage.js"
 import { api, wholeServer } from "./adminHarness.js"
 
 const refusal = new StorageError({ reason: "io", message: "no quorum" })

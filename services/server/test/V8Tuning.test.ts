@@ -8,7 +8,7 @@ const script = `
   import { once } from "node:events"
   import { getHeapStatistics } from "node:v8"
   import { Worker } from "node:worker_threads"
-  import { tuneV8 } from "@effectmq/server/V8Tuning"
+  import { tuneV8 } from "@effectmq/server/memory/V8Tuning"
   import * as Effect from "effect/Effect"
   await Effect.runPromise(Effect.scoped(tuneV8))
   const report = "require('node:worker_threads').parentPort.postMessage(require('node:v8').getHeapStatistics().heap_size_limit)"
@@ -26,7 +26,7 @@ it("the heap limit of the process holds for the main thread, and a worker thread
 
 it("a small buffer shares a block of at most 8 KiB, whatever Node's default is", async () => {
   const poolScript = `
-    import { tuneV8 } from "@effectmq/server/V8Tuning"
+    import { tuneV8 } from "@effectmq/server/memory/V8Tuning"
     import * as Effect from "effect/Effect"
     Buffer.poolSize = 65536
     await Effect.runPromise(Effect.scoped(tuneV8))
@@ -41,7 +41,7 @@ const burstScript = `
   import { syncBuiltinESMExports } from "node:module"
   import v8 from "node:v8"
   import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-  import { tuneV8 } from "@effectmq/server/V8Tuning"
+  import { tuneV8 } from "@effectmq/server/memory/V8Tuning"
   import * as Effect from "effect/Effect"
   import * as TestClock from "effect/testing/TestClock"
   let latest
@@ -74,7 +74,7 @@ const flagsScript = (limitBytes: number) => `
   import { syncBuiltinESMExports } from "node:module"
   import v8 from "node:v8"
   import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
-  import { tuneV8 } from "@effectmq/server/V8Tuning"
+  import { tuneV8 } from "@effectmq/server/memory/V8Tuning"
   import * as Effect from "effect/Effect"
   v8.setFlagsFromString = console.log
   v8.getHeapStatistics = () => ({ used_heap_size: 100_000_000 })

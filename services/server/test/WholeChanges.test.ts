@@ -1,9 +1,9 @@
 /** What a change brings with it happens whoever is still listening, and two who make the same do not overwrite each other. */
 import { connect } from "node:net"
 import { Messaging } from "@effectmq/messaging/Messaging"
-import { Message } from "@effectmq/messaging/Message"
+import { Message } from "@effectmq/messaging/messages/Message"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { userOf } from "@effectmq/metadata/core/Image"
+import { userOf } from "@effectmq/metadata/core/image/Image"
 import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import { AdminServer } from "@effectmq/admin/AdminServer"

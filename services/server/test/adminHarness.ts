@@ -24,7 +24,7 @@ import type { SessionFacts } from "@effectmq/mqtt/admin/Sessions"
 import { Sessions } from "@effectmq/mqtt/admin/Sessions"
 import * as NodeState from "@effectmq/admin/NodeState"
 import * as Server from "../src/Server.js"
-import * as ClusterSettings from "../src/ClusterSettings.js"
+import * as ClusterSettings from "../src/settings/ClusterSettings.js"
 import * as ServerSettings from "@effectmq/admin/ServerSettings"
 
 export interface Answer {

@@ -2,7 +2,7 @@ import { execFileSync } from "node:child_process"
 import process from "node:process"
 import { expect, it } from "vitest"
 
-const moduleUrl = new URL("../dist/internal/memory/cLibrary.js", import.meta.url).href
+const moduleUrl = new URL("../dist/memory/cLibrary.js", import.meta.url).href
 
 /** One buffer in a thousand stays in use, and keeps the allocator from returning the others by itself. */
 const script = `

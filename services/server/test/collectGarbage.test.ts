@@ -6,7 +6,7 @@ import { expect, it } from "vitest"
 /** Frees two of every five objects, and prints the share of the heap's pages that is in use after ten collections. It imports the built module. */
 const script = `
   import { cachedDataVersionTag, getHeapSpaceStatistics } from "node:v8"
-  import { collectGarbage } from "${new URL("../dist/internal/memory/collectGarbage.js", import.meta.url)}"
+  import { collectGarbage } from "${new URL("../dist/memory/collectGarbage.js", import.meta.url)}"
   let objects = Array.from({ length: 500_000 }, (_, at) => ({ at, values: [at, at, at, at] }))
   collectGarbage()
   objects = objects.filter((_, at) => at % 5 < 3)

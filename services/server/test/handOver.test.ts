@@ -8,8 +8,8 @@ import { tmpdir } from "node:os"
 import { join } from "node:path"
 import { PassThrough } from "node:stream"
 import { expect, it, onTestFinished } from "vitest"
-import { handOver } from "../src/internal/embedded/handOver.js"
-import { Reporter } from "../src/internal/embedded/Reporter.js"
+import { handOver } from "../src/embedded/handOver.js"
+import { Reporter } from "../src/embedded/Reporter.js"
 
 it.each([
   ["a stream without an address", {}, true],

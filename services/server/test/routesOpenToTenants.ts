@@ -1,6 +1,6 @@
 import { withResources } from "@effectmq/admin/AdminApi"
 import { ServedProtocols } from "@effectmq/admin/Protocol"
-import { scopeOf } from "@effectmq/admin/Routes"
+import { scopeOf } from "@effectmq/admin/http/Routes"
 import * as Effect from "effect/Effect"
 import { wholeServer } from "./adminHarness.js"
 

@@ -1,9 +1,9 @@
 import { once } from "node:events"
 import { type AddressInfo, connect, createServer, type Socket } from "node:net"
 import process from "node:process"
-import { findSocketCounter } from "@effectmq/storage/disk/internal/ResidentMemory"
+import { findSocketCounter } from "@effectmq/storage/disk/ResidentMemory"
 import { expect, it, onTestFinished } from "vitest"
-import { socketLimitsFor } from "../src/internal/memory/socketMemory.js"
+import { socketLimitsFor } from "../src/memory/socketMemory.js"
 
 const counterOver = (textByPath: Readonly<Record<string, string>>) => findSocketCounter((path) => textByPath[path])?.()
 

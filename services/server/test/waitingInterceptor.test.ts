@@ -1,6 +1,6 @@
 import type { MessageBatch } from "@effectmq/messaging/Interceptor"
 import { expect, it } from "vitest"
-import { waitingInterceptor } from "../src/internal/embedded/waitingInterceptor.js"
+import { waitingInterceptor } from "../src/embedded/waitingInterceptor.js"
 
 const batchOf = (topic: string) => ({ protocol: "kafka", messages: [{ topic, headers: [] }] }) as unknown as MessageBatch
 

@@ -4,7 +4,7 @@ import { Disk, type DiskCall } from "@effectmq/storage/disk/Disk"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { watchHangingDisk } from "../src/internal/watchHangingDisk.js"
+import { watchHangingDisk } from "../src/alarms/watchHangingDisk.js"
 
 it("makes a node unready and raises an alarm while one disk call hangs, but not while calls are only slow", () => {
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout", "performance", "Date"] })

@@ -10,7 +10,7 @@ const program = `
   import * as Effect from "effect/Effect"
   import * as Logger from "effect/Logger"
   import * as TestClock from "effect/testing/TestClock"
-  import { watchOpenFiles } from ${JSON.stringify(new URL("../dist/internal/watchOpenFiles.js", import.meta.url))}
+  import { watchOpenFiles } from ${JSON.stringify(new URL("../dist/alarms/watchOpenFiles.js", import.meta.url))}
 
   const [files, lines, stages] = [[], [], []]
   const logger = Logger.map(Logger.formatStructured, (line) => lines.push(line))

@@ -14,7 +14,7 @@ const collectionsOf = async (body: string) => {
     import { measureMemory } from "node:vm"
     import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
     import * as Effect from "effect/Effect"
-    import { layer } from "${new URL("../dist/internal/memory/youngCollections.js", import.meta.url)}"
+    import { layer } from "${new URL("../dist/memory/youngCollections.js", import.meta.url)}"
     const counts = { young: 0, full: 0, forcedFull: 0, bufferMebibytesMax: 0 }
     const observer = new PerformanceObserver((list) => {
       for (const { detail } of list.getEntries()) {

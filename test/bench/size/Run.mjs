@@ -4,7 +4,7 @@
 import assert from "node:assert/strict"
 import { join } from "node:path"
 import { keys } from "@effectmq/schemas/config/Keys"
-import { startFlags } from "../../../services/cli/dist/internal/heapFlag.js"
+import { startFlags } from "../../../services/cli/dist/launcher/heapFlag.js"
 import { sleep } from "../processes.mjs"
 import { Cluster } from "../scale/Cluster.mjs"
 import { sum } from "../scale/tasks.mjs"

@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict"
 import { fileURLToPath } from "node:url"
-import { connectionsPossible } from "@effectmq/server/ConnectionRoom"
+import { connectionsPossible } from "@effectmq/server/settings/ConnectionRoom"
 import { openFilesMax } from "@effectmq/storage/disk/OpenFiles"
 import { sleep } from "../processes.mjs"
 import { pooled, range, until } from "../scale/tasks.mjs"

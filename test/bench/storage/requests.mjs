@@ -15,7 +15,7 @@ import { Disk } from "@effectmq/storage/disk/Disk"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { VirtualWorld } from "@effectmq/testing/VirtualWorld"
+import { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
@@ -60,7 +60,7 @@ const batchOf = (sizeBytes, valueBytes = sizeBytes - 70) => {
 /** Must be called before anything else imports the engine. */
 const shrinkEngine = async (factor) => {
   register("./shrinkEngine.mjs", import.meta.url, { data: { factor } })
-  const { objectLogDefaults } = await import("../../../packages/storage/dist/internal/objects/ObjectLogOptions.js")
+  const { objectLogDefaults } = await import("../../../packages/storage/dist/engines/object/ObjectLogOptions.js")
   assert.equal(objectLogDefaults.groupBytes, (8 * mebibyte) / factor, "the engine's thresholds were not divided")
 }
 

@@ -3,10 +3,10 @@
  * JSON: MiB a second of both.
  */
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { tuneV8 } from "@effectmq/server/V8Tuning"
+import { tuneV8 } from "@effectmq/server/memory/V8Tuning"
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
-import * as S3ObjectStore from "@effectmq/storage/objectStores/S3ObjectStore"
+import * as S3ObjectStore from "@effectmq/storage/objectStores/s3/S3ObjectStore"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"

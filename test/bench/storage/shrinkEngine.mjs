@@ -13,6 +13,6 @@ const thresholds = /1024 \* 1024|(?<=const entryBytes = )\d+/g
 
 export const load = async (url, context, next) => {
   const loaded = await next(url, context)
-  if (!url.includes("/storage/dist/internal/objects/")) return loaded
+  if (!/\/storage\/dist\/(engines\/object|objects)\//.test(url)) return loaded
   return { ...loaded, source: Buffer.from(loaded.source).toString().replace(thresholds, `($& / ${factor})`) }
 }

@@ -3,7 +3,7 @@
  */
 import type { KafkaMessage } from "kafkajs"
 import { expect, it } from "vitest"
-import { Cursor } from "../../../packages/client/src/internal/kafka/Cursor.js"
+import { Cursor } from "../../../packages/client/src/kafka/Cursor.js"
 
 const recordsAt = (...offsets: ReadonlyArray<number>) => offsets.map((offset) => ({ offset: String(offset) }) as KafkaMessage)
 

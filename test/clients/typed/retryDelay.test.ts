@@ -1,7 +1,7 @@
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import { expect, it } from "vitest"
-import { retryDelay } from "../../../packages/client/src/internal/amqp/retryDelay.js"
+import { retryDelay } from "../../../packages/client/src/amqp/retryDelay.js"
 
 const delayOf = (schedule: Schedule.Schedule<unknown, string>, count: number, elapsedMs: number) =>
   Effect.runSync(retryDelay(schedule, "error", { count, firstFailedAtMs: 1_000_000, nowMs: 1_000_000 + elapsedMs }))

@@ -5,7 +5,7 @@
 import type { Properties } from "@effectmq/amqp/codec/ContentHeader"
 import type { Field, FieldTable } from "@effectmq/amqp/codec/FieldTable"
 import { type MethodName, methods } from "@effectmq/amqp/codec/Methods"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
 import { sized } from "../../support/Full.js"

@@ -1,7 +1,7 @@
 /**
  * AMQP 1.0 frame by frame: the rules shared with RabbitMQ, transactions, and what the broker answers to bad input and at its limits.
  */
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { isFull } from "../../support/Full.js"
 import { until } from "../../support/Until.js"

@@ -1,7 +1,7 @@
 /**
  * Values that are cheap to send and may be costly to decode, and changes to JSON that keep most of its structure.
  */
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 
 export const times = <A>(length: number, make: (at: number) => A): Array<A> => Array.from({ length }, (_, at) => make(at))
 

@@ -1,7 +1,7 @@
 /**
  * Conversations of AMQP 1.0 whose frames have the right structure, and any values in their fields, maps and sections.
  */
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { composite, types, Wire } from "../amqp10/Wire.js"
 import { flipped, oddText, times } from "./Oddities.js"
 

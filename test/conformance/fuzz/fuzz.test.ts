@@ -5,7 +5,7 @@
 import { once } from "node:events"
 import { connect as connectHttp2 } from "node:http2"
 import { connect } from "node:net"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { frameOf } from "../../clients/rocketmq/RemotingClient.js"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"

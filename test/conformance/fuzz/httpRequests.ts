@@ -2,7 +2,7 @@
  * Requests to the HTTP APIs. Those to the admin API follow its OpenAPI description, so new routes are included.
  */
 import { builtins } from "@effectmq/rules/core/compileExpression"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { managementRequests } from "../amqp/ManagementRequests.js"
 import { jsonText, mutated, oddText, times } from "./Oddities.js"
 

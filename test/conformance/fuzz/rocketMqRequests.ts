@@ -2,7 +2,7 @@
  * Requests of RocketMQ's two protocols, with the fields that clients send and values at their edges.
  */
 import { deflateSync, gzipSync } from "node:zlib"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { frameOf } from "../../clients/rocketmq/RemotingClient.js"
 import { flipped, jsonText, mutated, oddText, times } from "./Oddities.js"
 

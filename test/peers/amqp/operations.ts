@@ -3,7 +3,7 @@
  * in priority, and each queue has its own queue for dead letters. They also avoid those `knownDifferences` that have no `applies`.
  */
 import type { MethodName } from "@effectmq/amqp/codec/Methods"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 
 /** Plain data. A text that begins with `~` gets the prefix of the run, and an object is a field table. */
 export type Fields = Readonly<Record<string, unknown>>

@@ -1,7 +1,7 @@
 /**
  * AMQP 1.0 beside RabbitMQ: it obeys the rules that EffectMQ is held to, and seeded sequences of operations show a client the same on both.
  */
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { attempts, observeCounts } from "../../conformance/amqp10/DeliveryCounts.js"
 import { obey, rules } from "../../conformance/amqp10/Rules.js"

@@ -4,7 +4,7 @@
 import { mkdirSync, readdirSync, writeFileSync } from "node:fs"
 import { join } from "node:path"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
-import * as S3ObjectStore from "@effectmq/storage/objectStores/S3ObjectStore"
+import * as S3ObjectStore from "@effectmq/storage/objectStores/s3/S3ObjectStore"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"

@@ -3,7 +3,7 @@
  */
 import { join } from "node:path"
 import { fileURLToPath } from "node:url"
-import * as HdfsObjectStore from "@effectmq/storage/objectStores/HdfsObjectStore"
+import * as HdfsObjectStore from "@effectmq/storage/objectStores/hdfs/HdfsObjectStore"
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
 import * as Effect from "effect/Effect"

@@ -5,7 +5,7 @@
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import { batchBaseOffset, batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { splitBatches } from "../../../packages/kafka/test/support/batches.js"
 import { committedValues, fetchRequest, offsetOf, Transacting } from "../../../packages/kafka/test/support/Transacting.js"
 import type { Fields } from "../../conformance/RawKafkaClient.js"

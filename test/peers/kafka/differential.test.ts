@@ -3,7 +3,7 @@
  */
 import { readFileSync } from "node:fs"
 import { batchEndOffset } from "@effectmq/schemas/record/RecordBatch"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { afterAll, beforeAll, describe, expect, it } from "vitest"
 import { type BatchPlan, buildBatch, codecs, splitBatches } from "../../../packages/kafka/test/support/batches.js"
 import { isFull } from "../../support/Full.js"

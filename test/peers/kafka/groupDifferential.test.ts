@@ -1,7 +1,7 @@
 /**
  * The same seeded requests of groups and of admin clients go to Apache Kafka and to EffectMQ. Members use the range assignor, which leaves no choice.
  */
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { below } from "../../../packages/kafka/test/support/randomMessage.js"
 import { type Acknowledgement, ShareMember } from "../../../packages/kafka/test/support/ShareMember.js"

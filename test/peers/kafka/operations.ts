@@ -4,7 +4,7 @@
  * Each run fills in what only it knows: `@` is its prefix for names, a `topicId` is given by the topic's name, `records` by a plan, and
  * `"last"` is the member id or generation that the broker gave last.
  */
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { type BatchPlan, codecs, type Defect } from "../../../packages/kafka/test/support/batches.js"
 import { type Fields, tableNamed } from "../../conformance/RawKafkaClient.js"
 

@@ -3,7 +3,7 @@
  */
 import { ErrorCode } from "@effectmq/kafka/codec/ErrorCode"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { splitBatches } from "../../../packages/kafka/test/support/batches.js"
 import {

@@ -3,7 +3,7 @@
  * must be equal. One broker has both mirrors, so that they share the time of its restarts.
  */
 import { setTimeout as sleep } from "node:timers/promises"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { expect, it, onTestFailed, onTestFinished } from "vitest"
 import { type BatchPlan, buildBatch, codecs } from "../../../packages/kafka/test/support/batches.js"
 import { Broker, caughtUp, expectEqualLogs, type Log, type Producer, Site } from "../../support/MirrorSites.js"

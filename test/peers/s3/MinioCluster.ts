@@ -3,7 +3,7 @@
  */
 import type { TopicRecords } from "@effectmq/schemas/admin/Topics"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
-import * as S3ObjectStore from "@effectmq/storage/objectStores/S3ObjectStore"
+import * as S3ObjectStore from "@effectmq/storage/objectStores/s3/S3ObjectStore"
 import * as Effect from "effect/Effect"
 import kafkajs from "kafkajs"
 import { expect, onTestFailed, onTestFinished } from "vitest"

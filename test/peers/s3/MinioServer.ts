@@ -2,7 +2,7 @@
  * MinIO with one drive, on loopback.
  */
 import { join } from "node:path"
-import { signed } from "../../../packages/storage/src/objectStores/internal/s3/Signature.js"
+import { signed } from "../../../packages/storage/src/objectStores/s3/Signature.js"
 import { freePort } from "../../support/BrokerProcess.js"
 import { installed } from "../installs.mjs"
 import { startPeer } from "../PeerProcess.js"

@@ -4,9 +4,9 @@
  */
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
 import { ObjectStore } from "@effectmq/storage/ObjectStore"
-import * as AzureObjectStore from "@effectmq/storage/objectStores/internal/AzureObjectStore"
-import * as S3ObjectStore from "@effectmq/storage/objectStores/S3ObjectStore"
-import { append, idOf, run, start } from "@effectmq/testing/EngineHarness"
+import * as AzureObjectStore from "@effectmq/storage/objectStores/azure/AzureObjectStore"
+import * as S3ObjectStore from "@effectmq/storage/objectStores/s3/S3ObjectStore"
+import { append, idOf, run, start } from "@effectmq/testing/engines/EngineHarness"
 import * as Context from "effect/Context"
 import * as Layer from "effect/Layer"
 

@@ -2,7 +2,7 @@
  * The S3 store, the engine over it and whole brokers, on MinIO.
  */
 import * as ObjectEngine from "@effectmq/storage/ObjectEngine"
-import * as S3ObjectStore from "@effectmq/storage/objectStores/S3ObjectStore"
+import * as S3ObjectStore from "@effectmq/storage/objectStores/s3/S3ObjectStore"
 import * as Layer from "effect/Layer"
 import { afterAll, beforeAll, it } from "vitest"
 import { suite } from "@effectmq/testing/EngineSuite"

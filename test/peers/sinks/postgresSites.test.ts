@@ -3,7 +3,7 @@
  */
 import pg from "pg"
 import { expect, it, onTestFinished } from "vitest"
-import { readRefusals, storeRefusals } from "../../../packages/rules/src/internal/connectors/postgresRefusals.js"
+import { readRefusals, storeRefusals } from "../../../packages/rules/src/connectors/postgres/postgresRefusals.js"
 import { freePort } from "../../support/BrokerProcess.js"
 import { Broker, caughtUp } from "../../support/MirrorSites.js"
 import { producerAt } from "../../support/Pipelines.js"

@@ -1,8 +1,8 @@
 /**
  * Avro's logical types and Protobuf's well-known types reach real PostgreSQL with their values: from a connector's columns, and through a rule.
  */
-import { framed } from "@effectmq/registry/Frame"
-import { parseSchema } from "@effectmq/registry/parseSchema"
+import { framed } from "@effectmq/registry/payloads/Frame"
+import { parseSchema } from "@effectmq/registry/formats/parseSchema"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { BrokerProcess, freePort } from "../../support/BrokerProcess.js"
 import { adminOf } from "../../support/Pipelines.js"

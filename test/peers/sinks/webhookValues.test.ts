@@ -1,8 +1,8 @@
 /**
  * Logical types and tombstones in ClickHouse, InfluxDB and OpenSearch.
  */
-import { framed } from "@effectmq/registry/Frame"
-import { parseSchema } from "@effectmq/registry/parseSchema"
+import { framed } from "@effectmq/registry/payloads/Frame"
+import { parseSchema } from "@effectmq/registry/formats/parseSchema"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { BrokerProcess } from "../../support/BrokerProcess.js"
 import { adminOf, producerAt } from "../../support/Pipelines.js"

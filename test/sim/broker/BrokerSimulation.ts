@@ -5,10 +5,10 @@
  *
  * A client lives in the process of its node: it speaks to nobody else.
  */
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { SimulatedNetwork } from "@effectmq/testing/SimulatedNetwork"
-import { SimulatedNodes } from "@effectmq/testing/SimulatedNodeTransport"
-import { VirtualWorld } from "@effectmq/testing/VirtualWorld"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { SimulatedNetwork } from "@effectmq/testing/network/SimulatedNetwork"
+import { SimulatedNodes } from "@effectmq/testing/network/SimulatedNodeTransport"
+import { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
 import { checks, liveServed, retainedCurrent } from "../Checks.js"
 import { Ledger, type QoS } from "../Ledger.js"
 import { ModelClient, neverExpires } from "../ModelClient.js"

@@ -1,7 +1,7 @@
 /**
  * The moments in the talk between brokers at which faults are aimed, told by the frames that a node has just taken in.
  */
-import { type NodeLinkAcceptor, NodeTransport } from "@effectmq/network/NodeTransport"
+import { type NodeLinkAcceptor, NodeTransport } from "@effectmq/network/nodes/NodeTransport"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 

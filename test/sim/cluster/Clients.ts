@@ -2,11 +2,11 @@
  * Clients that write and read registers through any node, over links as bad as those between nodes. They try again, with the same
  * id, while they do not know the outcome, and give up now and then.
  */
-import type { Operation } from "@effectmq/testing/Linearizability"
-import type { RegisterInput, RegisterOutput } from "@effectmq/testing/RegisterModel"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
-import type { SimulatedNetwork } from "@effectmq/testing/SimulatedNetwork"
-import type { VirtualProcess } from "@effectmq/testing/VirtualProcess"
+import type { Operation } from "@effectmq/testing/linearizability/Linearizability"
+import type { RegisterInput, RegisterOutput } from "@effectmq/testing/linearizability/RegisterModel"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import type { SimulatedNetwork } from "@effectmq/testing/network/SimulatedNetwork"
+import type { VirtualProcess } from "@effectmq/testing/world/VirtualProcess"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { ClusterPlan } from "./ClusterPlan.js"

@@ -3,9 +3,9 @@
  * combinations come up often somewhere.
  */
 import { defaultOptions, type RaftNodeOptions } from "@effectmq/raft/RaftNodeOptions"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { goodLink, type LinkQuality } from "@effectmq/testing/SimulatedNetwork"
-import type { StoreFaults } from "@effectmq/testing/SimulatedRaftStore"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { goodLink, type LinkQuality } from "@effectmq/testing/network/SimulatedNetwork"
+import type { StoreFaults } from "@effectmq/testing/disk/SimulatedRaftStore"
 import type { CommonAction, FaultPlan } from "./Nemesis.js"
 
 export type Action =

@@ -3,11 +3,11 @@
  * demanded; then the history is judged. The same seed gives the same run.
  */
 import type { Member as RaftMember } from "@effectmq/schemas/raft/Membership"
-import { registerModel } from "@effectmq/testing/RegisterModel"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { SimulatedNetwork } from "@effectmq/testing/SimulatedNetwork"
-import { SimulatedRaftTransport } from "@effectmq/testing/SimulatedRaftTransport"
-import { VirtualWorld } from "@effectmq/testing/VirtualWorld"
+import { registerModel } from "@effectmq/testing/linearizability/RegisterModel"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { SimulatedNetwork } from "@effectmq/testing/network/SimulatedNetwork"
+import { SimulatedRaftTransport } from "@effectmq/testing/network/SimulatedRaftTransport"
+import { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
 import { Clients } from "./Clients.js"
 import { type ClusterPlan, planOf } from "./ClusterPlan.js"
 import { GroupWatch } from "./GroupWatch.js"

@@ -2,10 +2,10 @@
  * Makes things go wrong, and right again, as a plan says: what is the same for nodes of every kind, their links and their clocks. What
  * else happens to nodes, those that extend this say.
  */
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { goodLink, type LinkQuality, type SimulatedNetwork } from "@effectmq/testing/SimulatedNetwork"
-import type { VirtualProcess } from "@effectmq/testing/VirtualProcess"
-import type { VirtualWorld } from "@effectmq/testing/VirtualWorld"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { goodLink, type LinkQuality, type SimulatedNetwork } from "@effectmq/testing/network/SimulatedNetwork"
+import type { VirtualProcess } from "@effectmq/testing/world/VirtualProcess"
+import type { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
 
 /** Of links and clocks. */
 export type CommonAction =

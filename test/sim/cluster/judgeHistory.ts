@@ -1,7 +1,7 @@
 /**
  * Whether what clients saw could have come from one copy, as a violation where it could not.
  */
-import { checkLinearizability, type Model, type Operation } from "@effectmq/testing/Linearizability"
+import { checkLinearizability, type Model, type Operation } from "@effectmq/testing/linearizability/Linearizability"
 import type { Violations } from "./Violations.js"
 
 export const judgeHistory = <State, Input, Output>(

@@ -3,12 +3,12 @@
  * they are well, and replicas that change. Some faults are aimed at a message of the journal. Then faults stop, writes must go on, and all copies must agree.
  * With every third seed those nodes only store, and two brokers without storage own the group.
  */
-import { changed, groupOf, implicitGroup, nextEpoch } from "@effectmq/metadata/core/Groups"
+import { changed, groupOf, implicitGroup, nextEpoch } from "@effectmq/metadata/core/placement/Groups"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { SimulatedNetwork } from "@effectmq/testing/SimulatedNetwork"
-import { SimulatedNodes } from "@effectmq/testing/SimulatedNodeTransport"
-import { VirtualWorld } from "@effectmq/testing/VirtualWorld"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { SimulatedNetwork } from "@effectmq/testing/network/SimulatedNetwork"
+import { SimulatedNodes } from "@effectmq/testing/network/SimulatedNodeTransport"
+import { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
 import { JournalNode } from "./JournalNode.js"
 import { LaggingMetadata } from "./LaggingMetadata.js"
 import { ShardLedger } from "./ShardLedger.js"

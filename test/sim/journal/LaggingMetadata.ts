@@ -2,15 +2,15 @@
  * The real deciders without Raft: one image that every node sees late, and commands that may be applied after they have timed out.
  */
 import type { ControllerService } from "@effectmq/metadata/Controller"
-import { type Delta, deltaOf } from "@effectmq/metadata/core/Delta"
-import { decideOffers } from "@effectmq/metadata/core/decideOffers"
-import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
+import { type Delta, deltaOf } from "@effectmq/metadata/core/image/Delta"
+import { decideOffers } from "@effectmq/metadata/core/deciders/decideOffers"
+import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { MetadataUnavailable } from "@effectmq/schemas/errors/MetadataError"
+import { MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
-import type { VirtualProcess } from "@effectmq/testing/VirtualProcess"
-import type { VirtualWorld } from "@effectmq/testing/VirtualWorld"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import type { VirtualProcess } from "@effectmq/testing/world/VirtualProcess"
+import type { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 

@@ -7,7 +7,7 @@ import { forEachRecord } from "@effectmq/schemas/record/RecordCursor"
 import { replayShard } from "@effectmq/storage/shards/replayShard"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import * as Effect from "effect/Effect"
 
 export const kept: ShardOptions = { durability: "fsync", cleanup: "delete" }

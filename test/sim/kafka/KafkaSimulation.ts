@@ -3,10 +3,10 @@
  * faults stop and all is read once more: what was acknowledged is there, once, in order and where it was said to be.
  */
 import { SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { VirtualHost } from "@effectmq/testing/VirtualHost"
-import { SlowDisk } from "@effectmq/testing/SlowDisk"
-import { transactionWorkload } from "../../../packages/testing/src/internal/cluster/transactionWorkload.js"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { VirtualHost } from "@effectmq/testing/world/VirtualHost"
+import { SlowDisk } from "@effectmq/testing/disk/SlowDisk"
+import { transactionWorkload } from "../../../packages/testing/src/workloads/transactionWorkload.js"
 import { type FileOptions, type KafkaNode, startKafkaNode } from "./KafkaNode.js"
 import { KafkaProducer } from "./KafkaProducer.js"
 import { KafkaReader } from "./KafkaReader.js"

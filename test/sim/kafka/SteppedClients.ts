@@ -2,9 +2,9 @@
  * Runs the transactional clients of the cluster simulation in one that goes by steps: their sockets and sleeps move on with `step`.
  */
 import type { MemoryClient, MemoryNetworkService } from "@effectmq/network/MemoryNetwork"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { answerMsMax, Disconnected, type FrameSize } from "../../../packages/testing/src/internal/cluster/ClientSocket.js"
-import type { TransactionClient, TransactionRun } from "../../../packages/testing/src/internal/cluster/Transactor.js"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { answerMsMax, Disconnected, type FrameSize } from "../../../packages/testing/src/network/ClientSocket.js"
+import type { TransactionClient, TransactionRun } from "../../../packages/testing/src/workloads/Transactor.js"
 
 export class SteppedClients implements TransactionRun {
   isWriting = true

@@ -2,8 +2,8 @@
  * Watches commands in the log from outside: each takes effect once, what was acknowledged is kept by a majority and is in every later
  * image, and what was refused never takes effect.
  */
-import type { Image } from "@effectmq/metadata/core/Image"
-import { recentCommandOf } from "@effectmq/metadata/core/RecentCommands"
+import type { Image } from "@effectmq/metadata/core/image/Image"
+import { recentCommandOf } from "@effectmq/metadata/core/image/RecentCommands"
 import type { RaftWrite } from "@effectmq/raft/RaftStore"
 import type { GroupWatch } from "../cluster/GroupWatch.js"
 import type { Seen } from "../cluster/LogView.js"

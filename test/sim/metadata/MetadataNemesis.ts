@@ -2,7 +2,7 @@
  * What goes wrong with a cluster of nodes besides its links and clocks: nodes, their disks, who leads and who belongs to it. Disks are
  * damaged one node at a time, so that a majority of good ones is kept; what a damaged disk has forgotten besides, no software can know.
  */
-import type { SimulatedNodes } from "@effectmq/testing/SimulatedNodeTransport"
+import type { SimulatedNodes } from "@effectmq/testing/network/SimulatedNodeTransport"
 import { Nemesis, type NemesisParts } from "../cluster/Nemesis.js"
 import type { Action, DiskAction, MetadataPlan } from "./MetadataPlan.js"
 import type { Operator } from "./Operator.js"

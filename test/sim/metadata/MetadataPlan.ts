@@ -3,8 +3,8 @@
  * rare combinations come up often somewhere.
  */
 import type { RaftNodeOptions } from "@effectmq/raft/RaftNodeOptions"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { goodLink, type LinkQuality } from "@effectmq/testing/SimulatedNetwork"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { goodLink, type LinkQuality } from "@effectmq/testing/network/SimulatedNetwork"
 import type { CommonAction, FaultPlan } from "../cluster/Nemesis.js"
 
 export type DiskAction = "slowDisk" | "diskFull" | "diskError" | "losePowerInCall" | "flipInCall" | "flipAtRest" | "loseStore"

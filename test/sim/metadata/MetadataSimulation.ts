@@ -4,11 +4,11 @@
  * history is judged. The same seed gives the same run.
  */
 import type { Member } from "@effectmq/schemas/raft/Membership"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { SimulatedNetwork } from "@effectmq/testing/SimulatedNetwork"
-import { SimulatedNodes } from "@effectmq/testing/SimulatedNodeTransport"
-import { SimulatedSqlite } from "@effectmq/testing/SimulatedSqlite"
-import { VirtualWorld } from "@effectmq/testing/VirtualWorld"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { SimulatedNetwork } from "@effectmq/testing/network/SimulatedNetwork"
+import { SimulatedNodes } from "@effectmq/testing/network/SimulatedNodeTransport"
+import { SimulatedSqlite } from "@effectmq/testing/disk/sqlite/SimulatedSqlite"
+import { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
 import * as Exit from "effect/Exit"
 import { GroupWatch } from "../cluster/GroupWatch.js"
 import { judgeHistory } from "../cluster/judgeHistory.js"

@@ -4,11 +4,11 @@
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import { type Fault, SimulatedDisk } from "@effectmq/storage/disk/SimulatedDisk"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
-import type { SimulatedSqlite } from "@effectmq/testing/SimulatedSqlite"
-import type { VirtualProcess } from "@effectmq/testing/VirtualProcess"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import type { SimulatedSqlite } from "@effectmq/testing/disk/sqlite/SimulatedSqlite"
+import type { VirtualProcess } from "@effectmq/testing/world/VirtualProcess"
 import * as Effect from "effect/Effect"
-import { SlowDisk } from "@effectmq/testing/SlowDisk"
+import { SlowDisk } from "@effectmq/testing/disk/SlowDisk"
 
 const directory = "/data"
 const filename = `${directory}/raft.sqlite`

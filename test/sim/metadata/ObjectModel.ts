@@ -2,7 +2,7 @@
  * Objects of the metadata by name, as a model for `checkLinearizability`: each is there with a text of its own or is not; put, made,
  * changed, removed and read.
  */
-import type { Model } from "@effectmq/testing/Linearizability"
+import type { Model } from "@effectmq/testing/linearizability/Linearizability"
 
 export type ObjectInput =
   | { readonly _tag: "Read"; readonly name: string }

@@ -2,7 +2,7 @@
  * The objects that clients change and read: topics, users, rules and settings, each by the commands that the metadata have for it, and
  * where its text is in an image.
  */
-import { aclRulesOf, type Image, topicOf, userOf } from "@effectmq/metadata/core/Image"
+import { aclRulesOf, type Image, topicOf, userOf } from "@effectmq/metadata/core/image/Image"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { ObjectInput } from "./ObjectModel.js"
 

@@ -2,10 +2,10 @@
  * Whoever looks after the cluster: starts nodes, restarts those that take part no more, replaces those whose disk is damaged, adds and
  * removes some, and hands leadership over. It does what the messages of nodes say, through any node, as the command line does.
  */
-import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import type { Membership } from "@effectmq/schemas/raft/Membership"
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
-import type { VirtualWorld } from "@effectmq/testing/VirtualWorld"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import type { VirtualWorld } from "@effectmq/testing/world/VirtualWorld"
 import type * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Stream from "effect/Stream"

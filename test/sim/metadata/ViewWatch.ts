@@ -2,9 +2,9 @@
  * Watches what nodes show of the metadata: images are the same at the same version, hashes of the chain at the same index, and no node
  * ever goes back while it runs.
  */
-import type { Image } from "@effectmq/metadata/core/Image"
+import type { Image } from "@effectmq/metadata/core/image/Image"
 import type { NodeReport } from "@effectmq/schemas/admin/Cluster"
-import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
+import { type Json, stableJson } from "@effectmq/schemas/json/StableJson"
 import type { Violations } from "../cluster/Violations.js"
 
 const textsByValue = new WeakMap<object, string>()

@@ -1,15 +1,15 @@
 /**
  * One shard group with a tier on four nodes, three of which store it at first, and a model of its topics.
  */
-import { changed, groupOf, implicitGroup, nextEpoch } from "@effectmq/metadata/core/Groups"
+import { changed, groupOf, implicitGroup, nextEpoch } from "@effectmq/metadata/core/placement/Groups"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import type { Shard, ShardOptions } from "@effectmq/storage/Shard"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { StorageError } from "@effectmq/storage/StorageError"
-import { append, idOf, plainOptions, readAll, run } from "@effectmq/testing/EngineHarness"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
-import { SimulatedNetwork } from "@effectmq/testing/SimulatedNetwork"
-import { SimulatedNodes } from "@effectmq/testing/SimulatedNodeTransport"
+import { append, idOf, plainOptions, readAll, run } from "@effectmq/testing/engines/EngineHarness"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
+import { SimulatedNetwork } from "@effectmq/testing/network/SimulatedNetwork"
+import { SimulatedNodes } from "@effectmq/testing/network/SimulatedNodeTransport"
 import { expect } from "vitest"
 import { ObjectWorld, type StoreRequest, type Treatment } from "../../../packages/storage/test/ObjectWorld.js"
 import { LaggingMetadata } from "../journal/LaggingMetadata.js"

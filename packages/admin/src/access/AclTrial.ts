@@ -1,9 +1,9 @@
 /**
  * What rules say before anybody does it, and what a rule would change before it holds. Nothing here changes anything.
  */
-import type { TenantAcl } from "@effectmq/metadata/core/TenantAcl"
-import type { ValidityClock } from "@effectmq/security/core/ValidityClock"
-import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
+import type { TenantAcl } from "@effectmq/metadata/core/image/TenantAcl"
+import type { ValidityClock } from "@effectmq/security/acl/core/ValidityClock"
+import type { ConnectedClient } from "@effectmq/network/clients/ConnectedClient"
 import type { AclVerdict, ShutOut, ShutOutClient, TryAclBody } from "@effectmq/schemas/admin/Acl"
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
@@ -22,8 +22,8 @@ import {
   rulesOfSubject,
   type SubjectRule,
   type Verdict
-} from "@effectmq/security/core/AclRules"
-import { KeyRules, type KeySubject } from "@effectmq/security/core/KeyRules"
+} from "@effectmq/security/acl/core/AclRules"
+import { KeyRules, type KeySubject } from "@effectmq/security/acl/core/KeyRules"
 import * as Effect from "effect/Effect"
 import { lookThrough } from "../http/NamePages.js"
 

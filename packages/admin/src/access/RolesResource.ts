@@ -1,14 +1,14 @@
 /**
  * `/roles`: roles, and whom they are granted to. The rules of a role are under `/acl`.
  */
-import { sameRoleRules } from "@effectmq/metadata/core/preconditions"
-import { checkValidity } from "@effectmq/metadata/core/decideAccess"
-import { aclRulesOf, type Image } from "@effectmq/metadata/core/Image"
+import { sameRoleRules } from "@effectmq/metadata/core/deciders/preconditions"
+import { checkValidity } from "@effectmq/metadata/core/deciders/decideAccess"
+import { aclRulesOf, type Image } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { GrantSummary, RoleSummary } from "@effectmq/schemas/admin/Roles"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
-import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import { PrincipalName } from "@effectmq/schemas/Ids"
 import {
   GranteeKind,
@@ -22,8 +22,8 @@ import {
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Validity } from "@effectmq/schemas/metadata/Validity"
-import { validityText } from "@effectmq/schemas/WeeklyHours"
-import { ValidityClock } from "@effectmq/security/core/ValidityClock"
+import { validityText } from "@effectmq/schemas/metadata/WeeklyHours"
+import { ValidityClock } from "@effectmq/security/acl/core/ValidityClock"
 import * as HttpRouter from "effect/http/HttpRouter"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -41,7 +41,7 @@ import {
   tenant
 } from "../http/AdminRequest.js"
 import { handle, type RouteRequest } from "../http/handle.js"
-import { granteesOfRole } from "./internal/granteesOfRole.js"
+import { granteesOfRole } from "./granteesOfRole.js"
 
 const listedGrantsMax = 20
 /** One change of the metadata is bounded. */

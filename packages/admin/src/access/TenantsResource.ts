@@ -2,7 +2,7 @@
  * `/tenants`: namespaces and what may be used within them. What the clients of a tenant left in the broker goes with it.
  */
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
-import { sameTenant } from "@effectmq/metadata/core/preconditions"
+import { sameTenant } from "@effectmq/metadata/core/deciders/preconditions"
 import type { TenantSummary } from "@effectmq/schemas/admin/Tenants"
 import type { PutTenantBody } from "@effectmq/schemas/admin/Tenants"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
@@ -10,11 +10,11 @@ import type { Tenant, TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import { AdminCaller } from "../callers/AdminCaller.js"
+import { AdminCaller } from "../AdminCaller.js"
 import { forbidden } from "../callers/CallerRights.js"
 import { handle } from "../http/handle.js"
-import { deleteUnusedTenant } from "./internal/deleteUnusedTenant.js"
-import { IsViewCall } from "../protocols/internal/IsViewCall.js"
+import { deleteUnusedTenant } from "./deleteUnusedTenant.js"
+import { IsViewCall } from "../callers/IsViewCall.js"
 import { firstOf } from "../http/NamePages.js"
 import { clear } from "./TenantRemoval.js"
 import {

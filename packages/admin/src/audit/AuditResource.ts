@@ -4,15 +4,15 @@
 import { AuditChainName, type AuditRecord } from "@effectmq/schemas/admin/Audit"
 import { type AuditQuery, coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import type { Read } from "@effectmq/schemas/rpc/AuditRpcs"
-import { AuditTrail } from "@effectmq/security/AuditTrail"
+import { AuditTrail } from "@effectmq/security/audit/AuditTrail"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { AdminError, notFound, ok } from "../http/AdminRequest.js"
 import { handle, routesOf } from "../http/handle.js"
-import { parseRecord } from "./internal/AuditPartition.js"
-import type { Routes } from "../Routes.js"
+import { parseRecord } from "./AuditPartition.js"
+import type { Routes } from "../http/Routes.js"
 
 export interface AuditReaderService {
   read(

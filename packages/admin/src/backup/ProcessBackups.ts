@@ -12,10 +12,10 @@ import * as FileSystem from "effect/FileSystem"
 import * as Effect from "effect/Effect"
 import * as Stream from "effect/Stream"
 import { NodeState } from "../NodeState.js"
-import { processesIn, processFolder, processStep } from "../cluster/ProcessLayout.js"
+import { processesIn, processFolder, processStep } from "../ProcessLayout.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { AdminError } from "../http/AdminRequest.js"
-import { problemsInContents } from "./internal/contentsFile.js"
+import { problemsInContents } from "./contentsFile.js"
 
 const silenceMsMax = 300_000
 const errorBytesMax = 64 * 1024

@@ -1,19 +1,19 @@
 /**
  * What the caller of the admin API may read and publish. A role opens routes; payloads also need the rights that the user's client would need.
  */
-import { mayReadTopic } from "@effectmq/messaging/publisher/TopicRights"
-import { userOf } from "@effectmq/metadata/core/Image"
+import { mayReadTopic } from "@effectmq/messaging/topics/TopicRights"
+import { userOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import type { Principal } from "@effectmq/security/Authenticator"
 import { Authorizer, deniesName, deniesTopic, type Permissions } from "@effectmq/security/Authorizer"
 import { Bans } from "@effectmq/security/Bans"
-import { sharePasswordHash } from "@effectmq/security/core/LoginProof"
-import { findBan } from "@effectmq/security/Rights"
+import { sharePasswordHash } from "@effectmq/security/passwords/core/LoginProof"
+import { findBan } from "@effectmq/security/login/Rights"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { AdminCaller, type AdminCallerService, mayAs } from "./AdminCaller.js"
+import { AdminCaller, type AdminCallerService, mayAs } from "../AdminCaller.js"
 import { AdminError } from "../http/AdminRequest.js"
 
 /** As rules, interceptors and readers see the caller. */

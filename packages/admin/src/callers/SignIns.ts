@@ -3,7 +3,7 @@
  */
 import { createHash, randomBytes } from "node:crypto"
 import * as Effect from "effect/Effect"
-import type { AdminCallerService } from "./AdminCaller.js"
+import type { AdminCallerService } from "../AdminCaller.js"
 
 export interface SignInLimit {
   /** Beyond it, the oldest sign-in of the tenant that has the most ends, so one tenant cannot sign out the others. Default 1,000. */

@@ -3,12 +3,12 @@
  *
  * Invariant: a watch that is not polled ends by itself, so a node that dies leaves nothing behind on the others.
  */
-import { brokerNodes } from "@effectmq/messaging/BrokerNodes"
-import * as NodeRpc from "@effectmq/network/NodeRpc"
-import * as NodeRpcPeers from "@effectmq/network/NodeRpcPeers"
-import { type NodeTarget, NodeTransport } from "@effectmq/network/NodeTransport"
+import { brokerNodes } from "@effectmq/messaging/cluster/BrokerNodes"
+import * as NodeRpc from "@effectmq/network/nodes/rpc/NodeRpc"
+import * as NodeRpcPeers from "@effectmq/network/nodes/rpc/NodeRpcPeers"
+import { type NodeTarget, NodeTransport } from "@effectmq/network/nodes/NodeTransport"
 import { type PollTrace, TraceRpcs, traceChannel } from "@effectmq/schemas/rpc/AdminRpcs"
-import { PacketTraces, type PacketWatch } from "@effectmq/network/PacketTraces"
+import { PacketTraces, type PacketWatch } from "@effectmq/network/clients/PacketTraces"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"

@@ -1,7 +1,7 @@
 /**
  * `/connections`: the clients that are connected now, of the protocols that list theirs.
  */
-import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
+import type { ConnectedClient } from "@effectmq/network/clients/ConnectedClient"
 import {
   CloseConnectionBody,
   closeReasonBytesMax,

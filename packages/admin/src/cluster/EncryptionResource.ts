@@ -1,7 +1,7 @@
 /**
  * `/encryption`: the progress of encryption at rest on each node, and the rotation of keys.
  */
-import { sameConfig } from "@effectmq/metadata/core/preconditions"
+import { sameConfig } from "@effectmq/metadata/core/deciders/preconditions"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { NodeEncryption } from "@effectmq/schemas/admin/Encryption"
@@ -10,7 +10,7 @@ import { KeyRotation } from "@effectmq/storage/KeyRotation"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { AdminError, audited, ok, readThenWrite } from "../http/AdminRequest.js"
-import type { Routes } from "../Routes.js"
+import type { Routes } from "../http/Routes.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { handle, routesOf } from "../http/handle.js"
 

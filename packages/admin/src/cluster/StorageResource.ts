@@ -3,7 +3,7 @@
  */
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import * as Effect from "effect/Effect"
-import * as TopicKeeper from "@effectmq/cluster/TopicKeeper"
+import * as TopicKeeper from "@effectmq/cluster/partitions/TopicKeeper"
 import { AdminError, audited, ok } from "../http/AdminRequest.js"
 import { handle } from "../http/handle.js"
 

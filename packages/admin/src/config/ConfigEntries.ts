@@ -7,7 +7,7 @@ import { problemToString, sourceToString } from "@effectmq/schemas/config/Config
 import { dynamicSource, type Overlaid } from "@effectmq/schemas/config/DynamicSettings"
 import type { KeyName, Resolved } from "@effectmq/schemas/config/Settings"
 import { keyNamed, keyNames, mask } from "@effectmq/schemas/config/Settings"
-import { redactValue } from "@effectmq/schemas/internal/Redaction"
+import { redactValue } from "@effectmq/schemas/config/Redaction"
 
 const shown = (name: KeyName, value: unknown): unknown =>
   value === undefined ? null : keyNamed(name)?.secret === true ? mask : redactValue(value, mask)

@@ -1,8 +1,8 @@
 /**
  * `/config`: what the node runs with; and what the cluster's metadata says over what its nodes were started with.
  */
-import { levelOf } from "@effectmq/metadata/core/compatibility"
-import { sameConfig } from "@effectmq/metadata/core/preconditions"
+import { levelOf } from "@effectmq/metadata/core/cluster/compatibility"
+import { sameConfig } from "@effectmq/metadata/core/deciders/preconditions"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { restartNote } from "@effectmq/schemas/config/AtStart"
 import { judgeChange, type StoredValue } from "@effectmq/schemas/config/DynamicSettings"

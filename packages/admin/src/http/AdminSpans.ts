@@ -1,10 +1,10 @@
 /**
  * Spans of admin calls, by OpenTelemetry's conventions for HTTP servers. They name the route, never the path or the query.
  */
-import type { Responder } from "./internal/dispatch.js"
+import type { Responder } from "./dispatch.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
-import { formatTraceparent, parseTraceparent, traceparentName } from "@effectmq/metrics/core/Traceparent"
-import { CurrentSpan, traced } from "@effectmq/metrics/Spans"
+import { formatTraceparent, parseTraceparent, traceparentName } from "@effectmq/metrics/tracing/core/Traceparent"
+import { CurrentSpan, traced } from "@effectmq/metrics/tracing/Spans"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"

@@ -2,7 +2,7 @@
  * Changes that were begun are done whole, with all they bring along, whether or not their caller still listens: a tenant is not deleted
  * without its sessions, and no change is without its line in the audit.
  */
-import type { Responder } from "./internal/dispatch.js"
+import type { Responder } from "./dispatch.js"
 import type { AdminError } from "./AdminRequest.js"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import type { RouteNotFound } from "effect/http/HttpServerError"

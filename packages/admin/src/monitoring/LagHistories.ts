@@ -4,7 +4,7 @@
  * Only changes are kept, so an idle job takes almost no memory. All nodes report the same instants, so that their samples can be added.
  */
 import type { LagHistory, LagSample } from "@effectmq/schemas/admin/LagHistory"
-import type { MergedList } from "../forwarding/ListOrder.js"
+import type { MergedList } from "../http/ListOrder.js"
 
 export type LagFigures = Omit<LagSample, "atMs">
 

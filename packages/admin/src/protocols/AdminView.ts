@@ -2,7 +2,7 @@
  * Another product's HTTP API as a view of ours, on ports of its own. A view knows nothing but the admin API: each of its calls passes the
  * guard with the credentials and the address of its client, so logins, roles, audit and the way to other nodes are the same.
  */
-import type { Responder } from "../http/internal/dispatch.js"
+import type { Responder } from "../http/dispatch.js"
 import type * as HttpServerResponse from "effect/http/HttpServerResponse"
 import type * as Effect from "effect/Effect"
 import type * as Stream from "effect/Stream"

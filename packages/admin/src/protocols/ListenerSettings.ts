@@ -1,9 +1,9 @@
 /**
  * The options that the listeners of every protocol take from the settings.
  */
-import type { ConnectionRate } from "@effectmq/network/ListenOptions"
-import type { ProxyProtocolOptions } from "@effectmq/network/ProxyProtocolOptions"
-import type { TlsOptions } from "@effectmq/network/TlsOptions"
+import type { ConnectionRate } from "@effectmq/network/listeners/ListenOptions"
+import type { ProxyProtocolOptions } from "@effectmq/network/listeners/proxy/ProxyProtocolOptions"
+import type { TlsOptions } from "@effectmq/network/listeners/tls/TlsOptions"
 import type { ListenerProtocol } from "@effectmq/schemas/config/ListenerKeys"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 

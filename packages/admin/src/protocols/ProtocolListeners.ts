@@ -5,15 +5,15 @@
  * where this machine has that. While nobody has configured any authentication, nothing listens beyond this machine. A port that no setting names
  * gives way to whoever has it already.
  */
-import { defaultConnectionOptions } from "@effectmq/network/ConnectionOptions"
-import type { IfUnavailable } from "@effectmq/network/ListenWhereFree"
-import type { ListenerLimits, TcpListenOptions, TlsListenOptions } from "@effectmq/network/ListenOptions"
+import { defaultConnectionOptions } from "@effectmq/network/connections/ConnectionOptions"
+import type { IfUnavailable } from "@effectmq/network/clients/ListenWhereFree"
+import type { ListenerLimits, TcpListenOptions, TlsListenOptions } from "@effectmq/network/listeners/ListenOptions"
 import type { ListenerProtocol } from "@effectmq/schemas/config/ListenerKeys"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import * as Data from "effect/Data"
 import * as Result from "effect/Result"
 import { connectionRate, proxyOptions, tlsOptions } from "./ListenerSettings.js"
-import { isLoopback } from "@effectmq/network/Loopback"
+import { isLoopback } from "@effectmq/network/sockets/Loopback"
 
 export class OpenBeyondLoopback extends Data.TaggedError("OpenBeyondLoopback")<{
   readonly key: string

@@ -2,10 +2,10 @@
  * `/routing/try`: the route explorer. `/subscribers`: the MQTT subscribers of a topic, by the route tables.
  */
 import type { Destination } from "@effectmq/messaging/publisher/BrokerPublisher"
-import { PublishRules } from "@effectmq/messaging/core/PublishRules"
-import { topicNameError } from "@effectmq/messaging/core/TopicFilter"
+import { PublishRules } from "@effectmq/messaging/topics/core/PublishRules"
+import { topicNameError } from "@effectmq/messaging/topics/core/TopicFilter"
 import * as Interceptor from "@effectmq/messaging/Interceptor"
-import { standInClientId } from "@effectmq/messaging/StandIn"
+import { standInClientId } from "@effectmq/messaging/space/StandIn"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AmqpRouting, Subscribers, TryRouteBody } from "@effectmq/schemas/admin/Routing"
@@ -20,10 +20,10 @@ import * as Result from "effect/Result"
 import * as Option from "effect/Option"
 import { AdminError, badRequest, knownTenant, ok, tenant } from "../http/AdminRequest.js"
 import { handle, routesOf } from "../http/handle.js"
-import { typedContent } from "../topics/internal/typedContent.js"
-import { subscribersListedMax, sumSubscribers } from "../forwarding/ListOrder.js"
+import { typedContent } from "../topics/typedContent.js"
+import { subscribersListedMax, sumSubscribers } from "../http/ListOrder.js"
 import { ServedProtocols } from "../Protocol.js"
-import type { Routes } from "../Routes.js"
+import type { Routes } from "../http/Routes.js"
 import { ServerSettings } from "../ServerSettings.js"
 import { connectionOf } from "./TrialRights.js"
 import { ClusterLook } from "../watches/Watches.js"
@@ -97,7 +97,7 @@ const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
   const storedTopic = servedByName.get("rocketmq")?.storedTopic
   const bans = Option.getOrUndefined(yield* Effect.serviceOption(Bans))
   const nowMs = yield* Clock.currentTimeMillis
-  const { RouteExplorer } = yield* Effect.promise(() => import("./internal/RouteExplorer.js"))
+  const { RouteExplorer } = yield* Effect.promise(() => import("./RouteExplorer.js"))
   const explorer = new RouteExplorer({
     tenant: tenantId,
     image: (yield* Metadata).image(),

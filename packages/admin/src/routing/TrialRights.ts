@@ -1,7 +1,7 @@
 /**
  * The rights of a publisher who is only imagined, from the node's own `Authorizer`, and the rule that denies it something.
  */
-import { aclOf, type Image, userOf } from "@effectmq/metadata/core/Image"
+import { aclOf, type Image, userOf } from "@effectmq/metadata/core/image/Image"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { RouteStep, TrialPublisher } from "@effectmq/schemas/admin/Routing"
 import type { AuthorizerService, Denial, Permissions } from "@effectmq/security/Authorizer"

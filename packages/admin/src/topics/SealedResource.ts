@@ -1,14 +1,14 @@
 /**
  * `/sealed`: the topics, filters and exchanges that take only sealed payloads.
  */
-import { filterError } from "@effectmq/messaging/core/TopicFilter"
+import { filterError } from "@effectmq/messaging/topics/core/TopicFilter"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { SealedDestination, sealedDestinations, sealedName } from "@effectmq/schemas/metadata/Sealing"
 import * as Effect from "effect/Effect"
 import { audited, badRequest, decoded, done, notFound, ofMetadata, ok, pathPart, tenant } from "../http/AdminRequest.js"
-import type { Routes } from "../Routes.js"
+import type { Routes } from "../http/Routes.js"
 import { handle, routesOf } from "../http/handle.js"
 
 const destination = Effect.flatMap(Effect.all({ target: pathPart("target"), name: pathPart("name") }), (parts) =>

@@ -10,8 +10,8 @@ import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import type { Scope } from "effect/Scope"
-import type { AdminCallerService } from "../callers/AdminCaller.js"
-import { isSameAnswer } from "./internal/answerBytes.js"
+import type { AdminCallerService } from "../AdminCaller.js"
+import { isSameAnswer } from "./answerBytes.js"
 
 export interface Answer {
   readonly status: number

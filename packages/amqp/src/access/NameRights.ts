@@ -3,11 +3,11 @@
  */
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 import { deniesTopic, judgesNames, mayUseName, type Permissions, type Subject } from "@effectmq/security/Authorizer"
-import type { NameRights } from "../server/ConnectionContext.js"
+import type { NameRights } from "../connections/ConnectionContext.js"
 import type { Binder } from "../exchanges/Binding.js"
-import { sharedExchange } from "../exchanges/Route.js"
-import { streamTopicOf } from "../queue/internal/StreamTopics.js"
-import { filterOfKey, topicOfKey } from "../topics/TopicMessage.js"
+import { sharedExchange } from "../routing/Route.js"
+import { streamTopicOf } from "../queue/StreamTopics.js"
+import { filterOfKey, topicOfKey } from "../routing/TopicMessage.js"
 
 /** Stands for the publisher of a dead letter, who is not stored with it. */
 export const unknownPublisher = (tenant: string): Subject => ({

@@ -2,33 +2,27 @@
  * One channel: its consumers, what they hold, confirms and transaction. Methods act on it from their own files in `methods/`.
  */
 import type { Queue } from "@effectmq/queues/Queue"
-import { actorOf, whileActing } from "@effectmq/security/AuditActor"
+import { actorOf, whileActing } from "@effectmq/security/audit/AuditActor"
 import { DeliverWriter } from "./codec/DeliverWriter.js"
 import type { FieldsOf, MethodName } from "../codec/Methods.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
-import type { ChannelConnection } from "./internal/ChannelConnection.js"
+import type { ChannelConnection } from "./ChannelConnection.js"
 import type { ChannelConsumer } from "./ChannelConsumer.js"
 import { Confirms } from "./Confirms.js"
-import type { NameRights, ReplyTaker } from "../server/ConnectionContext.js"
+import type { NameRights, ReplyTaker } from "../connections/ConnectionContext.js"
 import { Publishing } from "./Publishing.js"
 import type { Transaction } from "./Transaction.js"
 import { Unacked } from "./Unacked.js"
-import { consumerChanged } from "../hosts/internal/events/clientLifecycle.js"
-import { countsClose } from "../queue/internal/returnCounts.js"
-import {
-  checkLimit,
-  consumersMaxOf,
-  streamConsumersMaxOf,
-  tooManyUnacknowledged,
-  unacknowledgedMaxOf
-} from "../internal/limits.js"
-import { SharedPrefetch } from "./internal/SharedPrefetch.js"
-import { work, workUnits } from "@effectmq/queues/Work"
+import { consumerChanged } from "../events/clientLifecycle.js"
+import { countsClose } from "../queue/returnCounts.js"
+import { checkLimit, consumersMaxOf, streamConsumersMaxOf, tooManyUnacknowledged, unacknowledgedMaxOf } from "../limits.js"
+import { SharedPrefetch } from "./SharedPrefetch.js"
+import { work, workUnits } from "@effectmq/queues/scheduling/Work"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import { ChannelTraces } from "./internal/ChannelTraces.js"
-import { replyTakerOf } from "../publishing/internal/replies.js"
-import { refusalToConsume } from "../access/internal/hostRights.js"
+import { ChannelTraces } from "./ChannelTraces.js"
+import { replyTakerOf } from "../publishing/replies.js"
+import { refusalToConsume } from "../connections/hostRights.js"
 import { returnMessage } from "./publish.js"
 
 export class Channel {

@@ -4,7 +4,7 @@
 import type { ConsumeOptions, Consumer, Delivery, Queue, Subscription } from "@effectmq/queues/Queue"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { DeliverWriter } from "./codec/DeliverWriter.js"
-import type { ChannelConnection } from "./internal/ChannelConnection.js"
+import type { ChannelConnection } from "./ChannelConnection.js"
 import type { Holder, Unacked } from "./Unacked.js"
 
 interface ConsumingChannel {

@@ -5,7 +5,7 @@
  * first one's. An entry that is taken from the middle leaves a gap, and gaps go when they are half of all.
  */
 import type { Delivery, Queue } from "@effectmq/queues/Queue"
-import { work, workUnits } from "@effectmq/queues/Work"
+import { work, workUnits } from "@effectmq/queues/scheduling/Work"
 
 /** Where a delivery is settled. */
 export interface Holder {

@@ -2,7 +2,7 @@
  * Which file carries out which method of a channel. basic.publish has a way of its own (`Publishing`).
  */
 import type { MethodName } from "../codec/Methods.js"
-import type { Handler } from "./internal/Handler.js"
+import type { Handler } from "./Handler.js"
 import { accessRequest } from "./methods/accessRequest.js"
 import { basicAck, basicNack, basicReject } from "./methods/basicAck.js"
 import { basicCancel } from "./methods/basicCancel.js"

@@ -15,4 +15,4 @@ export const queueNameOf = (channel: Channel, given: string): string => {
   return channel.lastQueue
 }
 
-export { checkNotDefault, checkReserved } from "../access/internal/hostRights.js"
+export { checkNotDefault, checkReserved } from "../connections/hostRights.js"

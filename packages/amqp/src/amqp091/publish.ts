@@ -10,12 +10,12 @@ import { readProperties, type ScannedHeader, writeProperties } from "../codec/Co
 import type { PublishHead } from "./codec/PublishReader.js"
 import { AmqpError, ReplyCode } from "../codec/ReplyCode.js"
 import type { Exchange } from "../exchanges/Exchange.js"
-import { mayHaveCopies, RoutedMessage } from "../exchanges/RoutedMessage.js"
-import { divert } from "../publishing/internal/passMessage.js"
-import { type PublishingConnection, PublishTarget, type RoutingChannel } from "./internal/ChannelConnection.js"
-import { noteUnroutableOf } from "../publishing/internal/unroutable.js"
+import { mayHaveCopies, RoutedMessage } from "../routing/RoutedMessage.js"
+import { divert } from "../routing/passMessage.js"
+import { type PublishingConnection, PublishTarget, type RoutingChannel } from "./ChannelConnection.js"
+import { noteUnroutableOf } from "../publishing/unroutable.js"
 import type { Confirms } from "./Confirms.js"
-import { replyAddress } from "../publishing/internal/replies.js"
+import { replyAddress } from "../publishing/replies.js"
 import {
   awaitSubscribers,
   checkCopies,
@@ -24,7 +24,7 @@ import {
   give,
   learnToPublish,
   pass
-} from "../publishing/internal/hostPublish.js"
+} from "../publishing/hostPublish.js"
 
 export { give, PublishTarget, replyAddress }
 

@@ -2,7 +2,7 @@
  * Field tables as JSON, for people, files and HTTP: whole numbers are 64-bit integers, others doubles. Bytes are text in base64.
  * An integer beyond 2^53 is a bigint, so the JSON text is read with `parseWithBigInts` and written with `stringifyWithBigInts`.
  */
-import { narrowed } from "@effectmq/schemas/ExactJson"
+import { narrowed } from "@effectmq/schemas/json/ExactJson"
 import type { Field, FieldTable } from "./FieldTable.js"
 
 const toValue = (field: Field): unknown => {

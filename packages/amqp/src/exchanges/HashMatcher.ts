@@ -10,7 +10,7 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
 import { BindingSet, type Matcher, type Routed } from "./Matcher.js"
-import { work } from "@effectmq/queues/Work"
+import { work } from "@effectmq/queues/scheduling/Work"
 
 const properties = ["correlation_id", "message_id", "timestamp"]
 

@@ -8,7 +8,7 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import { type Field, type FieldTable, sameField } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
-import { work } from "@effectmq/queues/Work"
+import { work } from "@effectmq/queues/scheduling/Work"
 
 const kinds = ["all", "any", "all-with-x", "any-with-x"]
 

@@ -5,8 +5,8 @@ import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import type { FieldTable } from "../codec/FieldTable.js"
 import type { Binding } from "./Binding.js"
-import { eachBinding, withBinding, withoutBinding } from "./internal/FewBindings.js"
-import { work } from "@effectmq/queues/Work"
+import { eachBinding, withBinding, withoutBinding } from "./FewBindings.js"
+import { work } from "@effectmq/queues/scheduling/Work"
 
 /** What an exchange may look at, beside the routing key. */
 export interface Routed {

@@ -7,8 +7,8 @@
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import type { Binding } from "./Binding.js"
 import type { Matcher, Routed } from "./Matcher.js"
-import { eachBinding, type FewBindings, withBinding, withoutBinding } from "./internal/FewBindings.js"
-import { work } from "@effectmq/queues/Work"
+import { eachBinding, type FewBindings, withBinding, withoutBinding } from "./FewBindings.js"
+import { work } from "@effectmq/queues/scheduling/Work"
 
 /** Most nodes have one child or none, and so need no map. */
 class Node {

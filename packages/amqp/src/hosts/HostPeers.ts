@@ -2,7 +2,7 @@
  * The other shard groups that have queues or clients of a virtual host.
  */
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import type { ClientCounts } from "../cluster/internal/ClientCounts.js"
+import type { ClientCounts } from "../access/ClientCounts.js"
 
 export interface HostPeers {
   /** Present in a mirror. */

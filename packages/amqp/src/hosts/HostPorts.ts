@@ -3,12 +3,12 @@
  */
 import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "@effectmq/queues/Queue"
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { BinderCatchUp } from "../access/internal/BinderCatchUp.js"
-import type { HostLimits } from "../internal/limits.js"
+import type { BinderCatchUp } from "../topology/BinderCatchUp.js"
+import type { HostLimits } from "../limits.js"
 import type { Binder, Binding } from "../exchanges/Binding.js"
-import type { Definition, DefinitionChange, Policy, QueueDefinition } from "./Definitions.js"
+import type { Definition, DefinitionChange, Policy, QueueDefinition } from "../topology/Definition.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"
-import type { RouterPorts } from "../exchanges/Router.js"
+import type { RouterPorts } from "../routing/Router.js"
 
 export type Done<A = void> = (error: AmqpError | undefined, value?: A) => void
 

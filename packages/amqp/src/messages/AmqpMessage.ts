@@ -6,7 +6,7 @@
  *     frame header 7 | class 2 | weight 2 | body size 8 | properties | 0xCE | frame header 7 | body | 0xCE
  *                                                        ^ propertiesStart, -End              ^ bodyStart, -End
  */
-import { frameLeadBytes, type MessageFacts, QueueMessage as AmqpMessage } from "@effectmq/queues/QueueMessage"
+import { frameLeadBytes, type MessageFacts, QueueMessage as AmqpMessage } from "@effectmq/queues/messages/QueueMessage"
 
 export { AmqpMessage, type MessageFacts }
 

@@ -8,7 +8,7 @@
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
-import { packedMessage } from "@effectmq/queues/QueueMessage"
+import { packedMessage } from "@effectmq/queues/messages/QueueMessage"
 import type { AmqpMessage } from "./AmqpMessage.js"
 import { writeShortText } from "../codec/FieldTable.js"
 

@@ -1,7 +1,7 @@
 /** What AMQP counts, as meters: read at scrape time. */
 import type { MetersService } from "@effectmq/metrics/Meters"
-import type { AmqpCounters } from "../server/ConnectionContext.js"
-import { QueueSums } from "./internal/QueueSums.js"
+import type { AmqpCounters } from "../connections/ConnectionContext.js"
+import { QueueSums } from "./QueueSums.js"
 import type { VirtualHosts } from "../hosts/VirtualHosts.js"
 import { storedGauge } from "@effectmq/metrics/StoredGauges"
 

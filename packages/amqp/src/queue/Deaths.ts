@@ -11,8 +11,8 @@
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { readProperties } from "../codec/ContentHeader.js"
 import { emptyTable, type Field, type FieldTable, long, text } from "../codec/FieldTable.js"
-import { type Buried, type Death, type DeathReason, mayEnter } from "@effectmq/queues/Death"
-import { as091, propertiesWith, withHeaders } from "../messages/internal/Formats.js"
+import { type Buried, type Death, type DeathReason, mayEnter } from "@effectmq/queues/messages/Death"
+import { as091, propertiesWith, withHeaders } from "../messages/Formats.js"
 
 export { type Buried, type Death, type DeathReason, mayEnter }
 

@@ -1,10 +1,10 @@
 /** A classic or quorum queue of AMQP's messages. */
-import type { MemoryBudget } from "@effectmq/queues/MemoryBudget"
+import type { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
 import { MessageQueue as Engine } from "@effectmq/queues/MessageQueue"
 import type { QueueDeclaration, QueueHost } from "@effectmq/queues/Queue"
 import type { QueueStorage } from "@effectmq/queues/QueueStorage"
-import type { Turns } from "@effectmq/queues/Turns"
-import { queueFormats } from "./internal/QueueFormats.js"
+import type { Turns } from "@effectmq/queues/scheduling/Turns"
+import { queueFormats } from "./QueueFormats.js"
 
 export class MessageQueue extends Engine {
   constructor(declaration: QueueDeclaration, host: QueueHost, turns: Turns, budget: MemoryBudget, storage: QueueStorage) {

@@ -11,7 +11,7 @@ import { rabbitProfile } from "@effectmq/schemas/RabbitProfile"
 import * as Schema from "effect/Schema"
 import { emptyTable, type Field, type FieldTable } from "../codec/FieldTable.js"
 import { AmqpError } from "../codec/ReplyCode.js"
-import { isSharedTable } from "../codec/internal/storedTables.js"
+import { isSharedTable } from "../codec/storedTables.js"
 
 /** Ten years: the longest time that RabbitMQ takes. */
 const durationMsMax = 315_360_000_000

@@ -16,16 +16,16 @@ import { type EncodedHeaders, encodeHeaders } from "@effectmq/schemas/record/Rec
 import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
 import { type Properties, readProperties, writeProperties } from "../codec/ContentHeader.js"
 import { type FieldTable, long } from "../codec/FieldTable.js"
-import { fromHeaders, toHeaders } from "../messages/internal/PropertyHeaders.js"
-import { amqpHeader, decodeAmqpHeader, MessageWriter } from "@effectmq/queues/MessageRecord"
+import { fromHeaders, toHeaders } from "../messages/PropertyHeaders.js"
+import { amqpHeader, decodeAmqpHeader, MessageWriter } from "@effectmq/queues/storage/MessageRecord"
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { StreamWriter } from "@effectmq/queues/MessageFormats"
-import { packedMessage } from "@effectmq/queues/QueueMessage"
-import type { HeaderFields } from "../messages/internal/AmqpFormat.js"
-import { encodeDataSections, splitDataSections } from "../codec/internal/amqp10/DataSections.js"
-import { withJoinAnnotation } from "../codec/internal/amqp10/Sections.js"
-import { as091, withHeaders } from "../messages/internal/Formats.js"
+import { packedMessage } from "@effectmq/queues/messages/QueueMessage"
+import type { HeaderFields } from "../messages/AmqpFormat.js"
+import { encodeDataSections, splitDataSections } from "../codec/amqp10/DataSections.js"
+import { withJoinAnnotation } from "../codec/amqp10/Sections.js"
+import { as091, withHeaders } from "../messages/Formats.js"
 
 export const streamHeaders = (message: AmqpMessage): EncodedHeaders =>
   encodeHeaders([amqpHeader(message), ...toHeaders(readProperties(message.properties))])

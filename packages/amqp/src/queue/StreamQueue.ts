@@ -1,6 +1,6 @@
 /** A stream of AMQP's messages. */
 import { StreamQueue as Engine } from "@effectmq/queues/StreamQueue"
-import { queueFormats } from "./internal/QueueFormats.js"
+import { queueFormats } from "./QueueFormats.js"
 
 type Given = ConstructorParameters<typeof Engine> extends readonly [unknown, ...infer Rest] ? Rest : never
 

@@ -3,8 +3,8 @@
  *
  * Whoever speaks none that is served here is told one that is, and the connection ends.
  */
-import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/Connection"
-import { amqpHeader, saslHeader } from "../codec/internal/amqp10/Frames.js"
+import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/connections/Connection"
+import { amqpHeader, saslHeader } from "../codec/amqp10/Frames.js"
 
 const headerBytes = 8
 

@@ -5,47 +5,38 @@
  * An MQTT publish is acknowledged when the queues have it: to the tenant's routes the exchange is a store that takes what matches.
  */
 import { delayedPrefix, exchangePublisher as self } from "@effectmq/messaging/delayed/Delayed"
-import type { Message } from "@effectmq/messaging/Message"
+import type { Message } from "@effectmq/messaging/messages/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
-import type { PendingTake, StreamBinding } from "@effectmq/messaging/core/RouteTable"
-import { hasStandIn, reachesOnlyStandIns } from "@effectmq/messaging/StandIn"
-import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import type { PendingTake, StreamBinding } from "@effectmq/messaging/routing/core/RouteTable"
+import { hasStandIn, reachesOnlyStandIns } from "@effectmq/messaging/space/StandIn"
+import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { noProgress } from "@effectmq/queues/Progress"
+import { noProgress } from "@effectmq/queues/publishing/Progress"
 import type { Progress, Publisher, Queue } from "@effectmq/queues/Queue"
-import type { WritePressure } from "@effectmq/queues/WritePressure"
+import type { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import { Binder } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { Diverted } from "@effectmq/schemas/state/DelayedState"
 import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
-import { reserveReached } from "@effectmq/storage/disk/withinReserve"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { reserveReached } from "@effectmq/storage/shards/withinReserve"
 import * as Effect from "effect/Effect"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { decodeDelayed } from "../messages/DelayedMessage.js"
 import type { Binding } from "../exchanges/Binding.js"
-import { type Route, sharedExchange } from "../exchanges/Route.js"
+import { type Route, sharedExchange } from "../routing/Route.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
-import { type KeepFor, QueueHandover } from "./internal/QueueHandover.js"
-import { filterOfKey, fromTopicMessage, keyOfTopic, toTopicMessage, topicOfKey } from "./TopicMessage.js"
+import { type KeepFor, QueueHandover } from "./QueueHandover.js"
+import { filterOfKey, fromTopicMessage, keyOfTopic, toTopicMessage, topicOfKey } from "../routing/TopicMessage.js"
 import type { SharedTopics } from "../hosts/VirtualHosts.js"
-import { DueMessages, type Obstacle } from "./internal/DueMessages.js"
-import type { Destination, KeepDiverted, Origin } from "../exchanges/internal/Forwarding.js"
-import { limits } from "../internal/limits.js"
-import {
-  deniedKey,
-  divertedAt,
-  fullQueue,
-  jsonOf,
-  publishedBy,
-  sourceIdOfWaiting,
-  toWaiting,
-  withKey
-} from "./internal/WaitingMessage.js"
-import { work, workUnits } from "@effectmq/queues/Work"
-import { indirectWork } from "@effectmq/network/ConnectionBudget"
-import { queuesOfDiverted, routeOfDue, routeOfTopic } from "./internal/topicRoutes.js"
+import { DueMessages, type Obstacle } from "./DueMessages.js"
+import type { Destination, KeepDiverted, Origin } from "../routing/Forwarding.js"
+import { limits } from "../limits.js"
+import { deniedKey, divertedAt, fullQueue, jsonOf, publishedBy, sourceIdOfWaiting, toWaiting, withKey } from "./WaitingMessage.js"
+import { work, workUnits } from "@effectmq/queues/scheduling/Work"
+import { indirectWork } from "@effectmq/network/budgets/ConnectionBudget"
+import { queuesOfDiverted, routeOfDue, routeOfTopic } from "./topicRoutes.js"
 
-export { countsFor } from "./internal/topicRoutes.js"
+export { countsFor } from "./topicRoutes.js"
 
 const firstRetryMs = 1000
 

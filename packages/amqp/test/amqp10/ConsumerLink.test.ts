@@ -1,7 +1,7 @@
 /** A link to a queue in another shard group: its credit at `amqp.unacknowledgedMax`, and the count in its flows. */
-import { RemoteQueue } from "@effectmq/queues/RemoteQueue"
+import { RemoteQueue } from "@effectmq/queues/links/client/RemoteQueue"
 import { expect, it, vi } from "vitest"
-import { ConsumerLink } from "../../src/amqp10/internal/links/ConsumerLink.js"
+import { ConsumerLink } from "../../src/amqp10/links/ConsumerLink.js"
 
 const linkWith = (noAck: boolean) => {
   const peer = { unsettledCount: 0, unsettledMax: 2, context: {} }

@@ -1,7 +1,7 @@
 /** The table of unsettled deliveries, compared with a map. */
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
-import { DeliveryTable } from "../../src/amqp10/internal/DeliveryTable.js"
+import { DeliveryTable } from "../../src/amqp10/DeliveryTable.js"
 
 const step = fc.record({
   added: fc.oneof(fc.nat(20), fc.nat(6000)),

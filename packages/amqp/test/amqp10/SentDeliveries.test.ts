@@ -1,8 +1,8 @@
 import { expect, it, vi } from "vitest"
-import { composite, compositeOf } from "../../src/codec/internal/amqp10/Composite.js"
-import { binary, type Value } from "../../src/codec/internal/amqp10/Value.js"
-import { CoordinatorLink } from "../../src/amqp10/internal/links/CoordinatorLink.js"
-import { SentDeliveries } from "../../src/amqp10/internal/SentDeliveries.js"
+import { composite, compositeOf } from "../../src/codec/amqp10/Composite.js"
+import { binary, type Value } from "../../src/codec/amqp10/Value.js"
+import { CoordinatorLink } from "../../src/amqp10/links/CoordinatorLink.js"
+import { SentDeliveries } from "../../src/amqp10/SentDeliveries.js"
 
 it.each([
   ["accepted", false],

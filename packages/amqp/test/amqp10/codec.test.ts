@@ -12,34 +12,23 @@ import * as fc from "fast-check"
 import { describe, expect, it } from "vitest"
 import { AmqpMessage, framedMessage } from "../../src/messages/AmqpMessage.js"
 import { readProperties } from "../../src/codec/ContentHeader.js"
-import { composite, compositeOf } from "../../src/codec/internal/amqp10/Composite.js"
-import { readDescriptor } from "../../src/codec/internal/amqp10/FieldCursor.js"
-import { amqpHeader, encodeFrame, FrameSplitter } from "../../src/codec/internal/amqp10/Frames.js"
-import { noSections, readSections, ScannedMessage, withJoinAnnotation } from "../../src/codec/internal/amqp10/Sections.js"
+import { composite, compositeOf } from "../../src/codec/amqp10/Composite.js"
+import { readDescriptor } from "../../src/codec/amqp10/FieldCursor.js"
+import { amqpHeader, encodeFrame, FrameSplitter } from "../../src/codec/amqp10/Frames.js"
+import { noSections, readSections, ScannedMessage, withJoinAnnotation } from "../../src/codec/amqp10/Sections.js"
 import {
   DispositionFields,
   putTransferHead,
   TransferFields,
   transferHeadBytes,
   writeAccepted
-} from "../../src/codec/internal/amqp10/Transfer.js"
-import {
-  binary,
-  described,
-  integer,
-  list,
-  map,
-  nil,
-  pairsOf,
-  string,
-  symbol,
-  type Value
-} from "../../src/codec/internal/amqp10/Value.js"
-import { checkValue, readValue, skipValue } from "../../src/codec/internal/amqp10/ValueReader.js"
-import { writeValue } from "../../src/codec/internal/amqp10/ValueWriter.js"
-import { sqlFilter } from "../../src/amqp10/internal/filter/SqlFilter.js"
-import { DeliveryEncoder } from "../../src/messages/internal/amqp10/DeliveryEncoder.js"
-import { as091, changedLike, withHeaders } from "../../src/messages/internal/Formats.js"
+} from "../../src/codec/amqp10/Transfer.js"
+import { binary, described, integer, list, map, nil, pairsOf, string, symbol, type Value } from "../../src/codec/amqp10/Value.js"
+import { checkValue, readValue, skipValue } from "../../src/codec/amqp10/ValueReader.js"
+import { writeValue } from "../../src/codec/amqp10/ValueWriter.js"
+import { sqlFilter } from "../../src/amqp10/filter/SqlFilter.js"
+import { DeliveryEncoder } from "../../src/messages/amqp10/DeliveryEncoder.js"
+import { as091, changedLike, withHeaders } from "../../src/messages/Formats.js"
 import { streamMessageAt, streamWriter } from "../../src/queue/StreamMessage.js"
 
 const hex = (text: string) => Buffer.from(text.replaceAll(" ", ""), "hex")
@@ -110,9 +99,7 @@ it("the table is what the official descriptors generate", () => {
   const generated = execFileSync(process.execPath, [fileURLToPath(new URL("generate.mjs", import.meta.url))], {
     encoding: "utf8"
   })
-  expect(readFileSync(new URL("../../src/codec/internal/amqp10/generated/Composites.ts", import.meta.url), "utf8")).toBe(
-    generated
-  )
+  expect(readFileSync(new URL("../../src/codec/amqp10/generated/Composites.ts", import.meta.url), "utf8")).toBe(generated)
 })
 
 describe("values", () => {

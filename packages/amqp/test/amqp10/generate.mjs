@@ -1,4 +1,4 @@
-// Prints src/amqp10/internal/codec/generated/Composites.ts from the official descriptors beside this file.
+// Prints src/codec/amqp10/generated/Composites.ts from the official descriptors beside this file.
 import { readFileSync } from "node:fs"
 
 const xml = ["transport", "messaging", "transactions", "security"]

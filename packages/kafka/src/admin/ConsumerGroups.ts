@@ -3,7 +3,7 @@
  */
 import type { GroupOperations } from "../groups/GroupOperations.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
-import type { ConnectedClient } from "@effectmq/network/ConnectedClient"
+import type { ConnectedClient } from "@effectmq/network/clients/ConnectedClient"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"

@@ -1,15 +1,15 @@
 /**
  * Kafka's part in the admin API.
  */
-import { wrapHandlers } from "@effectmq/admin/http/internal/dispatch"
-import { by } from "@effectmq/admin/forwarding/ListOrder"
+import { wrapHandlers } from "@effectmq/admin/http/dispatch"
+import { by } from "@effectmq/admin/http/ListOrder"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
 import type * as Groups from "@effectmq/schemas/admin/Groups"
 import { kafkaRoutes } from "@effectmq/schemas/admin/routes/kafkaRoutes"
 import * as Effect from "effect/Effect"
 import { ConsumerGroups, type ConsumerGroupsService } from "./ConsumerGroups.js"
 import * as GroupsResource from "./GroupsResource.js"
-import * as PartitionsResource from "./internal/PartitionsResource.js"
+import * as PartitionsResource from "./PartitionsResource.js"
 
 const handlers = [...GroupsResource.handlers, ...PartitionsResource.handlers]
 

@@ -2,13 +2,13 @@
  * AddOffsetsToTxn: with protocol 1, a producer names a group before it commits offsets for it.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { int16, int32, int64, optional, string } from "../codec/Field.js"
-import { mayUseGroup } from "../groups/groupRights.js"
-import { coordinate, errorCodeOf, mayUseTransactionalId } from "../transactions/internal/transactionCalls.js"
-import { Transactions } from "../transactions/internal/Transactions.js"
+import { mayUseGroup } from "../access/groupRights.js"
+import { coordinate, errorCodeOf, mayUseTransactionalId } from "../transactions/transactionCalls.js"
+import { Transactions } from "../transactions/Transactions.js"
 
 const table = new ApiTable({
   key: 25,

@@ -3,13 +3,13 @@
  * are for calls between Kafka's brokers.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, bool, int16, int32, int64, optional, since, string } from "../codec/Field.js"
-import { coordinate, errorCodeOf, mayUseTransactionalId } from "../transactions/internal/transactionCalls.js"
-import { Transactions } from "../transactions/internal/Transactions.js"
-import { isRefusedByName, mayWrite } from "../topics/rights.js"
+import { coordinate, errorCodeOf, mayUseTransactionalId } from "../transactions/transactionCalls.js"
+import { Transactions } from "../transactions/Transactions.js"
+import { isRefusedByName, mayWrite } from "../access/rights.js"
 
 const topics = array({ name: string, partitions: array(int32) })
 const topicResults = array({ name: string, resultsByPartition: array({ partitionIndex: int32, partitionErrorCode: int16 }) })

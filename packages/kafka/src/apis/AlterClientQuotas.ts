@@ -3,14 +3,14 @@
  */
 import { type QuotaEntity, quotaName } from "@effectmq/schemas/metadata/Configs"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, float64, int16, int32, nullable, optional, string } from "../codec/Field.js"
-import { Administration, failed, notAdministrator, type Outcome, succeeded } from "../admin/internal/Administration.js"
-import { quotaKeys } from "../requests/internal/ByteRates.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { repeatsIn } from "../internal/repeats.js"
+import { Administration, failed, notAdministrator, type Outcome, succeeded } from "../admin/Administration.js"
+import { quotaKeys } from "../sessions/ByteRates.js"
+import { answerList } from "../requests/answerList.js"
+import { repeatsIn } from "../requests/repeats.js"
 
 const entity = array({ entityType: string, entityName: nullable(string) })
 

@@ -2,16 +2,16 @@
  * AlterConfigs: sets all configs of a topic, a group or the brokers anew; one that is not named goes back to its default.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { alterTopic } from "../topics/alterTopic.js"
-import { isForeign, withConfigs } from "../topics/topicConfigs.js"
+import { answerList } from "../requests/answerList.js"
+import { alterTopic } from "../admin/alterTopic.js"
+import { isForeign, withConfigs } from "../configs/topicConfigs.js"
 import { afterCatchUp, TopicMaker } from "../topics/TopicMaker.js"
-import { resourceConfigs } from "../admin/internal/resourceConfigs.js"
-import { resource } from "../topics/describeConfigs.js"
+import { resourceConfigs } from "../admin/resourceConfigs.js"
+import { resource } from "../configs/describeConfigs.js"
 
 const table = new ApiTable({
   key: 33,

@@ -5,13 +5,13 @@ import type { Controller } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
-import { reassign } from "../admin/internal/reassignments.js"
-import { mayOnCluster } from "../topics/rights.js"
+import { reassign } from "../admin/reassignments.js"
+import { mayOnCluster } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 45,

@@ -2,18 +2,18 @@
  * AlterShareGroupOffsets: a share group without members goes on at other offsets, and forgets what it has settled above them.
  */
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, string, uuid, zeroUuid } from "../codec/Field.js"
-import { auditChanges } from "../admin/internal/auditChanges.js"
+import { auditChanges } from "../admin/auditChanges.js"
 import { commitTimeMs } from "../groups/core/GroupOffsets.js"
 import type { OffsetCommit } from "../groups/GroupCoordinator.js"
-import { failed, succeeded } from "../admin/internal/Administration.js"
-import { logged } from "../requests/internal/logged.js"
-import { idleShareGroup, notStored, topicOutcome } from "../shares/internal/idleShareGroup.js"
-import { fenceShares } from "../groups/internal/shareStore.js"
-import { PendingAnswer } from "../PendingAnswer.js"
+import { failed, succeeded } from "../admin/Administration.js"
+import { logged } from "../requests/logged.js"
+import { idleShareGroup, notStored, topicOutcome } from "../shares/idleShareGroup.js"
+import { fenceShares } from "../groups/shareStore.js"
+import { PendingAnswer } from "../requests/PendingAnswer.js"
 
 const table = new ApiTable({
   key: 91,

@@ -4,21 +4,21 @@
  * A password that is replaced must stop working everywhere. So each change drops the password hash that `effectmq user` stored, and new keys
  * also drop the other keys that were made from that password.
  */
-import { sameUser } from "@effectmq/metadata/core/preconditions"
-import { type Image, userOf } from "@effectmq/metadata/core/Image"
+import { sameUser } from "@effectmq/metadata/core/deciders/preconditions"
+import { type Image, userOf } from "@effectmq/metadata/core/image/Image"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { User } from "@effectmq/schemas/metadata/User"
-import { iterationsMin, keysOf } from "@effectmq/security/core/Scram"
-import { mayHaveAdminRole, tenantRoleOf } from "@effectmq/security/Roles"
+import { iterationsMin, keysOf } from "@effectmq/security/sasl/core/Scram"
+import { mayHaveAdminRole, tenantRoleOf } from "@effectmq/security/acl/Roles"
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { api, type Call, type Handler } from "../requests/Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bytes, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { Administration, type Change, failed, notAdministrator, type Outcome } from "../admin/internal/Administration.js"
-import { scramMechanisms } from "../admin/internal/scramMechanisms.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { distinct, repeatsIn } from "../internal/repeats.js"
+import { Administration, type Change, failed, notAdministrator, type Outcome } from "../admin/Administration.js"
+import { scramMechanisms } from "../admin/scramMechanisms.js"
+import { answerList } from "../requests/answerList.js"
+import { distinct, repeatsIn } from "../requests/repeats.js"
 
 const table = new ApiTable({
   key: 51,

@@ -3,12 +3,12 @@
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import { api, type Handler, KnownApis } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { api, type Handler, KnownApis } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable, apiVersionsKey, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, optional, since, string, tagged } from "../codec/Field.js"
-import { featuresOf } from "./internal/features.js"
+import { featuresOf } from "./features.js"
 
 export const table = new ApiTable({
   key: apiVersionsKey,

@@ -1,11 +1,11 @@
 /**
  * ConsumerGroupDescribe: the members of groups of KIP-848, with what each owns and should own. For a classic group clients then ask DescribeGroups.
  */
-import { plainApi } from "../Api.js"
+import { plainApi } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { describedAssignment, describeModern } from "../groups/internal/describeModern.js"
+import { answerList } from "../requests/answerList.js"
+import { describedAssignment, describeModern } from "../requests/groups/describeModern.js"
 
 const table = new ApiTable({
   key: 69,

@@ -4,14 +4,14 @@
 import { randomUUID } from "node:crypto"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import { apiWith, type Call } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith, type Call } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int32, nullable, optional, since, string } from "../codec/Field.js"
-import { memberEpochs } from "../groups/internal/core/Heartbeat.js"
-import { isPartitionIndex, type PartitionKey, partitionKey } from "../groups/internal/core/PartitionKey.js"
-import { groupTexts, memberTimes } from "../groups/internal/groupConfigs.js"
+import { memberEpochs } from "../groups/core/Heartbeat.js"
+import { isPartitionIndex, type PartitionKey, partitionKey } from "../groups/core/PartitionKey.js"
+import { groupTexts, memberTimes } from "../groups/groupConfigs.js"
 import {
   answerHeartbeat,
   heartbeatResponse,
@@ -19,10 +19,10 @@ import {
   refuseHeartbeat,
   topicPartitions,
   withAccess
-} from "../groups/internal/heartbeats.js"
-import { matchTopics } from "../groups/internal/TopicPatterns.js"
-import { runInTurns, visitInTurns } from "../requests/internal/turns.js"
-import { mayRead, quietly } from "../topics/rights.js"
+} from "../requests/groups/heartbeats.js"
+import { matchTopics } from "../requests/groups/TopicPatterns.js"
+import { runInTurns, visitInTurns } from "../requests/turns.js"
+import { mayRead, quietly } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 68,

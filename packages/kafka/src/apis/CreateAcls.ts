@@ -1,17 +1,17 @@
 /**
  * CreateAcls: adds rules to the client's tenant. A denial goes before all rules and a grant behind them, so that, as in Kafka, a denial wins.
  */
-import { positionIn } from "@effectmq/metadata/core/decideAccess"
-import { aclOf } from "@effectmq/metadata/core/Image"
+import { positionIn } from "@effectmq/metadata/core/deciders/decideAccess"
+import { aclOf } from "@effectmq/metadata/core/image/Image"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { Administration, failed, notAdministrator, succeeded } from "../admin/internal/Administration.js"
-import { ruleOf } from "../admin/internal/aclBindings.js"
-import { answerList } from "../requests/internal/answerList.js"
+import { Administration, failed, notAdministrator, succeeded } from "../admin/Administration.js"
+import { ruleOf } from "../admin/aclBindings.js"
+import { answerList } from "../requests/answerList.js"
 
 const table = new ApiTable({
   key: 30,

@@ -2,15 +2,15 @@
  * CreatePartitions: gives topics more partitions; there are never fewer.
  */
 import { partitionsPerTopicCeiling } from "@effectmq/schemas/config/LimitKeys"
-import type { MetadataError } from "@effectmq/schemas/errors/MetadataError"
+import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { api, type Call, type Handler } from "../requests/Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, string } from "../codec/Field.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { distinct, repeatsIn } from "../internal/repeats.js"
-import { mayManage, noRightTo } from "../topics/rights.js"
+import { answerList } from "../requests/answerList.js"
+import { distinct, repeatsIn } from "../requests/repeats.js"
+import { mayManage, noRightTo } from "../access/rights.js"
 import { afterCatchUp, errorCodeOf, TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({

@@ -1,14 +1,14 @@
 /**
  * DeleteAcls: removes the rules that DescribeAcls shows for each filter.
  */
-import { aclOf, aclRulesOf } from "@effectmq/metadata/core/Image"
-import { sameRule } from "@effectmq/metadata/core/preconditions"
+import { aclOf, aclRulesOf } from "@effectmq/metadata/core/image/Image"
+import { sameRule } from "@effectmq/metadata/core/deciders/preconditions"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { Administration, notAdministrator, type Outcome, succeeded } from "../admin/internal/Administration.js"
+import { Administration, notAdministrator, type Outcome, succeeded } from "../admin/Administration.js"
 import {
   type Binding,
   type BindingFilter,
@@ -19,10 +19,10 @@ import {
   matchesBinding,
   unknownFilter,
   visitBoundRules
-} from "../admin/internal/aclBindings.js"
-import { answerList, innerList } from "../requests/internal/answerList.js"
-import { logged } from "../requests/internal/logged.js"
-import { charge, forEachInTurns } from "../requests/internal/turns.js"
+} from "../admin/aclBindings.js"
+import { answerList, innerList } from "../requests/answerList.js"
+import { logged } from "../requests/logged.js"
+import { charge, forEachInTurns } from "../requests/turns.js"
 
 const matchingAcls = array({
   errorCode: int16,

@@ -3,16 +3,16 @@
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
-import { apiWith, type Call } from "../Api.js"
+import { apiWith, type Call } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, string } from "../codec/Field.js"
-import { type AuditChange, auditChanges } from "../admin/internal/auditChanges.js"
-import { groupProblem } from "../groups/groupRights.js"
-import { removeGroup } from "../groups/internal/removeGroup.js"
-import { pendingOf } from "../transactions/internal/pendingOf.js"
-import { Transactions, type TransactionsService } from "../transactions/internal/Transactions.js"
-import { forEachInTurns } from "../requests/internal/turns.js"
+import { type AuditChange, auditChanges } from "../admin/auditChanges.js"
+import { groupProblem } from "../access/groupRights.js"
+import { removeGroup } from "../groups/removeGroup.js"
+import { pendingOf } from "../transactions/pendingOf.js"
+import { Transactions, type TransactionsService } from "../transactions/Transactions.js"
+import { forEachInTurns } from "../requests/turns.js"
 
 const table = new ApiTable({
   key: 42,

@@ -3,16 +3,16 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
-import { apiWith, type Call } from "../Api.js"
+import { apiWith, type Call } from "../requests/Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, string } from "../codec/Field.js"
-import { type AuditChange, auditChanges } from "../admin/internal/auditChanges.js"
-import { admitRead } from "../requests/internal/consistency.js"
-import { logged } from "../requests/internal/logged.js"
-import { forEachInTurns } from "../requests/internal/turns.js"
+import { type AuditChange, auditChanges } from "../admin/auditChanges.js"
+import { admitRead } from "../requests/consistency.js"
+import { logged } from "../requests/logged.js"
+import { forEachInTurns } from "../requests/turns.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
-import { mayManage, noRightTo } from "../topics/rights.js"
+import { mayManage, noRightTo } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 21,

@@ -1,16 +1,16 @@
 /**
  * DeleteShareGroupOffsets: a share group without members forgets topics. It begins there anew by `share.auto.offset.reset`.
  */
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, nullable, optional, string, uuid, zeroUuid } from "../codec/Field.js"
-import { auditChanges } from "../admin/internal/auditChanges.js"
-import { failed, succeeded } from "../admin/internal/Administration.js"
-import { logged } from "../requests/internal/logged.js"
-import { idleShareGroup, notStored, topicOutcome } from "../shares/internal/idleShareGroup.js"
-import { fenceShares } from "../groups/internal/shareStore.js"
-import { PendingAnswer } from "../PendingAnswer.js"
+import { auditChanges } from "../admin/auditChanges.js"
+import { failed, succeeded } from "../admin/Administration.js"
+import { logged } from "../requests/logged.js"
+import { idleShareGroup, notStored, topicOutcome } from "../shares/idleShareGroup.js"
+import { fenceShares } from "../groups/shareStore.js"
+import { PendingAnswer } from "../requests/PendingAnswer.js"
 
 const table = new ApiTable({
   key: 92,

@@ -3,13 +3,13 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { api, type Call, type Handler } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, nullable, nullableSince, optional, since, string, uuid, zeroUuid } from "../codec/Field.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { distinct, repeatsIn } from "../internal/repeats.js"
-import { clusterTarget, isRefusedByName, mayManage, maySee, noRightTo, quietly } from "../topics/rights.js"
+import { answerList } from "../requests/answerList.js"
+import { distinct, repeatsIn } from "../requests/repeats.js"
+import { clusterTarget, isRefusedByName, mayManage, maySee, noRightTo, quietly } from "../access/rights.js"
 import { afterCatchUp, errorCodeOf, TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({

@@ -1,12 +1,12 @@
 /**
  * DescribeAcls: the rules of the client's tenant that Kafka has words for.
  */
-import { aclRulesOf } from "@effectmq/metadata/core/Image"
+import { aclRulesOf } from "@effectmq/metadata/core/image/Image"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { Administration, notAdministrator, succeeded } from "../admin/internal/Administration.js"
+import { Administration, notAdministrator, succeeded } from "../admin/Administration.js"
 import {
   type Binding,
   filterFields,
@@ -14,9 +14,9 @@ import {
   matchesBinding,
   unknownFilter,
   visitBoundRules
-} from "../admin/internal/aclBindings.js"
-import { answerList, innerList } from "../requests/internal/answerList.js"
-import { logged } from "../requests/internal/logged.js"
+} from "../admin/aclBindings.js"
+import { answerList, innerList } from "../requests/answerList.js"
+import { logged } from "../requests/logged.js"
 
 const acls = array({ principal: string, host: string, operation: int8, permissionType: int8 })
 

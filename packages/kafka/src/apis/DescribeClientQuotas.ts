@@ -3,14 +3,14 @@
  */
 import { quotaEntityOf } from "@effectmq/schemas/metadata/Configs"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, float64, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { Administration, failed, notAdministrator, succeeded } from "../admin/internal/Administration.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { logged } from "../requests/internal/logged.js"
-import { repeatsIn } from "../internal/repeats.js"
+import { Administration, failed, notAdministrator, succeeded } from "../admin/Administration.js"
+import { answerList } from "../requests/answerList.js"
+import { logged } from "../requests/logged.js"
+import { repeatsIn } from "../requests/repeats.js"
 
 export const table = new ApiTable({
   key: 48,

@@ -1,12 +1,12 @@
 /**
  * DescribeCluster: the brokers of the cluster.
  */
-import { apiWith } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { clusterOperations, notAsked } from "../topics/authorizedOperations.js"
+import { clusterOperations, notAsked } from "../access/authorizedOperations.js"
 
 const table = new ApiTable({
   key: 60,

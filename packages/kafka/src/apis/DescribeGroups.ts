@@ -1,16 +1,16 @@
 /**
  * DescribeGroups: the state of groups, and who is in them.
  */
-import { type Call, plainApi } from "../Api.js"
+import { type Call, plainApi } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, bytes, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { metadataOf } from "../groups/core/GroupMembers.js"
 import { noBytes } from "../groups/core/GroupMessages.js"
-import { groupOperationsOf, groupProblem } from "../groups/groupRights.js"
+import { groupOperationsOf, groupProblem } from "../access/groupRights.js"
 import { groupStateName } from "../groups/groupStateName.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { notAsked } from "../topics/authorizedOperations.js"
+import { answerList } from "../requests/answerList.js"
+import { notAsked } from "../access/authorizedOperations.js"
 
 const table = new ApiTable({
   key: 15,

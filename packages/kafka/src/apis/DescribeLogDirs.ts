@@ -2,13 +2,13 @@
  * DescribeLogDirs: how much is stored of each partition. Every storage engine is told as a directory of its name.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
-import { charge } from "../requests/internal/turns.js"
-import { mayAskCluster, mayOnCluster, maySee, quietly } from "../topics/rights.js"
+import { charge } from "../requests/turns.js"
+import { mayAskCluster, mayOnCluster, maySee, quietly } from "../access/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
 
 const table = new ApiTable({

@@ -2,16 +2,16 @@
  * DescribeProducers: the idempotent and transactional producers that partitions remember, and where their open transactions begin.
  */
 import * as Effect from "effect/Effect"
-import { type Call, plainApi } from "../Api.js"
+import { type Call, plainApi } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, string } from "../codec/Field.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { elementsAtOnceMax, encodeInSteps } from "../requests/internal/encodeInSteps.js"
-import { openLed } from "../requests/internal/openLed.js"
-import { forEachInTurns } from "../requests/internal/turns.js"
+import { answerList } from "../requests/answerList.js"
+import { elementsAtOnceMax, encodeInSteps } from "../requests/encodeInSteps.js"
+import { openLed } from "../requests/openLed.js"
+import { forEachInTurns } from "../requests/turns.js"
 import type { Partition } from "../topics/Partition.js"
-import { isRefusedByName, mayRead } from "../topics/rights.js"
+import { isRefusedByName, mayRead } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 61,

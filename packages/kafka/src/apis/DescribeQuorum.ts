@@ -6,12 +6,12 @@ import type { ClusterNode, ClusterStatus } from "@effectmq/schemas/admin/Cluster
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { api, type Handler } from "../Api.js"
+import { api, type Handler } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, since, string, uint16, uuid } from "../codec/Field.js"
-import { Administration, failed, type Outcome, succeeded } from "../admin/internal/Administration.js"
-import { logged } from "../requests/internal/logged.js"
+import { Administration, failed, type Outcome, succeeded } from "../admin/Administration.js"
+import { logged } from "../requests/logged.js"
 
 const replicas = array({
   replicaId: int32,

@@ -2,17 +2,17 @@
  * DescribeShareGroupOffsets: the first offset that a share group has not settled in each partition, and its lag. -1 where it is not known.
  */
 import * as Effect from "effect/Effect"
-import { type Call, plainApi } from "../Api.js"
+import { type Call, plainApi } from "../requests/Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, since, string, uuid, zeroUuid } from "../codec/Field.js"
 import type { GroupOffsets } from "../groups/core/GroupOffsets.js"
-import { groupProblem } from "../groups/groupRights.js"
-import { failed, succeeded } from "../admin/internal/Administration.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { shareLag } from "../groups/internal/core/shareText.js"
-import { forEachInTurns } from "../requests/internal/turns.js"
-import { maySeeOffsets, quietly } from "../topics/rights.js"
+import { groupProblem } from "../access/groupRights.js"
+import { failed, succeeded } from "../admin/Administration.js"
+import { answerList } from "../requests/answerList.js"
+import { shareLag } from "../groups/core/shareText.js"
+import { forEachInTurns } from "../requests/turns.js"
+import { maySeeOffsets, quietly } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 90,

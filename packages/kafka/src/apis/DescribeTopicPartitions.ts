@@ -3,16 +3,16 @@
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, string, struct, uuid, zeroUuid } from "../codec/Field.js"
-import { missingTopicCode } from "../topics/internal/missingTopicCode.js"
-import { positionOf } from "../topics/internal/TopicList.js"
-import { nextTurn, stepUnits } from "../requests/internal/turns.js"
-import { authorizedOperations, notAsked } from "../topics/authorizedOperations.js"
-import { isRefusedByName, maySee, quietly } from "../topics/rights.js"
+import { missingTopicCode } from "../topics/missingTopicCode.js"
+import { positionOf } from "../topics/TopicList.js"
+import { nextTurn, stepUnits } from "../requests/turns.js"
+import { authorizedOperations, notAsked } from "../access/authorizedOperations.js"
+import { isRefusedByName, maySee, quietly } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 75,

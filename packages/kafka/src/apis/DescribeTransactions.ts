@@ -1,21 +1,21 @@
 /**
  * DescribeTransactions: the state of transactional ids, from their coordinator.
  */
-import { type Image, topicOf } from "@effectmq/metadata/core/Image"
-import { consumerSlot, offsetsTopic, slotCount } from "@effectmq/metadata/core/Placement"
+import { type Image, topicOf } from "@effectmq/metadata/core/image/Image"
+import { consumerSlot, offsetsTopic, slotCount } from "@effectmq/metadata/core/placement/Placement"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, string } from "../codec/Field.js"
-import { answerList } from "../requests/internal/answerList.js"
-import type { Transaction } from "../transactions/internal/core/Transaction.js"
-import { maySeeTransactionalId } from "../transactions/internal/transactionCalls.js"
-import { Transactions } from "../transactions/internal/Transactions.js"
-import type { Client } from "../Session.js"
-import { mayLocate, quietly } from "../topics/rights.js"
+import { answerList } from "../requests/answerList.js"
+import type { Transaction } from "../transactions/core/Transaction.js"
+import { maySeeTransactionalId } from "../transactions/transactionCalls.js"
+import { Transactions } from "../transactions/Transactions.js"
+import type { Client } from "../sessions/Session.js"
+import { mayLocate, quietly } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 65,

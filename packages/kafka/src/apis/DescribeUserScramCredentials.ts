@@ -1,18 +1,18 @@
 /**
  * DescribeUserScramCredentials: which SCRAM mechanisms the users of the client's tenant have keys for.
  */
-import { userOf } from "@effectmq/metadata/core/Image"
+import { userOf } from "@effectmq/metadata/core/image/Image"
 import type { User } from "@effectmq/schemas/metadata/User"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { Administration, failed, notAdministrator, succeeded } from "../admin/internal/Administration.js"
-import { scramMechanisms } from "../admin/internal/scramMechanisms.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { logged } from "../requests/internal/logged.js"
-import { repeatsIn } from "../internal/repeats.js"
+import { Administration, failed, notAdministrator, succeeded } from "../admin/Administration.js"
+import { scramMechanisms } from "../admin/scramMechanisms.js"
+import { answerList } from "../requests/answerList.js"
+import { logged } from "../requests/logged.js"
+import { repeatsIn } from "../requests/repeats.js"
 
 export const table = new ApiTable({
   key: 50,

@@ -1,13 +1,13 @@
 /**
  * ElectLeaders: a shard group returns to its preferred owner by itself, as soon as that is in sync. So this only says where that has not happened.
  */
-import { apiWith } from "../Api.js"
-import { Broker, type PartitionLeader } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker, type PartitionLeader } from "../cluster/Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { mayOnCluster } from "../topics/rights.js"
+import { answerList } from "../requests/answerList.js"
+import { mayOnCluster } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 43,

@@ -2,12 +2,12 @@
  * EndTxn: commits or aborts. It is answered when the outcome is durable; the markers follow.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bool, int16, int32, int64, optional, since, string } from "../codec/Field.js"
-import { coordinate } from "../transactions/internal/transactionCalls.js"
-import { Transactions } from "../transactions/internal/Transactions.js"
+import { coordinate } from "../transactions/transactionCalls.js"
+import { Transactions } from "../transactions/Transactions.js"
 
 const table = new ApiTable({
   key: 26,

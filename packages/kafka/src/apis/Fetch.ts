@@ -11,8 +11,8 @@ import { systemTime } from "@effectmq/runtime/clock/Time"
 import { type Counter, Meters } from "@effectmq/metrics/Meters"
 import { batchRecordCount } from "@effectmq/schemas/record/RecordBatch"
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { api, type Call, type Handler } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import {
@@ -31,14 +31,14 @@ import {
   tagged,
   uuid
 } from "../codec/Field.js"
-import { type FetchEntry, FetchSet } from "../fetch/FetchSet.js"
+import { type FetchEntry, FetchSet } from "../sessions/FetchSet.js"
 import type { EntryRead, readEntry } from "../fetch/readEntry.js"
-import { type Collected, collectReads } from "../fetch/internal/collectReads.js"
-import { elementsAtOnceMax, encodeInSteps } from "../requests/internal/encodeInSteps.js"
-import { traceFetch } from "../fetch/internal/observeConsumer.js"
-import { RackReads } from "../fetch/internal/replicas/RackReads.js"
-import { isOverQuota, throttleReading, withinQuota } from "../fetch/internal/throttleReading.js"
-import { charge, nextTurn } from "../requests/internal/turns.js"
+import { type Collected, collectReads } from "../fetch/collectReads.js"
+import { elementsAtOnceMax, encodeInSteps } from "../requests/encodeInSteps.js"
+import { traceFetch } from "../fetch/observeConsumer.js"
+import { RackReads } from "../fetch/replicas/RackReads.js"
+import { isOverQuota, throttleReading, withinQuota } from "../fetch/throttleReading.js"
+import { charge, nextTurn } from "../requests/turns.js"
 
 export const table = new ApiTable({
   key: 1,

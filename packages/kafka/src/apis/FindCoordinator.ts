@@ -4,15 +4,15 @@
 import { versionOf } from "@effectmq/schemas/Features"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, int8, nullable, optional, since, string } from "../codec/Field.js"
-import { mayDoWithGroup } from "../groups/groupRights.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { maySeeTransactionalId } from "../transactions/internal/transactionCalls.js"
-import { hasTransactions } from "../transactions/internal/Transactions.js"
+import { mayDoWithGroup } from "../access/groupRights.js"
+import { answerList } from "../requests/answerList.js"
+import { maySeeTransactionalId } from "../transactions/transactionCalls.js"
+import { hasTransactions } from "../transactions/Transactions.js"
 
 export const table = new ApiTable({
   key: 10,

@@ -2,7 +2,7 @@
  * GetTelemetrySubscriptions: which metrics clients are to send: none. They ask again after a while.
  */
 import { randomBytes } from "node:crypto"
-import { plainApi } from "../Api.js"
+import { plainApi } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int8, optional, string, uuid, zeroUuid } from "../codec/Field.js"

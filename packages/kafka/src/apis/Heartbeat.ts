@@ -1,11 +1,11 @@
 /**
  * Heartbeat: a member is there, and hears whether it has to join again.
  */
-import { plainApi } from "../Api.js"
+import { plainApi } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { int16, int32, nullable, optional, since, string } from "../codec/Field.js"
-import { groupProblem } from "../groups/groupRights.js"
+import { groupProblem } from "../access/groupRights.js"
 
 const table = new ApiTable({
   key: 12,

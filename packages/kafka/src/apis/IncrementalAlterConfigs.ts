@@ -2,15 +2,15 @@
  * IncrementalAlterConfigs: changes single configs of a topic, a group or the brokers.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, int8, nullable, optional, string } from "../codec/Field.js"
-import { resourceConfigs } from "../admin/internal/resourceConfigs.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { alterTopic, changedText } from "../topics/alterTopic.js"
-import { resource } from "../topics/describeConfigs.js"
-import { withConfigs } from "../topics/topicConfigs.js"
+import { resourceConfigs } from "../admin/resourceConfigs.js"
+import { answerList } from "../requests/answerList.js"
+import { alterTopic, changedText } from "../admin/alterTopic.js"
+import { resource } from "../configs/describeConfigs.js"
+import { withConfigs } from "../configs/topicConfigs.js"
 import { afterCatchUp, TopicMaker } from "../topics/TopicMaker.js"
 
 const table = new ApiTable({

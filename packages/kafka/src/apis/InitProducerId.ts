@@ -3,13 +3,13 @@
  * its predecessor and aborts what that has left open.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bool, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
-import { coordinate, mayUseTransactionalId } from "../transactions/internal/transactionCalls.js"
-import { Transactions } from "../transactions/internal/Transactions.js"
-import { mayProduceIdempotently } from "../topics/rights.js"
+import { coordinate, mayUseTransactionalId } from "../transactions/transactionCalls.js"
+import { Transactions } from "../transactions/Transactions.js"
+import { mayProduceIdempotently } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 22,

@@ -3,15 +3,15 @@
  */
 import { randomUUID } from "node:crypto"
 import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
-import { plainApi } from "../Api.js"
+import { plainApi } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, bytes, int16, int32, nullable, nullableSince, optional, since, string } from "../codec/Field.js"
 import type { JoinResult } from "../groups/core/GroupMessages.js"
-import { groupProblem } from "../groups/groupRights.js"
-import { limitNames } from "../groups/internal/core/limitNames.js"
-import { limits } from "../internal/limits.js"
-import { PendingAnswer } from "../PendingAnswer.js"
+import { groupProblem } from "../access/groupRights.js"
+import { limitNames } from "../groups/core/limitNames.js"
+import { limits } from "../limits.js"
+import { PendingAnswer } from "../requests/PendingAnswer.js"
 
 const table = new ApiTable({
   key: 11,

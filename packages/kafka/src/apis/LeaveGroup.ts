@@ -3,13 +3,13 @@
  *
  * The last one is answered when the group is stored as empty. Else a crash would bring it back, and the next would wait out its session.
  */
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
-import { groupProblem } from "../groups/groupRights.js"
-import { auditChanges } from "../admin/internal/auditChanges.js"
-import { PendingAnswer } from "../PendingAnswer.js"
+import { groupProblem } from "../access/groupRights.js"
+import { auditChanges } from "../admin/auditChanges.js"
+import { PendingAnswer } from "../requests/PendingAnswer.js"
 
 const table = new ApiTable({
   key: 13,

@@ -3,15 +3,15 @@
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int8, optional, since, string } from "../codec/Field.js"
-import { mayDoWithGroup } from "../groups/groupRights.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { resource } from "../topics/describeConfigs.js"
-import { mayAskCluster, mayOnCluster, maySee, quietly } from "../topics/rights.js"
+import { mayDoWithGroup } from "../access/groupRights.js"
+import { answerList } from "../requests/answerList.js"
+import { resource } from "../configs/describeConfigs.js"
+import { mayAskCluster, mayOnCluster, maySee, quietly } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 74,

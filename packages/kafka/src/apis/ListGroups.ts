@@ -1,15 +1,15 @@
 /**
  * ListGroups: the groups of the tenant.
  */
-import { plainApi } from "../Api.js"
+import { plainApi } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, since, string } from "../codec/Field.js"
-import { mayDoWithGroup } from "../groups/groupRights.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { mayOnCluster, quietly } from "../topics/rights.js"
+import { mayDoWithGroup } from "../access/groupRights.js"
+import { answerList } from "../requests/answerList.js"
+import { mayOnCluster, quietly } from "../access/rights.js"
 import { groupStateName } from "../groups/groupStateName.js"
-import { modernStateName } from "../groups/internal/describeModern.js"
+import { modernStateName } from "../requests/groups/describeModern.js"
 
 export const table = new ApiTable({
   key: 16,

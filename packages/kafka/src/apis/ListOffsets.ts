@@ -3,20 +3,20 @@
  */
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
+import { api, type Call, type Handler } from "../requests/Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, between, int16, int32, int64, int8, optional, since, string } from "../codec/Field.js"
-import { offsetsTopic } from "../groups/GroupSlots.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { admitRead } from "../requests/internal/consistency.js"
-import { viewedLogOf } from "../fetch/internal/offsetsView.js"
-import { charge, forEachInTurns } from "../requests/internal/turns.js"
+import { offsetsTopic } from "../cluster/GroupSlots.js"
+import { answerList } from "../requests/answerList.js"
+import { admitRead } from "../requests/consistency.js"
+import { viewedLogOf } from "../fetch/offsetsView.js"
+import { charge, forEachInTurns } from "../requests/turns.js"
 import { epochAt, epochErrorCode, noEpoch } from "../topics/leaderEpochs.js"
 import type { Partition as OpenPartition } from "../topics/Partition.js"
-import { maySeeOffsets, unknownTopicCode } from "../topics/rights.js"
+import { maySeeOffsets, unknownTopicCode } from "../access/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
-import { TimestampSearch } from "../topics/timestamps.js"
+import { TimestampSearch } from "../records/timestamps.js"
 
 export const table = new ApiTable({
   key: 2,

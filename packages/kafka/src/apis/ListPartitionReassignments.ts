@@ -1,14 +1,14 @@
 /**
  * ListPartitionReassignments: the partitions that are being copied to other nodes.
  */
-import { groupsOf } from "@effectmq/metadata/core/Groups"
+import { groupsOf } from "@effectmq/metadata/core/placement/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, nullable, optional, string } from "../codec/Field.js"
-import { isReassigned, reassignmentOf } from "../admin/internal/reassignments.js"
-import { mayOnCluster } from "../topics/rights.js"
+import { isReassigned, reassignmentOf } from "../admin/reassignments.js"
+import { mayOnCluster } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 46,

@@ -4,16 +4,16 @@
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import type { RE2JS } from "re2js"
-import { apiWith, type Call } from "../Api.js"
+import { apiWith, type Call } from "../requests/Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { compilePattern } from "../groups/internal/TopicPatterns.js"
-import { phases } from "../transactions/internal/core/Transaction.js"
-import { maySeeTransactionalId } from "../transactions/internal/transactionCalls.js"
-import { Transactions, type TransactionsService } from "../transactions/internal/Transactions.js"
-import { quietly } from "../topics/rights.js"
+import { answerList } from "../requests/answerList.js"
+import { compilePattern } from "../requests/groups/TopicPatterns.js"
+import { phases } from "../transactions/core/Transaction.js"
+import { maySeeTransactionalId } from "../transactions/transactionCalls.js"
+import { Transactions, type TransactionsService } from "../transactions/Transactions.js"
+import { quietly } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 66,

@@ -4,8 +4,8 @@
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
-import { api, type Call, type Handler } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { api, type Call, type Handler } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import {
@@ -22,14 +22,14 @@ import {
   uuid,
   zeroUuid
 } from "../codec/Field.js"
-import { offsetsTopic } from "../groups/GroupSlots.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { mayReadView, viewUuidOf } from "../fetch/internal/offsetsView.js"
-import { viewedSlotsOf } from "../groups/internal/viewedSlots.js"
-import { missingTopicCode } from "../topics/internal/missingTopicCode.js"
-import { distinct } from "../internal/repeats.js"
-import { authorizedOperations, clusterOperations, notAsked } from "../topics/authorizedOperations.js"
-import { isRefusedByName, mayCreate, mayLocate, maySee, quietly } from "../topics/rights.js"
+import { offsetsTopic } from "../cluster/GroupSlots.js"
+import { answerList } from "../requests/answerList.js"
+import { mayReadView, viewUuidOf } from "../fetch/offsetsView.js"
+import { viewedSlotsOf } from "../cluster/viewedSlots.js"
+import { missingTopicCode } from "../topics/missingTopicCode.js"
+import { distinct } from "../requests/repeats.js"
+import { authorizedOperations, clusterOperations, notAsked } from "../access/authorizedOperations.js"
+import { isRefusedByName, mayCreate, mayLocate, maySee, quietly } from "../access/rights.js"
 import { errorCodeOf, TopicMaker, topicNameProblem } from "../topics/TopicMaker.js"
 
 export const table = new ApiTable({

@@ -2,19 +2,19 @@
  * OffsetDelete: a group forgets how far it has read, in topics that none of its members reads.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable, neverFlexible, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, optional, string } from "../codec/Field.js"
-import { auditChanges } from "../admin/internal/auditChanges.js"
+import { auditChanges } from "../admin/auditChanges.js"
 import type { OffsetPlace } from "../groups/core/GroupOffsets.js"
-import { groupProblem } from "../groups/groupRights.js"
-import { distinct } from "../internal/repeats.js"
-import { afterWrites } from "../internal/afterWrites.js"
-import { pendingOf } from "../transactions/internal/pendingOf.js"
-import { Transactions } from "../transactions/internal/Transactions.js"
-import { PendingAnswer } from "../PendingAnswer.js"
-import { isRefusedByName, mayRead } from "../topics/rights.js"
+import { groupProblem } from "../access/groupRights.js"
+import { distinct } from "../requests/repeats.js"
+import { afterWrites } from "../groups/afterWrites.js"
+import { pendingOf } from "../transactions/pendingOf.js"
+import { Transactions } from "../transactions/Transactions.js"
+import { PendingAnswer } from "../requests/PendingAnswer.js"
+import { isRefusedByName, mayRead } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 47,

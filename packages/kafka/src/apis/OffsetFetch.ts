@@ -4,7 +4,7 @@
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
-import { apiWith, type Call } from "../Api.js"
+import { apiWith, type Call } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import {
@@ -23,12 +23,12 @@ import {
 } from "../codec/Field.js"
 import type { GroupOffsets } from "../groups/core/GroupOffsets.js"
 import type { CommittedOffset } from "../groups/core/GroupRecords.js"
-import { groupProblem } from "../groups/groupRights.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { nextTurn, runInTurns, visitInTurns } from "../requests/internal/turns.js"
-import { elementsAtOnceMax, encodeInSteps } from "../requests/internal/encodeInSteps.js"
-import { Transactions, type TransactionsService } from "../transactions/internal/Transactions.js"
-import { isRefusedByName, maySeeOffsets, quietly } from "../topics/rights.js"
+import { groupProblem } from "../access/groupRights.js"
+import { answerList } from "../requests/answerList.js"
+import { nextTurn, runInTurns, visitInTurns } from "../requests/turns.js"
+import { elementsAtOnceMax, encodeInSteps } from "../requests/encodeInSteps.js"
+import { Transactions, type TransactionsService } from "../transactions/Transactions.js"
+import { isRefusedByName, maySeeOffsets, quietly } from "../access/rights.js"
 
 export const table = new ApiTable({
   key: 9,

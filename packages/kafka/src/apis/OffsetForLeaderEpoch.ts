@@ -2,14 +2,14 @@
  * OffsetForLeaderEpoch: where the records of an epoch end. A consumer asks when it doubts that what it read is still there.
  */
 import * as Effect from "effect/Effect"
-import { type Call, plainApi } from "../Api.js"
+import { type Call, plainApi } from "../requests/Api.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, optional, since, string } from "../codec/Field.js"
-import { openLed } from "../requests/internal/openLed.js"
-import { forEachInTurns } from "../requests/internal/turns.js"
+import { openLed } from "../requests/openLed.js"
+import { forEachInTurns } from "../requests/turns.js"
 import { epochEndOffset, epochErrorCode } from "../topics/leaderEpochs.js"
-import { mayOnCluster, maySeeOffsets, unknownTopicCode } from "../topics/rights.js"
+import { mayOnCluster, maySeeOffsets, unknownTopicCode } from "../access/rights.js"
 
 export const table = new ApiTable({
   key: 23,

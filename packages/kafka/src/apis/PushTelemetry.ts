@@ -1,7 +1,7 @@
 /**
  * PushTelemetry: metrics of a client. None were asked for: what comes is let go.
  */
-import { plainApi } from "../Api.js"
+import { plainApi } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bool, bytes, int16, int32, int8, optional, uuid } from "../codec/Field.js"

@@ -2,11 +2,11 @@
  * SaslAuthenticate: one step of the mechanism that SaslHandshake chose. After a refusal the connection ends.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { bytes, int16, int64, nullable, optional, since, string } from "../codec/Field.js"
-import { Sasl } from "../Sasl.js"
+import { Sasl } from "../access/Sasl.js"
 
 export const table = new ApiTable({
   key: 36,

@@ -1,11 +1,11 @@
 /**
  * SaslHandshake: how the client is going to show who it is.
  */
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable, neverFlexible } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, string } from "../codec/Field.js"
-import { mechanisms as usual, Sasl } from "../Sasl.js"
+import { mechanisms as usual, Sasl } from "../access/Sasl.js"
 
 export const table = new ApiTable({
   key: 17,

@@ -2,16 +2,16 @@
  * ShareAcknowledge: a member of a share group accepts, releases, rejects or renews records. It is answered when that is durable.
  */
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
+import { apiWith } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, nullable, optional, since, string, uuid } from "../codec/Field.js"
-import { failed, type Outcome, succeeded } from "../admin/internal/Administration.js"
-import { logged } from "../requests/internal/logged.js"
-import { acknowledgedTopics } from "../shares/internal/core/settlements.js"
-import { ShareSession, sessionEpochs, sessionOf } from "../shares/internal/ShareSession.js"
-import { Shares } from "../shares/internal/Shares.js"
-import { acknowledgeAll, currentLeader, nodeEndpoints, responsesOf, sessionTooLarge } from "../shares/internal/shareAnswers.js"
+import { failed, type Outcome, succeeded } from "../admin/Administration.js"
+import { logged } from "../requests/logged.js"
+import { acknowledgedTopics } from "../shares/core/settlements.js"
+import { ShareSession, sessionEpochs, sessionOf } from "../shares/ShareSession.js"
+import { Shares } from "../shares/Shares.js"
+import { acknowledgeAll, currentLeader, nodeEndpoints, responsesOf, sessionTooLarge } from "../shares/shareAnswers.js"
 
 const table = new ApiTable({
   key: 79,

@@ -3,19 +3,19 @@
  */
 import { Meters } from "@effectmq/metrics/Meters"
 import * as Effect from "effect/Effect"
-import { api, type Handler } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { api, type Handler } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable, type RequestOf, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, int8, nullable, optional, records, since, string, uuid } from "../codec/Field.js"
-import { failed, type Outcome, succeeded } from "../admin/internal/Administration.js"
-import { logged } from "../requests/internal/logged.js"
-import { acknowledgedTopics } from "../shares/internal/core/settlements.js"
-import { AnswerMemory } from "../shares/internal/AnswerMemory.js"
-import { type Polled, pollShares } from "../shares/internal/pollShares.js"
-import { Acquired } from "../shares/internal/SharePartition.js"
-import { placeKey, type SharePlace, ShareSession, sessionEpochs, sessionOf } from "../shares/internal/ShareSession.js"
-import { Shares } from "../shares/internal/Shares.js"
+import { failed, type Outcome, succeeded } from "../admin/Administration.js"
+import { logged } from "../requests/logged.js"
+import { acknowledgedTopics } from "../shares/core/settlements.js"
+import { AnswerMemory } from "../shares/AnswerMemory.js"
+import { type Polled, pollShares } from "../shares/pollShares.js"
+import { Acquired } from "../shares/SharePartition.js"
+import { placeKey, type SharePlace, ShareSession, sessionEpochs, sessionOf } from "../shares/ShareSession.js"
+import { Shares } from "../shares/Shares.js"
 import {
   acknowledgeAll,
   currentLeader,
@@ -23,9 +23,9 @@ import {
   nodeEndpoints,
   responsesOf,
   sessionTooLarge
-} from "../shares/internal/shareAnswers.js"
-import { isOverQuota, throttleReading, withinQuota } from "../fetch/internal/throttleReading.js"
-import { runInTurns, visitInTurns } from "../requests/internal/turns.js"
+} from "../shares/shareAnswers.js"
+import { isOverQuota, throttleReading, withinQuota } from "../fetch/throttleReading.js"
+import { runInTurns, visitInTurns } from "../requests/turns.js"
 
 const table = new ApiTable({
   key: 78,

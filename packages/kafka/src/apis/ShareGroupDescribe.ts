@@ -1,11 +1,11 @@
 /**
  * ShareGroupDescribe: the members of share groups, with their partitions.
  */
-import { plainApi } from "../Api.js"
+import { plainApi } from "../requests/Api.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, bool, int16, int32, nullable, optional, string } from "../codec/Field.js"
-import { answerList } from "../requests/internal/answerList.js"
-import { describedAssignment, describeModern } from "../groups/internal/describeModern.js"
+import { answerList } from "../requests/answerList.js"
+import { describedAssignment, describeModern } from "../requests/groups/describeModern.js"
 
 const table = new ApiTable({
   key: 77,

@@ -3,12 +3,12 @@
  */
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
-import { apiWith } from "../Api.js"
-import { Broker } from "../Broker.js"
+import { apiWith } from "../requests/Api.js"
+import { Broker } from "../cluster/Broker.js"
 import { ApiTable } from "../codec/ApiTable.js"
 import { array, int32, nullable, optional, string } from "../codec/Field.js"
-import { groupTexts, memberTimes } from "../groups/internal/groupConfigs.js"
-import { answerHeartbeat, heartbeatResponse, withAccess } from "../groups/internal/heartbeats.js"
+import { groupTexts, memberTimes } from "../groups/groupConfigs.js"
+import { answerHeartbeat, heartbeatResponse, withAccess } from "../requests/groups/heartbeats.js"
 
 const table = new ApiTable({
   key: 76,

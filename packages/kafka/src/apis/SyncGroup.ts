@@ -2,14 +2,14 @@
  * SyncGroup: the leader says who gets what, and every member is answered with its part.
  */
 import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
-import { plainApi } from "../Api.js"
+import { plainApi } from "../requests/Api.js"
 import { ApiTable, type ResponseOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bytes, int16, int32, nullable, optional, since, string } from "../codec/Field.js"
 import { noBytes } from "../groups/core/GroupMessages.js"
-import { groupProblem } from "../groups/groupRights.js"
-import { limitNames } from "../groups/internal/core/limitNames.js"
-import { PendingAnswer } from "../PendingAnswer.js"
+import { groupProblem } from "../access/groupRights.js"
+import { limitNames } from "../groups/core/limitNames.js"
+import { PendingAnswer } from "../requests/PendingAnswer.js"
 
 const table = new ApiTable({
   key: 14,

@@ -3,17 +3,17 @@
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
-import { apiWith, type Call } from "../Api.js"
+import { apiWith, type Call } from "../requests/Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, int16, int32, int64, nullable, optional, since, string } from "../codec/Field.js"
-import { groupProblem } from "../groups/groupRights.js"
-import { checkOffsets } from "../groups/internal/checkOffsets.js"
-import { limitNames } from "../groups/internal/core/limitNames.js"
-import { limits } from "../internal/limits.js"
-import type { PendingOffset } from "../transactions/internal/core/TransactionRecords.js"
-import { mayUseTransactionalId } from "../transactions/internal/transactionCalls.js"
-import { Transactions, type TransactionsService } from "../transactions/internal/Transactions.js"
+import { groupProblem } from "../access/groupRights.js"
+import { checkOffsets } from "../requests/groups/checkOffsets.js"
+import { limitNames } from "../groups/core/limitNames.js"
+import { limits } from "../limits.js"
+import type { PendingOffset } from "../transactions/core/TransactionRecords.js"
+import { mayUseTransactionalId } from "../transactions/transactionCalls.js"
+import { Transactions, type TransactionsService } from "../transactions/Transactions.js"
 
 const table = new ApiTable({
   key: 28,

@@ -4,15 +4,15 @@
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import * as Effect from "effect/Effect"
-import { apiWith, type Call } from "../Api.js"
+import { apiWith, type Call } from "../requests/Api.js"
 import { ApiTable, type RequestOf } from "../codec/ApiTable.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
 import { array, bool, int16, int32, int64, int8, since, string } from "../codec/Field.js"
-import { type AuditChange, auditChanges } from "../admin/internal/auditChanges.js"
-import { openLed } from "../requests/internal/openLed.js"
-import { forEachInTurns } from "../requests/internal/turns.js"
+import { type AuditChange, auditChanges } from "../admin/auditChanges.js"
+import { openLed } from "../requests/openLed.js"
+import { forEachInTurns } from "../requests/turns.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
-import { mayOnCluster } from "../topics/rights.js"
+import { mayOnCluster } from "../access/rights.js"
 
 const table = new ApiTable({
   key: 27,

@@ -3,18 +3,18 @@
  */
 import type { AbortedRange } from "@effectmq/storage/shards/TransactionIndex"
 import * as Effect from "effect/Effect"
-import type { Call } from "../Api.js"
+import type { Call } from "../requests/Api.js"
 import { ErrorCode } from "../codec/ErrorCode.js"
-import { abortedInFetch } from "./internal/abortedInFetch.js"
-import { codeIfLeading } from "../requests/internal/codeIfLeading.js"
-import { answeredBatches, before, type Reading, readRecords, readSifted } from "./internal/fetchBatches.js"
-import { isOffsetsView, readViewedLog, viewedLogOf } from "./internal/offsetsView.js"
-import type { Client } from "../Session.js"
+import { abortedInFetch } from "./abortedInFetch.js"
+import { codeIfLeading } from "../requests/codeIfLeading.js"
+import { answeredBatches, before, type Reading, readRecords, readSifted } from "./fetchBatches.js"
+import { isOffsetsView, readViewedLog, viewedLogOf } from "./offsetsView.js"
+import type { Client } from "../sessions/Session.js"
 import { epochErrorCode } from "../topics/leaderEpochs.js"
 import type { Partition } from "../topics/Partition.js"
-import { mayRead, unknownTopicCode } from "../topics/rights.js"
+import { mayRead, unknownTopicCode } from "../access/rights.js"
 import { storageErrorCode } from "../topics/storageErrorCode.js"
-import type { FetchEntry } from "./FetchSet.js"
+import type { FetchEntry } from "../sessions/FetchSet.js"
 
 export interface EntryRead {
   readonly errorCode: number

@@ -13,26 +13,20 @@ import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { CoordinatorLog, type KeyedRecord, type Records } from "../internal/CoordinatorLog.js"
-import { GroupMemory } from "./internal/GroupMemory.js"
-import { heartbeatClassic, leaveClassic } from "./internal/core/classicMembers.js"
-import {
-  type HeartbeatRequest,
-  type HeartbeatResult,
-  heartbeatProblem,
-  type Refusal,
-  refusal
-} from "./internal/core/Heartbeat.js"
-import { ModernGroup } from "./internal/core/ModernGroup.js"
-import { type GroupTopics, noTopics, partitionKey } from "./internal/core/PartitionKey.js"
-import { CommitApplier } from "./internal/CommitApplier.js"
-import { DeletedTopicOffsets } from "./internal/DeletedTopicOffsets.js"
-import { expiredOffsets, isDeserted } from "./internal/expiry.js"
-import { defaultGroupLimits, type GroupCoordinatorLimits } from "./internal/GroupCoordinatorLimits.js"
-import { type ReplayedGroup, replayGroups } from "./internal/GroupReplay.js"
-import { limitNames } from "./internal/core/limitNames.js"
-import { type ConvertibleGroup, ModernGroups } from "./internal/ModernGroups.js"
-import { OffsetRemoval } from "./internal/OffsetRemoval.js"
+import { CoordinatorLog, type KeyedRecord, type Records } from "./CoordinatorLog.js"
+import { GroupMemory } from "./GroupMemory.js"
+import { heartbeatClassic, leaveClassic } from "./core/classicMembers.js"
+import { type HeartbeatRequest, type HeartbeatResult, heartbeatProblem, type Refusal, refusal } from "./core/Heartbeat.js"
+import { ModernGroup } from "./core/ModernGroup.js"
+import { type GroupTopics, noTopics, partitionKey } from "./core/PartitionKey.js"
+import { CommitApplier } from "./offsets/CommitApplier.js"
+import { DeletedTopicOffsets } from "./offsets/DeletedTopicOffsets.js"
+import { expiredOffsets, isDeserted } from "./offsets/expiry.js"
+import { defaultGroupLimits, type GroupCoordinatorLimits } from "../options/GroupCoordinatorLimits.js"
+import { type ReplayedGroup, replayGroups } from "./GroupReplay.js"
+import { limitNames } from "./core/limitNames.js"
+import { type ConvertibleGroup, ModernGroups } from "./ModernGroups.js"
+import { OffsetRemoval } from "./offsets/OffsetRemoval.js"
 import { ClassicGroup } from "./core/ClassicGroup.js"
 import {
   type Answer,

@@ -20,7 +20,7 @@ import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import type { AbortedRange } from "@effectmq/storage/shards/TransactionIndex"
-import { EncodedProducers, type ProducerState, writeProducer } from "./internal/ProducerState.js"
+import { EncodedProducers, type ProducerState, writeProducer } from "./ProducerState.js"
 
 export interface ProducerSnapshot<Producers = ReadonlyArray<ProducerState>> {
   /** Of the topic that this is of: one made later under the same name has another. */

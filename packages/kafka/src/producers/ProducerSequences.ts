@@ -11,8 +11,8 @@
  */
 import { type BatchHeader, readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import { postponedMs } from "@effectmq/runtime/clock/NodeClock"
-import { ProducerMap } from "./internal/ProducerMap.js"
-import { findCopy, type ProducerState, type SequencedBatch } from "./internal/ProducerState.js"
+import { ProducerMap } from "./ProducerMap.js"
+import { findCopy, type ProducerState, type SequencedBatch } from "./ProducerState.js"
 
 export type { ProducerState, SequencedBatch }
 

@@ -12,7 +12,7 @@
  * - Retention waits for the snapshot. A snapshot also covers a producer's batch long before retention can remove it. If retention is too short for that, the snapshot is
  *   written as soon as the batch has committed.
  */
-import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/replayState"
+import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/tables/replayState"
 import { limits as metadataLimits } from "@effectmq/metadata/core/limits"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -22,8 +22,8 @@ import type { Time } from "@effectmq/runtime/clock/Time"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { OpeningTurns } from "../internal/OpeningTurns.js"
-import { ProducerIds, unreadableMark } from "./internal/ProducerIds.js"
+import { OpeningTurns } from "../OpeningTurns.js"
+import { ProducerIds, unreadableMark } from "./ProducerIds.js"
 import {
   abridge,
   isSnapshotDue,
@@ -32,7 +32,7 @@ import {
   snapshotBytesMax,
   storedBytesMaxOf,
   takeSnapshot
-} from "./internal/producerSnapshots.js"
+} from "./producerSnapshots.js"
 import {
   firstUnrecovered,
   needsTier,
@@ -42,8 +42,8 @@ import {
   recoverWithoutTier,
   tailOffset,
   withoutHistory
-} from "./internal/recoverProducers.js"
-import { UrgentSnapshots } from "./internal/UrgentSnapshots.js"
+} from "./recoverProducers.js"
+import { UrgentSnapshots } from "./UrgentSnapshots.js"
 import { encodeProducerSnapshot, producerIdsKey, readProducerSnapshotInSteps, topicIdOfSnapshot } from "./ProducerRecords.js"
 import { defaultProducerLimits, type ProducerLimits, ProducerSequences } from "./ProducerSequences.js"
 import { ProducerTable, type ProducerTableHost } from "./ProducerTable.js"

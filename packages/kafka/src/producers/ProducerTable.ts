@@ -13,7 +13,7 @@ import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { TransactionIndex } from "@effectmq/storage/shards/TransactionIndex"
 import * as Data from "effect/Data"
-import { LazyMap, LazySet } from "../internal/LazyCollections.js"
+import { LazyMap, LazySet } from "../LazyCollections.js"
 import type { ProducerSequences, SequencedBatch, SequenceProblem } from "./ProducerSequences.js"
 
 /** The batch was not stored: its producer must begin anew, or is not the newest of its kind. */

@@ -1,15 +1,15 @@
 /**
  * A partition that is open: its shard, its producers, and who waits for its next records.
  */
-import { type Confirmed, type Ownership, soleOwnership } from "@effectmq/cluster/Ownership"
+import { type Confirmed, type Ownership, soleOwnership } from "@effectmq/cluster/ownership/Ownership"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { batchIsTransactional, setPartitionLeaderEpoch } from "@effectmq/schemas/record/RecordBatch"
 import type { TransactionMarker } from "@effectmq/schemas/record/TransactionMarker"
 import { CommittedReader } from "@effectmq/storage/shards/CommittedReader"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
-import { LazySet } from "../internal/LazyCollections.js"
-import type { PartitionGroup } from "./internal/PartitionGroup.js"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
+import { LazySet } from "../LazyCollections.js"
+import type { PartitionGroup } from "./PartitionGroup.js"
 import type { ProducerTable } from "../producers/ProducerTable.js"
 
 /** Told when there is more to read, or nothing any more. */

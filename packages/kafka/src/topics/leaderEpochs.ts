@@ -4,7 +4,7 @@
  * Readers see only committed records, so a new leader has either all that they have read, or none (the only replica was removed). Logs never
  * diverge in between, and no table of epochs is kept.
  */
-import { firstEpochOf } from "@effectmq/metadata/core/Placement"
+import { firstEpochOf } from "@effectmq/metadata/core/placement/Placement"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"

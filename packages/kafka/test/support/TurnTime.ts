@@ -1,4 +1,4 @@
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 
 /** A task that schedules another one leaves it to the next `endTick`, as the event loop does. */
 export class TurnTime extends ManualTime {

@@ -1,7 +1,7 @@
 /**
  * A message with random values in the fields that a version has, and the defaults in the others: as it is read back.
  */
-import type { SeededRandom } from "@effectmq/testing/SeededRandom"
+import type { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import type { Field } from "../../src/codec/Field.js"
 import type { Struct } from "../../src/codec/Struct.js"
 

@@ -2,10 +2,10 @@
  * A bound topic whose shards are not open yet. Publishes wait for the first try to open them; once that has failed they are refused.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { definiteError } from "@effectmq/storage/shards/WriteOutcome"
-import type { StreamBinding } from "../core/RouteTable.js"
-import type { Message } from "../Message.js"
-import type { PendingPublish } from "../Publish.js"
+import { definiteError } from "@effectmq/storage/WriteOutcome"
+import type { StreamBinding } from "../routing/core/RouteTable.js"
+import type { Message } from "../messages/Message.js"
+import type { PendingPublish } from "../routing/Publish.js"
 
 const waitingBytesMax = 64 * 1024 * 1024
 /** About what a waiting message costs beside its size. */

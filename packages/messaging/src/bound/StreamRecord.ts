@@ -4,8 +4,8 @@
  */
 import { headerName } from "@effectmq/schemas/record/Headers"
 import type { ReadHeader, RecordCursor } from "@effectmq/schemas/record/RecordCursor"
-import { Message } from "../Message.js"
-import { headerText, propertiesOfHeaders } from "../MessageHeaders.js"
+import { Message } from "../messages/Message.js"
+import { headerText, propertiesOfHeaders } from "../messages/MessageHeaders.js"
 
 /** The record's key as text; undefined where it is null or no text. */
 export const streamKeyOf = ({ key }: Pick<RecordCursor, "key">): string | undefined => headerText(key) || undefined

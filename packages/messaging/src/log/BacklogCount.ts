@@ -3,12 +3,12 @@
  * time, beside other work. Whoever comes back before it is done gets all that waits, and its count is of no use any more.
  */
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
-import { isForPublisherItself } from "../core/Match.js"
-import type { RouteTable } from "../core/RouteTable.js"
-import { isTransfer } from "../shared/internal/Transfer.js"
-import { CrowdPass, deliverIfDue } from "../delivery/internal/CrowdPass.js"
+import { isForPublisherItself } from "../subscribers/Match.js"
+import type { RouteTable } from "../routing/core/RouteTable.js"
+import { isTransfer } from "../routing/Transfer.js"
+import { CrowdPass, deliverIfDue } from "../delivery/CrowdPass.js"
 import type { MessageLog, ReadCallback } from "./MessageLog.js"
-import type { LogEntry, Match } from "../Subscriber.js"
+import type { LogEntry, Match } from "../subscribers/Subscriber.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 
 const pieceBytesMax = 128 * 1024

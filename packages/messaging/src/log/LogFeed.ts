@@ -15,7 +15,7 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { ReplayRider } from "./LogReplay.js"
 import type { MessageLog } from "./MessageLog.js"
-import type { LogEntry, Subscriber } from "../Subscriber.js"
+import type { LogEntry, Subscriber } from "../subscribers/Subscriber.js"
 
 /** `M`: what comes with an entry, for a session its match. */
 export interface FeedReader<M> {

@@ -11,7 +11,7 @@
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { inTurnWithRoom } from "@effectmq/runtime/scheduler/turns"
 import type { Arrivals } from "./Arrivals.js"
-import type { LogEntry, Subscriber } from "../Subscriber.js"
+import type { LogEntry, Subscriber } from "../subscribers/Subscriber.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** A feed that is behind. */

@@ -2,10 +2,10 @@
  * What one tenant has attached to topics, MQTT filters and exchanges, as of one image, indexed by where a message goes. Schema bindings and
  * sealed destinations are found this way.
  */
-import { type Image, topicOf } from "@effectmq/metadata/core/Image"
+import { type Image, topicOf } from "@effectmq/metadata/core/image/Image"
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import { sharedExchange } from "@effectmq/schemas/RoutingKey"
-import { FilterTree } from "../core/FilterTree.js"
+import { FilterTree } from "../topics/core/FilterTree.js"
 import type { MessageSource, MessageView } from "../Interceptor.js"
 
 export interface Destination {

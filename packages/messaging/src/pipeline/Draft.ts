@@ -1,11 +1,11 @@
 /**
  * A message while it passes the pipeline: what came, and the changes so far. A protocol says how its own form is read, checked and written.
  */
-import { parseTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
+import { parseTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/tracing/core/Traceparent"
 import { isReservedHeader, settableHeaders } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import type { MessageChange, MessageReach, MessageView } from "../Interceptor.js"
-import { headerBytes } from "../MessageHeaders.js"
+import { headerBytes } from "../messages/MessageHeaders.js"
 
 export interface Refusal {
   /** `too-large`: after a change. `failed`: an interceptor threw. */

@@ -3,12 +3,12 @@
  *
  * The trace context travels in the message's header `traceparent`, so it passes logs, nodes and protocols as any header does.
  */
-import { parseTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
-import { type Attributes, type Span, type SpansService, spanTimeMs } from "@effectmq/metrics/Spans"
+import { parseTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/tracing/core/Traceparent"
+import { type Attributes, type Span, type SpansService, spanTimeMs } from "@effectmq/metrics/tracing/Spans"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { MessageSource } from "../Interceptor.js"
-import { Message } from "../Message.js"
-import { type Acknowledger, type PublishedWill, willOf } from "../Publish.js"
+import { Message } from "../messages/Message.js"
+import { type Acknowledger, type PublishedWill, willOf } from "../routing/Publish.js"
 
 /** A client, and the topic, exchange or queue that it uses. */
 export type Endpoint = Pick<MessageSource, "tenant" | "protocol" | "destination" | "clientId">

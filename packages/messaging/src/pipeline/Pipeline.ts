@@ -10,9 +10,9 @@
  * - A diverted message is acknowledged only once its interceptor has stored it.
  * - Tracing refuses nothing, and never alters a valid `traceparent`.
  */
-import { formatTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/core/Traceparent"
-import { type Attributes, isSampled, Spans, type SpansService } from "@effectmq/metrics/Spans"
-import { ClientLines } from "@effectmq/network/core/ClientLines"
+import { formatTraceparent, type SpanContext, traceparentName } from "@effectmq/metrics/tracing/core/Traceparent"
+import { type Attributes, isSampled, Spans, type SpansService } from "@effectmq/metrics/tracing/Spans"
+import { ClientLines } from "@effectmq/network/clients/core/ClientLines"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Interceptor from "../Interceptor.js"

@@ -2,13 +2,13 @@
  * A `Message` of the shared topics in the pipeline: an MQTT publish or a will.
  */
 import { isUtf8 } from "node:buffer"
-import type { SpanContext } from "@effectmq/metrics/core/Traceparent"
+import type { SpanContext } from "@effectmq/metrics/tracing/core/Traceparent"
 import { headerName, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
-import type { PublishVerdict } from "../core/PublishRules.js"
-import { Message, type MessageProperties } from "../Message.js"
-import { headersOfProperties, headerText, propertiesOfHeaders } from "../MessageHeaders.js"
-import { sourceIdOfMessage } from "../sourceIdOfMessage.js"
+import type { PublishVerdict } from "../topics/core/PublishRules.js"
+import { Message, type MessageProperties } from "../messages/Message.js"
+import { headersOfProperties, headerText, propertiesOfHeaders } from "../messages/MessageHeaders.js"
+import { sourceIdOfMessage } from "../messages/sourceIdOfMessage.js"
 import { changedHeaders, Draft, type HeaderChanges, type Refusal } from "./Draft.js"
 import { traceParentOf } from "./MessageTrace.js"
 

@@ -1,8 +1,8 @@
 /**
  * A will through the pipeline, on its client's node or on the one that stands in for it.
  */
-import type { PublishRules } from "../core/PublishRules.js"
-import type { Message } from "../Message.js"
+import type { PublishRules } from "../topics/core/PublishRules.js"
+import type { Message } from "../messages/Message.js"
 import type { Pipeline } from "./Pipeline.js"
 import type { PublishTrace } from "./MessageTrace.js"
 import { TopicDraft } from "./TopicDraft.js"

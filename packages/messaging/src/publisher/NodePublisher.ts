@@ -2,12 +2,12 @@
  * The `BrokerPublisher` of a node. `layer` stands below the protocols and `started` above them.
  */
 import { register } from "@effectmq/cluster/ShardGroups"
-import { isSourceId } from "@effectmq/eventsource/SourceId"
+import { isSourceId } from "@effectmq/eventsource/deduplication/SourceId"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Authorizer } from "@effectmq/security/Authorizer"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import { outcomeOf } from "@effectmq/storage/shards/WriteOutcome"
+import { outcomeOf } from "@effectmq/storage/WriteOutcome"
 import { makePartitionWriters } from "@effectmq/topics/PartitionWriters"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
@@ -24,16 +24,16 @@ import {
   unavailable,
   writeFailed
 } from "./BrokerPublisher.js"
-import { PublishRules } from "../core/PublishRules.js"
-import { makeExchangeRoute } from "./internal/ExchangeRoute.js"
-import { TopicWriters } from "./internal/TopicWriters.js"
-import { Message } from "../Message.js"
-import { propertiesOfHeaders } from "../MessageHeaders.js"
+import { PublishRules } from "../topics/core/PublishRules.js"
+import { makeExchangeRoute } from "./ExchangeRoute.js"
+import { TopicWriters } from "./TopicWriters.js"
+import { Message } from "../messages/Message.js"
+import { propertiesOfHeaders } from "../messages/MessageHeaders.js"
 import { borrowSpace, Messaging, type MessagingService } from "../Messaging.js"
 import { makePipeline, type Pipeline } from "../pipeline/Pipeline.js"
 import { TopicDraft } from "../pipeline/TopicDraft.js"
-import type { SpaceHolder } from "../SpaceHolder.js"
-import type { TenantSpace } from "../TenantSpace.js"
+import type { SpaceHolder } from "../space/SpaceHolder.js"
+import type { TenantSpace } from "../space/TenantSpace.js"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import type { TopicPartitions } from "@effectmq/topics/TopicPartitions"
 

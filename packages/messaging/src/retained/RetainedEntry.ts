@@ -1,7 +1,7 @@
 /**
  * One retained message, and how those that a filter matches are gone through.
  */
-import type { Message } from "../Message.js"
+import type { Message } from "../messages/Message.js"
 
 export interface RetainedEntry {
   readonly message: Message

@@ -9,8 +9,8 @@
  * - Every message of `position` to `until` that the filter matches, and that nothing has replaced since, is given once.
  * - What has no offset (`$SYS/`, and what could not be stored) is given while the index is gone through for the first time.
  */
-import { LowestOffsets } from "../core/LowestOffsets.js"
-import type { TopicCursor } from "../core/TopicIndex.js"
+import { LowestOffsets } from "./LowestOffsets.js"
+import type { TopicCursor } from "../topics/core/TopicIndex.js"
 import type { RetainedCursor, RetainedEntry } from "./RetainedEntry.js"
 
 export const windowMax = 65_536

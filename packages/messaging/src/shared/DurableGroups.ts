@@ -1,12 +1,12 @@
 /**
  * The shared groups of a tenant, and the feeds of those whose members' sessions outlive their connections.
  */
-import { type GroupPlace, type Holder, placeKey } from "../core/GroupRecords.js"
-import { isTransferHolder } from "./internal/GroupOverflow.js"
+import { type GroupPlace, type Holder, placeKey } from "./core/GroupRecords.js"
+import { isTransferHolder } from "./GroupOverflow.js"
 import type { GroupStore } from "./GroupStore.js"
 import type { FeedReader, LogFeed } from "../log/LogFeed.js"
 import type { MessageLog } from "../log/MessageLog.js"
-import type { SharedGroup, SharedStrategy } from "./SharedGroup.js"
+import type { SharedGroup, SharedStrategy } from "../subscribers/SharedGroup.js"
 
 /** What they need of the tenant's space. */
 export interface GroupSurroundings {

@@ -1,5 +1,5 @@
 /**
- * What durable shared groups must know after a restart, kept in the compacted topic `__groups` (`core/GroupRecords`): how far a
+ * What durable shared groups must know after a restart, kept in the compacted topic `__groups` (`shared/core/GroupRecords`): how far a
  * group has read, what of that is not done, and which messages it has begun to give at QoS 2, and to whom.
  *
  * A snapshot of a group is written every few seconds, so that a crash can repeat what was acknowledged since at QoS 1. Every
@@ -10,8 +10,8 @@
  * - A group that has no members keeps a record that says that nothing before it matters, until it is certain that no session comes
  *   back as its member.
  */
-import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/replayState"
-import { type ChangedState, StateWriter } from "@effectmq/eventsource/StateWriter"
+import { keyOf as recordKeyOf, replayState } from "@effectmq/eventsource/tables/replayState"
+import { type ChangedState, StateWriter } from "@effectmq/eventsource/tables/StateWriter"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -28,8 +28,8 @@ import {
   placeKey,
   readGroupKey,
   snapshotKey
-} from "../core/GroupRecords.js"
-import type { HandOutJournal, SharedGroup } from "./SharedGroup.js"
+} from "./core/GroupRecords.js"
+import type { HandOutJournal, SharedGroup } from "../subscribers/SharedGroup.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 
 /** Hand-outs behind one snapshot: past them another is written. */

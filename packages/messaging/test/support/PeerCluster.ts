@@ -2,16 +2,16 @@
  * Several nodes in one process, each with a tenant's space, that reach each other by links in memory. What the metadata say is said by the
  * test.
  */
-import { emptyImage, type Image } from "@effectmq/metadata/core/Image"
-import { type Delta, deltaOf } from "@effectmq/metadata/core/Delta"
+import { emptyImage, type Image } from "@effectmq/metadata/core/image/Image"
+import { type Delta, deltaOf } from "@effectmq/metadata/core/image/Delta"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
-import { Message, type QoS } from "@effectmq/messaging/Message"
+import { Message, type QoS } from "@effectmq/messaging/messages/Message"
 import * as Messaging from "@effectmq/messaging/Messaging"
-import { findRetained } from "@effectmq/messaging/retained/findRetained"
-import type { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import { findRetained } from "@effectmq/messaging/space/findRetained"
+import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
-import { MemoryNodes } from "@effectmq/network/MemoryNodeTransport"
+import { MemoryNodes } from "@effectmq/network/nodes/MemoryNodeTransport"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"

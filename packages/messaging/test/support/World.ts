@@ -1,25 +1,25 @@
 /**
  * A tenant's space over manual shards, and a subscriber that writes down what it gets.
  */
-import type { Holder } from "@effectmq/messaging/core/GroupRecords"
-import { type BroadcastLimits, defaultBroadcastLimits } from "../../src/internal/BufferLimits.js"
-import { RouteTable } from "@effectmq/messaging/core/RouteTable"
+import type { Holder } from "@effectmq/messaging/shared/core/GroupRecords"
+import { type BroadcastLimits, defaultBroadcastLimits } from "../../src/limits/BufferLimits.js"
+import { RouteTable } from "@effectmq/messaging/routing/core/RouteTable"
 import { Delayed } from "../../src/delayed/Delayed.js"
 import { GroupStore } from "../../src/shared/GroupStore.js"
 import type { LogFeed } from "../../src/log/LogFeed.js"
-import { Message, type QoS } from "@effectmq/messaging/Message"
+import { Message, type QoS } from "@effectmq/messaging/messages/Message"
 import type { FeedQueues } from "../../src/log/LogFeed.js"
 import { MessageLog } from "../../src/log/MessageLog.js"
-import type { Acknowledger } from "@effectmq/messaging/Publish"
+import type { Acknowledger } from "@effectmq/messaging/routing/Publish"
 import { Retained } from "../../src/retained/Retained.js"
-import type { SharedStrategy } from "../../src/shared/SharedGroup.js"
+import type { SharedStrategy } from "../../src/subscribers/SharedGroup.js"
 import { Streams } from "../../src/bound/Streams.js"
-import type { LogEntry, Match, Subscriber } from "@effectmq/messaging/Subscriber"
-import { TenantSpace } from "@effectmq/messaging/TenantSpace"
+import type { LogEntry, Match, Subscriber } from "@effectmq/messaging/subscribers/Subscriber"
+import { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 
 export interface Shards {
   readonly log: ReadonlyArray<ManualShard>

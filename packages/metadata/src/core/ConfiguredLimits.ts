@@ -4,7 +4,7 @@
  */
 import { clusterHas } from "@effectmq/schemas/Features"
 import type { KeyName } from "@effectmq/schemas/config/Settings"
-import type { Image } from "./Image.js"
+import type { Image } from "./image/Image.js"
 import { limits } from "./limits.js"
 
 export interface ConfiguredLimits {

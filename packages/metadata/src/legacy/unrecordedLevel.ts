@@ -7,7 +7,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { clusterOrigin, clusterOriginName } from "@effectmq/schemas/legacy/ClusterOrigin"
 import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
 import { restoredHistories } from "@effectmq/schemas/metadata/RestoredHistories"
-import type { Image } from "../core/Image.js"
+import type { Image } from "../core/image/Image.js"
 
 /** The development builds of 0.7.0 reported the version 0.6.1. */
 const isRelease070 = (version: string): boolean => isAtLeast(version, "0.6.1") && !isAtLeast(version, "0.7.1")

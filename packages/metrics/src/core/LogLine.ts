@@ -5,7 +5,7 @@
  * a line or steer a terminal); values under a key that names a secret are never printed; the line is bounded in depth, items
  * and length.
  */
-import { isSecretName, redactText } from "@effectmq/schemas/internal/Redaction"
+import { isSecretName, redactText } from "@effectmq/schemas/config/Redaction"
 
 export type LogFormat = "json" | "text"
 

@@ -10,7 +10,7 @@ import * as Effect from "effect/Effect"
 import { AdminError, audited, done, knownTenant, notFound, ok, tenant } from "@effectmq/admin/http/AdminRequest"
 import { finds, firstOf, isPaged, pageOf } from "@effectmq/admin/http/NamePages"
 import { ratesOf } from "@effectmq/admin/monitoring/Rates"
-import { UnloadedMessage } from "../core/internal/UnloadedMessage.js"
+import { UnloadedMessage } from "../sessions/core/outbound/UnloadedMessage.js"
 import type { InflightFacts, SessionFacts, SubscriptionFacts, TenantSessions } from "./Sessions.js"
 import { Sessions } from "./Sessions.js"
 

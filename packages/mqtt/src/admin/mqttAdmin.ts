@@ -1,8 +1,8 @@
 /**
  * MQTT's part in the admin API.
  */
-import { wrapHandlers } from "@effectmq/admin/http/internal/dispatch"
-import { by, byClientId } from "@effectmq/admin/forwarding/ListOrder"
+import { wrapHandlers } from "@effectmq/admin/http/dispatch"
+import { by, byClientId } from "@effectmq/admin/http/ListOrder"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ProtocolAdmin } from "@effectmq/admin/Protocol"
 import type * as Sessions from "@effectmq/schemas/admin/Sessions"

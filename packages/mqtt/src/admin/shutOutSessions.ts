@@ -4,7 +4,13 @@
 import { clientsShownMax, type RuleTrial, subscriptionsShownMax } from "@effectmq/admin/access/AclTrial"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ShutOut, ShutOutClient } from "@effectmq/schemas/admin/Acl"
-import { type AclSubject, deliveredFilter, judgePublish, judgeSubscribe, publishedTopic } from "@effectmq/security/core/AclRules"
+import {
+  type AclSubject,
+  deliveredFilter,
+  judgePublish,
+  judgeSubscribe,
+  publishedTopic
+} from "@effectmq/security/acl/core/AclRules"
 import * as Effect from "effect/Effect"
 import type { SessionFacts } from "./Sessions.js"
 

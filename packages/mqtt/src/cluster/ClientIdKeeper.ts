@@ -10,8 +10,8 @@
  * - So does a client whose old will has not reached its subscribers in time, because messages from one group keep their order.
  * - A claim that is not settled ends after `claimMsMax`.
  */
-import { groupIdOf } from "@effectmq/messaging/BrokerNodes"
-import type { NodeTarget } from "@effectmq/network/NodeTransport"
+import { groupIdOf } from "@effectmq/messaging/cluster/BrokerNodes"
+import type { NodeTarget } from "@effectmq/network/nodes/NodeTransport"
 import type { Claim, ClaimWord, Find, Found, Granted, Look } from "@effectmq/schemas/rpc/ClientClaims"
 
 export interface KeeperParts {

@@ -11,7 +11,7 @@
  *     username       string
  *     password       binary
  */
-import type { MessageProperties, QoS } from "@effectmq/messaging/Message"
+import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
 import { ownCopy } from "@effectmq/runtime/memory/OwnCopies"
 import type { BodyReader } from "./BodyReader.js"
 import { MalformedPacket } from "./MalformedPacket.js"

@@ -4,7 +4,7 @@
  * Counted is the buffer of each packet that came in pieces, once it is larger than `uncountedMax`: so much is every connection's
  * own, and a small packet gets through however many large ones others leave unfinished.
  */
-import { guaranteedBytes, MemoryAccount, MemoryBudget } from "@effectmq/network/MemoryBudget"
+import { guaranteedBytes, MemoryAccount, MemoryBudget } from "@effectmq/network/budgets/MemoryBudget"
 
 export class PacketLimits {
   /** The sum of `deferredBytes` over all parsers. */

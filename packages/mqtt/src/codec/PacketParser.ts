@@ -24,7 +24,7 @@ import { ReasonCode, type ReasonPacket } from "./ReasonCode.js"
 import { decodeSubscribe } from "./Subscribe.js"
 import { TopicCache } from "./TopicName.js"
 import { decodeUnsubscribe } from "./Unsubscribe.js"
-import type { PacketTap } from "@effectmq/network/PacketTap"
+import type { PacketTap } from "@effectmq/network/clients/PacketTap"
 
 export type { ParsedPublish } from "./ParsedPublish.js"
 

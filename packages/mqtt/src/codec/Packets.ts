@@ -4,7 +4,7 @@
  * One shape serves 3.1, 3.1.1 and 5.0: what a version cannot say has the value that means the same thing in it (receive
  * maximum 65535, no properties, ...). PUBLISH and its acknowledgements are not here: see PacketParser and Publish.
  */
-import type { MessageProperties, QoS } from "@effectmq/messaging/Message"
+import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
 
 /** The protocol level in CONNECT: 3 is MQTT 3.1, 4 is 3.1.1, 5 is 5.0. */
 export type ProtocolVersion = 3 | 4 | 5

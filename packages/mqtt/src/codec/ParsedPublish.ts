@@ -7,7 +7,7 @@
  *     properties     5.0 only
  *     payload        what is left
  */
-import type { MessageProperties, QoS } from "@effectmq/messaging/Message"
+import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
 import { BodyReader } from "./BodyReader.js"
 import { MalformedPacket } from "./MalformedPacket.js"
 import type { PacketLimits } from "./PacketLimits.js"

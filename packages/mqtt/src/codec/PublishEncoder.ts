@@ -9,7 +9,7 @@
  */
 import { copyBytes } from "@effectmq/bytes/CopyBytes"
 import { utf8SizeBytes, writeUtf8 } from "@effectmq/bytes/Utf8"
-import type { MessageProperties, QoS } from "@effectmq/messaging/Message"
+import type { MessageProperties, QoS } from "@effectmq/messaging/messages/Message"
 import type { Output, ProtocolVersion } from "./Packets.js"
 import type { ParsedPublish } from "./ParsedPublish.js"
 import { PropertyId as id } from "./Properties.js"

@@ -3,7 +3,7 @@
  *
  *     options   bits 0-1 QoS, 2 no local, 3 retain as published, 4-5 retain handling, 6-7 reserved; before 5.0 only the QoS
  */
-import type { QoS } from "@effectmq/messaging/Message"
+import type { QoS } from "@effectmq/messaging/messages/Message"
 import type { BodyReader } from "./BodyReader.js"
 import { MalformedPacket } from "./MalformedPacket.js"
 import type { ProtocolVersion, SubscribeEntry, SubscribePacket } from "./Packets.js"

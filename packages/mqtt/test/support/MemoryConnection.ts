@@ -1,7 +1,13 @@
 /**
  * A connection without a network: what the machine writes is gathered, and cut into packets by `mqtt-packet`.
  */
-import type { CloseReason, Connection, ConnectionHandler, PeerCertificate, TransportKind } from "@effectmq/network/Connection"
+import type {
+  CloseReason,
+  Connection,
+  ConnectionHandler,
+  PeerCertificate,
+  TransportKind
+} from "@effectmq/network/connections/Connection"
 import * as mqtt from "mqtt-packet"
 
 export type Packet = mqtt.Packet & { readonly [field: string]: unknown }

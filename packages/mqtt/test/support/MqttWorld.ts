@@ -1,17 +1,17 @@
 /**
  * A whole MQTT broker of one tenant over manual shards and time: everything but sockets and the clock.
  */
-import { RouteTable } from "@effectmq/messaging/core/RouteTable"
+import { RouteTable } from "@effectmq/messaging/routing/core/RouteTable"
 import { Delayed } from "@effectmq/messaging/delayed/Delayed"
 import { GroupStore } from "@effectmq/messaging/shared/GroupStore"
 import { MessageLog } from "@effectmq/messaging/log/MessageLog"
 import { Retained } from "@effectmq/messaging/retained/Retained"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { Streams } from "@effectmq/messaging/bound/Streams"
-import { type SpacePeers, TenantSpace, type TenantSpaceOptions } from "@effectmq/messaging/TenantSpace"
-import { LineBudget } from "@effectmq/network/core/LineBudget"
+import { type SpacePeers, TenantSpace, type TenantSpaceOptions } from "@effectmq/messaging/space/TenantSpace"
+import { LineBudget } from "@effectmq/network/budgets/core/LineBudget"
 import type { Permissions, Subject } from "@effectmq/security/Authorizer"
-import type { RightsChange, RightsLoss } from "@effectmq/security/Rights"
+import type { RightsChange, RightsLoss } from "@effectmq/security/login/Rights"
 import type { TenantQuotasService } from "@effectmq/security/TenantQuotas"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -19,15 +19,20 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as mqtt from "mqtt-packet"
 import { PacketLimits } from "../../src/codec/PacketLimits.js"
-import { type ConnectionContext, ConnectionCounters, type Login, type LoginAnswer } from "../../src/core/ConnectionContext.js"
-import { ClientConnection } from "../../src/core/ClientConnection.js"
-import { defaultMqttOptions, type MqttOptions } from "../../src/core/MqttOptions.js"
-import { TopicRules } from "../../src/core/TopicRules.js"
-import { RightsReview } from "../../src/RightsReview.js"
+import {
+  type ConnectionContext,
+  ConnectionCounters,
+  type Login,
+  type LoginAnswer
+} from "../../src/connections/core/ConnectionContext.js"
+import { ClientConnection } from "../../src/connections/core/ClientConnection.js"
+import { defaultMqttOptions, type MqttOptions } from "../../src/MqttOptions.js"
+import { TopicRules } from "../../src/connections/core/TopicRules.js"
+import { RightsReview } from "../../src/sessions/RightsReview.js"
 import * as SessionStore from "../../src/SessionStore.js"
-import { type OpenTenant, TenantTable } from "../../src/TenantTable.js"
-import { ManualShard } from "@effectmq/testing/ManualShard"
-import { ManualTime } from "@effectmq/testing/ManualTime"
+import { type OpenTenant, TenantTable } from "../../src/shardGroups/TenantTable.js"
+import { ManualShard } from "@effectmq/testing/fakes/ManualShard"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { MemoryConnection, type Packet } from "./MemoryConnection.js"
 
 export interface WorldOptions {

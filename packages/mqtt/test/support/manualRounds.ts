@@ -2,8 +2,8 @@
 import type { Time } from "@effectmq/runtime/clock/Time"
 import type { AppendCallback, Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
-import { ManualTime } from "@effectmq/testing/ManualTime"
-import type { Session } from "../../src/core/Session.js"
+import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
+import type { Session } from "../../src/sessions/core/Session.js"
 import { MqttWorld } from "./MqttWorld.js"
 
 export const full = new StorageError({ reason: "full", message: "no space is left" })

@@ -1,5 +1,5 @@
 /** A protocol for tests: notes what happens to it, does what it is told. */
-import type { CloseReason, Connection, ConnectionAcceptor, ConnectionHandler } from "@effectmq/network/Connection"
+import type { CloseReason, Connection, ConnectionAcceptor, ConnectionHandler } from "@effectmq/network/connections/Connection"
 
 export class Peer implements ConnectionHandler {
   readonly chunks: Array<Buffer> = []

@@ -1,8 +1,8 @@
 /** A QUIC client on the server's own library. `test/peers/quic` has one on another. */
 import { randomBytes } from "node:crypto"
-import { connectionIdBytes, loadQuiche, withTransport } from "../../src/internal/quic/Quiche.js"
-import { udpSocket } from "../../src/internal/quic/QuicServer.js"
-import { QuicStream } from "../../src/internal/quic/QuicStream.js"
+import { connectionIdBytes, loadQuiche, withTransport } from "../../src/listeners/quic/Quiche.js"
+import { udpSocket } from "../../src/listeners/quic/QuicServer.js"
+import { QuicStream } from "../../src/listeners/quic/QuicStream.js"
 import { type Client, fixture, socketClient } from "./Clients.js"
 
 export const hasQuic = process.platform === "linux" && process.arch === "x64"

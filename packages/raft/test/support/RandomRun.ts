@@ -3,7 +3,7 @@
  * within a turn, slow disks, cuts, changes of the membership, snapshots, reads. Then all faults stop and progress is demanded.
  */
 import type { RaftMessage } from "@effectmq/schemas/raft/RaftMessage"
-import { SeededRandom } from "@effectmq/testing/SeededRandom"
+import { SeededRandom } from "@effectmq/testing/world/SeededRandom"
 import { defaultLimits, type MachineOptions } from "../../src/core/MachineOptions.js"
 import { emptyMembership } from "../../src/core/Quorum.js"
 import type { MembershipChange } from "../../src/RaftNode.js"

@@ -1,13 +1,13 @@
 /** Members of one Raft group as in production: RPC over sockets, each behind a wire that can be frozen. Only their stores are in memory. */
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
-import { NodeTransport } from "@effectmq/network/NodeTransport"
-import * as SocketNodeTransport from "@effectmq/network/SocketNodeTransport"
+import { NodeTransport } from "@effectmq/network/nodes/NodeTransport"
+import * as SocketNodeTransport from "@effectmq/network/nodes/SocketNodeTransport"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { RaftNodeOptions } from "../../src/RaftNodeOptions.js"
 import type { RaftTransport } from "../../src/RaftTransport.js"
-import * as RpcRaftTransport from "../../src/RpcRaftTransport.js"
+import * as RpcRaftTransport from "../../src/transports/RpcRaftTransport.js"
 import { Group } from "./Group.js"
 import { Wire } from "./Wire.js"
 

@@ -5,8 +5,8 @@
  * Invariant: a conversion keeps the value or gives no result. It never rounds, but a number that it
  * passes to a `float` or `double` field, such as a number in a `Struct`, is rounded when the field is written.
  */
-import { integerDigitsMax, integerOf, isExactNumber, narrowed } from "@effectmq/schemas/ExactJson"
-import { type Fields, isFields, isInteger } from "../internal/values.js"
+import { integerDigitsMax, integerOf, isExactNumber, narrowed } from "@effectmq/schemas/json/ExactJson"
+import { type Fields, isFields, isInteger } from "../payloads/values.js"
 import type { LogicalType } from "../ParsedSchema.js"
 import { Decimal } from "./Decimal.js"
 import { LogicalValue, meaningOf } from "./LogicalValue.js"

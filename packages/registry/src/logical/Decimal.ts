@@ -1,7 +1,7 @@
 /**
  * A decimal of a schema. It is written with all the digits of its scale, so 19.90 stays 19.90.
  */
-import { DecimalText, type ExactNumber, integerDigitsMax } from "@effectmq/schemas/ExactJson"
+import { DecimalText, type ExactNumber, integerDigitsMax } from "@effectmq/schemas/json/ExactJson"
 
 /** The number `units * 10^-scale`. */
 export interface Scaled {

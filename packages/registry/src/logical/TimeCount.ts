@@ -1,7 +1,7 @@
 /**
  * A number that a rule has computed from a time. It is that number everywhere, except in a field for times, which needs its unit.
  */
-import type { ExactNumber } from "@effectmq/schemas/ExactJson"
+import type { ExactNumber } from "@effectmq/schemas/json/ExactJson"
 import { Decimal } from "./Decimal.js"
 import { LogicalValue, meaningOf } from "./LogicalValue.js"
 import { type TimeKind, TimeValue } from "./TimeValue.js"

@@ -1,7 +1,7 @@
 /**
  * A date, a time of day, a timestamp or a duration of a schema. It counts the units of its type, in the proleptic Gregorian calendar.
  */
-import { narrowed } from "@effectmq/schemas/ExactJson"
+import { narrowed } from "@effectmq/schemas/json/ExactJson"
 
 export type TimeKind = "date" | "time" | "timestamp" | "local-timestamp" | "duration"
 

@@ -1,7 +1,7 @@
 /**
  * What the parts of `Consumers` need of their protocol and of each other.
  */
-import type { Ownership } from "@effectmq/cluster/Ownership"
+import type { Ownership } from "@effectmq/cluster/ownership/Ownership"
 import type { HeldRules } from "@effectmq/messaging/delayed/HeldRecords"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"

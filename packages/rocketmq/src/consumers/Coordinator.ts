@@ -3,14 +3,14 @@
  *
  * Members are not stored. Each node reports those that are connected to it again and again, and a report that is not repeated ends.
  */
-import { type Image, topicWithId } from "@effectmq/metadata/core/Image"
+import { type Image, topicWithId } from "@effectmq/metadata/core/image/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { CallOf, ConsumerRefused, Member } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
 import * as Effect from "effect/Effect"
 import { type Calls, type ConsumerPorts, refused } from "./ConsumerPorts.js"
 import { type Cursor, type CursorPlace, type Cursors, moveCursor, stateOf } from "./Cursors.js"
-import { noRoom } from "../internal/noRoom.js"
+import { noRoom } from "./noRoom.js"
 import { SharedReader } from "./SharedReader.js"
 
 interface NodeReport {

@@ -4,10 +4,10 @@
  * `CursorState` of the schemas describes its records.
  * A cursor is written once per tick however often it changes, as it is by then.
  */
-import type { StateCodec } from "@effectmq/eventsource/StateCodec"
-import { StateTable } from "@effectmq/eventsource/StateTable"
+import type { StateCodec } from "@effectmq/eventsource/tables/StateCodec"
+import { StateTable } from "@effectmq/eventsource/tables/StateTable"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
-import { parseChecked } from "@effectmq/schemas/CheckedJson"
+import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import { CursorState } from "@effectmq/schemas/state/CursorState"
 import type { Leases, LeasesState } from "@effectmq/queues/core/Leases"
 import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"

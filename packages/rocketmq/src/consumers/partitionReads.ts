@@ -1,7 +1,7 @@
 /**
  * The two calls of `Consumers` that read a partition, translated to the calls of `@effectmq/topics`.
  */
-import type { NodeCallFailed } from "@effectmq/network/NodeCallFailed"
+import type { NodeCallFailed } from "@effectmq/network/nodes/rpc/NodeCallFailed"
 import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
 import { localPartitions } from "@effectmq/topics/LocalPartitions"

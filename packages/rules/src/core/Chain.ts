@@ -3,7 +3,7 @@
  *
  * Clients can write any header, so a chain counts only with a valid signature. It covers the marks and the payload, and its key is the `run`
  * of the last rule, which never leaves the broker. Any other message begins a new chain. A reader of an output could repeat header and
- * payload, so the chain is also removed from what clients publish: see `internal/chains.ts`.
+ * payload, so the chain is also removed from what clients publish: see `jobs/chains.ts`.
  *
  * In its place stays the count of such returns, `~3`, which rules put before their marks: `~3,mark;signature`. It needs no signature,
  * because no rule skips a message for it. At its limit the publish is refused.

@@ -3,9 +3,9 @@
  *
  * Each output names the rules that led to it. A rule stops at a message that it has led to itself, and a chain has at most eight.
  */
-import { sourceIdOf } from "@effectmq/eventsource/SourceId"
+import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
-import { stableJson } from "@effectmq/schemas/metadata/StableJson"
+import { stableJson } from "@effectmq/schemas/json/StableJson"
 import { Action, type Outgoing, sizeOf } from "./Action.js"
 import { type Chain, isOutputMark, markOf, signChain } from "./Chain.js"
 import type { Frame } from "./Frame.js"

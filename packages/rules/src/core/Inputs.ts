@@ -2,8 +2,8 @@
  * Messages, records and events as a rule sees them, under EMQX's names. A field is computed when it is asked for.
  */
 import { isUtf8 } from "node:buffer"
-import type { Message } from "@effectmq/messaging/Message"
-import { headerBytes, headersOfProperties } from "@effectmq/messaging/MessageHeaders"
+import type { Message } from "@effectmq/messaging/messages/Message"
+import { headerBytes, headersOfProperties } from "@effectmq/messaging/messages/MessageHeaders"
 import { headerName, userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { chainHeader } from "./Chain.js"

@@ -1,9 +1,9 @@
 /**
  * What stands after FROM: an MQTT filter, a stored topic, a queue, or a kind of event.
  */
-import type { AccessEventName } from "@effectmq/messaging/core/AccessEvents"
-import type { MessageEvent } from "@effectmq/messaging/core/MessageEvent"
-import { filterError } from "@effectmq/messaging/core/TopicFilter"
+import type { AccessEventName } from "@effectmq/messaging/pipeline/AccessEvents"
+import type { MessageEvent } from "@effectmq/messaging/messages/MessageEvent"
+import { filterError } from "@effectmq/messaging/topics/core/TopicFilter"
 import { fail } from "./Values.js"
 
 export type Source =

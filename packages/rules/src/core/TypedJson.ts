@@ -6,7 +6,7 @@ import { Decimal } from "@effectmq/registry/logical/Decimal"
 import { LogicalValue } from "@effectmq/registry/logical/LogicalValue"
 import { TimeCount } from "@effectmq/registry/logical/TimeCount"
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
-import { stringifyExact } from "@effectmq/schemas/ExactJson"
+import { stringifyExact } from "@effectmq/schemas/json/ExactJson"
 import type { Frame } from "./Frame.js"
 import { fail, isMap, limits, parseJson, setField, unwrapped } from "./Values.js"
 

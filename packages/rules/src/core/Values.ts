@@ -25,7 +25,7 @@ import {
   partsOf,
   stringifyExact,
   VerbatimNumber
-} from "@effectmq/schemas/ExactJson"
+} from "@effectmq/schemas/json/ExactJson"
 import { isUtf8 } from "node:buffer"
 
 export type Fields = Record<string, unknown>

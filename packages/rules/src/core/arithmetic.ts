@@ -5,7 +5,7 @@
  */
 import { Decimal } from "@effectmq/registry/logical/Decimal"
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
-import { integerDigitsMax, isExactNumber, narrowed } from "@effectmq/schemas/ExactJson"
+import { integerDigitsMax, isExactNumber, narrowed } from "@effectmq/schemas/json/ExactJson"
 import { asNumber, asWhole, type Budget, bounded, fail, finite, isExactInteger, operandOf, unwrapped } from "./Values.js"
 
 /** The significant digits of a quotient that does not end, as in IEEE 754's decimal128. */

@@ -1,8 +1,8 @@
 /**
  * Turns an expression into a closure. Names and functions are looked up once, here.
  */
-import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
-import { DecimalText } from "@effectmq/schemas/ExactJson"
+import { matchesFilter } from "@effectmq/messaging/topics/core/TopicFilter"
+import { DecimalText } from "@effectmq/schemas/json/ExactJson"
 import { difference, divisor, product, quotient, sum } from "./arithmetic.js"
 import type { Builtin, Evaluate, Frame } from "./Frame.js"
 import { collectionFunctions } from "./functions/collections.js"

@@ -4,7 +4,7 @@
  *     SELECT fields FROM sources [WHERE condition]
  *     FOREACH fields [DO fields] [INCASE condition] FROM sources [WHERE condition]
  */
-import { numberOf } from "@effectmq/schemas/ExactJson"
+import { numberOf } from "@effectmq/schemas/json/ExactJson"
 import { failAt, type Token, tokenize } from "./tokenize.js"
 import { fail, limits } from "./Values.js"
 

@@ -12,7 +12,7 @@
 import { LogicalValue } from "@effectmq/registry/logical/LogicalValue"
 import { isUnitCertain, TimeCount, type TimeUnit, timeMeaningOf } from "@effectmq/registry/logical/TimeCount"
 import { TextTime, TimeValue } from "@effectmq/registry/logical/TimeValue"
-import { isExactNumber } from "@effectmq/schemas/ExactJson"
+import { isExactNumber } from "@effectmq/schemas/json/ExactJson"
 import { product } from "./arithmetic.js"
 import type { Frame } from "./Frame.js"
 import { asNumber, fail, operandOf, shown, unwrapped } from "./Values.js"

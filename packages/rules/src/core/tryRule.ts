@@ -1,7 +1,7 @@
 /**
  * What a rule would make of a sample, or why nothing. Nothing is published.
  */
-import { matchesFilter } from "@effectmq/messaging/core/TopicFilter"
+import { matchesFilter } from "@effectmq/messaging/topics/core/TopicFilter"
 import type { RuleTrial, TryRuleBody } from "@effectmq/schemas/admin/Rules"
 import { destinationInWords } from "./Action.js"
 import { type CompiledRule, messageOf } from "./CompiledRule.js"

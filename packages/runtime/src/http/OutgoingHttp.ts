@@ -10,9 +10,9 @@
 import type { ConnectionOptions } from "node:tls"
 import type { Dispatcher } from "undici"
 import type { HttpAnswer, HttpRequest, OpenAnswer } from "./HttpMessages.js"
-import { exchange } from "./internal/exchange.js"
-import { processDispatcher } from "./internal/processDispatcher.js"
-import { readAnswer } from "./internal/readAnswer.js"
+import { exchange } from "./exchange.js"
+import { processDispatcher } from "./processDispatcher.js"
+import { readAnswer } from "./readAnswer.js"
 
 export interface DirectOptions {
   /** Without `ca`, Node's authorities are trusted, including those of `NODE_EXTRA_CA_CERTS`. */
@@ -65,7 +65,7 @@ export class OutgoingHttp {
   }
 
   private async makeAgent(): Promise<Dispatcher> {
-    const { Agent } = await import("./internal/directAgent.js")
+    const { Agent } = await import("./directAgent.js")
     const { connectionsMax = null, connectMsMax = 10_000, keepsAlive = true, tls } = this.options
     return new Agent({ connections: connectionsMax, pipelining: keepsAlive ? 1 : 0, connect: { ...tls, timeout: connectMsMax } })
   }

@@ -9,7 +9,7 @@ import { randomBytes } from "node:crypto"
 import { dirname } from "node:path"
 import { untilNextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { DiskError, type DiskFile, type DiskService, writeFully } from "./Disk.js"
-import { makeDirectoryLater, openLater, renameLater, unlinkLater, withBackground } from "./internal/backgroundCalls.js"
+import { makeDirectoryLater, openLater, renameLater, unlinkLater, withBackground } from "./backgroundCalls.js"
 
 const growthStepBytes = 256 * 1024
 /** A file system needs some blocks of its own beside those of a write. */

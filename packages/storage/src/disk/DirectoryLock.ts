@@ -5,8 +5,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
 import { Disk } from "./Disk.js"
-import { toStorageError } from "../internal/file/StorageFailure.js"
-import * as NodeDisk from "../NodeDisk.js"
+import { toStorageError } from "./StorageFailure.js"
+import * as NodeDisk from "./NodeDisk.js"
 import type { StorageError } from "../StorageError.js"
 
 /** Makes the directory where it is not, and holds it until the scope ends; fails with `locked` where another process does. */

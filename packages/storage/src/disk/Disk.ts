@@ -7,8 +7,8 @@
  */
 import { dirname } from "node:path"
 import * as Context from "effect/Context"
-import { makeDirectoryLater, openLater } from "./internal/backgroundCalls.js"
-import { beginRead, replaceFile } from "./internal/replaceFile.js"
+import { makeDirectoryLater, openLater } from "./backgroundCalls.js"
+import { beginRead, replaceFile } from "./replaceFile.js"
 
 /** `ENOSPC`: no room, within a quota too, or as many files open as may be: it passes. `ENOENT`: no such file. `ELOCKED`: another process holds the directory. `EIO`: anything else. */
 export type DiskErrorCode = "EIO" | "ENOSPC" | "ENOENT" | "ELOCKED"

@@ -4,7 +4,7 @@
 import { randomUUID } from "node:crypto"
 import { access, link, mkdir, open, readdir, readFile, rm } from "node:fs/promises"
 import { basename, dirname, join, toNamespacedPath } from "node:path"
-import { syncDirectory } from "./internal/systemFiles.js"
+import { syncDirectory } from "./systemFiles.js"
 
 const unless =
   <A>(code: string, value: A) =>

@@ -3,13 +3,13 @@
  */
 import * as Effect from "effect/Effect"
 import { isEnvelope } from "./Envelope.js"
-import { DataKeys } from "./internal/DataKeys.js"
-import { decodeChecked, encodeChecked } from "../internal/objects/CheckedJson.js"
+import { DataKeys } from "./DataKeys.js"
+import { decodeChecked, encodeChecked } from "../disk/CheckedJson.js"
 import type { KeyringService } from "./Keyring.js"
-import type { StoredKey } from "./KeyStore.js"
+import type { StoredKey } from "../ports/KeyStore.js"
 import type { MasterKeyService } from "./MasterKey.js"
 import type { StorageError } from "../StorageError.js"
-import { definiteError } from "../shards/WriteOutcome.js"
+import { definiteError } from "../WriteOutcome.js"
 
 const kind = "encrypted"
 const start = Buffer.from(`effectmq ${kind} `)

@@ -4,9 +4,9 @@
 import * as Context from "effect/Context"
 import type * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
-import type { BackupFile } from "../recovery/EngineBackup.js"
-import type { KeyStore, StoredKey } from "./KeyStore.js"
-import type { Rewrite, Rewritten } from "./Rewrite.js"
+import type { BackupFile } from "../ports/EngineBackup.js"
+import type { KeyStore, StoredKey } from "../ports/KeyStore.js"
+import type { Rewrite, Rewritten } from "../ports/Rewrite.js"
 import type { StorageError } from "../StorageError.js"
 
 /** The folder of a data directory and of a backup that holds the wrapped keys. */

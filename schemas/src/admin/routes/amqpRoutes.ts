@@ -2,7 +2,7 @@
  * The routes of AMQP's virtual hosts, users and shovels.
  */
 import * as Effect from "effect/Effect"
-import { BooleanText, jsonText, NumberText } from "../../internal/fields.js"
+import { BooleanText, jsonText, NumberText } from "../../json/fields.js"
 import * as Struct from "effect/Struct"
 import * as Schema from "effect/Schema"
 import { AmqpLabels } from "../../metadata/AmqpLabels.js"

@@ -2,7 +2,7 @@
  * The routes that every node has, whichever protocols it serves.
  */
 import * as Effect from "effect/Effect"
-import { NumberText } from "../../internal/fields.js"
+import { NumberText } from "../../json/fields.js"
 import * as Schema from "effect/Schema"
 import { AclRule } from "../../metadata/AclRule.js"
 import { Ban } from "../../metadata/Ban.js"

@@ -2,7 +2,7 @@
  * The routes that export a topic as a file.
  */
 import * as Effect from "effect/Effect"
-import { NumberText } from "../../internal/fields.js"
+import { NumberText } from "../../json/fields.js"
 import * as Schema from "effect/Schema"
 import { ExportFormat, ExportPlan } from "../Export.js"
 import * as Queries from "../Queries.js"

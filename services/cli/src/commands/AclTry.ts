@@ -8,10 +8,10 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, call } from "../admin/AdminClient.js"
 import { usage } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { done, line, list } from "../Output.js"
+import * as Flags from "../options/Flags.js"
+import { done, line, list } from "../output/Output.js"
 
 const words = ["publish", "subscribe", "configure", "allow", "deny"] as const
 

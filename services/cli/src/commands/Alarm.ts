@@ -3,9 +3,9 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { call, nodeOptions } from "../AdminClient.js"
-import * as Flags from "../internal/Flags.js"
-import { date, json, line, table } from "../Output.js"
+import { call, nodeOptions } from "../admin/AdminClient.js"
+import * as Flags from "../options/Flags.js"
+import { date, json, line, table } from "../output/Output.js"
 
 const listAlarms = Command.make(
   "list",

@@ -2,17 +2,17 @@
  * `effectmq audit`: searches the audit topic, and verifies its chains here, not in the broker.
  */
 import { type AuditChainName, type AuditRecord, auditChains, auditPageFields } from "@effectmq/schemas/admin/Audit"
-import { chainProblem } from "@effectmq/schemas/AuditChain"
+import { chainProblem } from "@effectmq/schemas/admin/AuditChain"
 import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
-import { type AdminTarget, call, callAs, nodeOptions } from "../AdminClient.js"
+import { type AdminTarget, call, callAs, nodeOptions } from "../admin/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { date, json, line, list } from "../Output.js"
-import { quantityOption, time } from "../UnitOptions.js"
+import * as Flags from "../options/Flags.js"
+import { date, json, line, list } from "../output/Output.js"
+import { quantityOption, time } from "../options/UnitOptions.js"
 
 const search = Command.make(
   "search",

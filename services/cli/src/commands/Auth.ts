@@ -5,11 +5,11 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, call } from "../admin/AdminClient.js"
 import { failed } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { date, json, line, record, table } from "../Output.js"
-import { oneAtMost, passwordOf, passwordOptions } from "../PasswordOptions.js"
+import * as Flags from "../options/Flags.js"
+import { date, json, line, record, table } from "../output/Output.js"
+import { oneAtMost, passwordOf, passwordOptions } from "../options/PasswordOptions.js"
 
 const tryLogin = Command.make(
   "try",

@@ -9,16 +9,16 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { nodeOptions } from "../AdminClient.js"
-import { listProblems, printWarnings } from "../backupProblems.js"
+import { nodeOptions } from "../admin/AdminClient.js"
+import { listProblems, printWarnings } from "../backup/backupProblems.js"
 import { failed, usage } from "../CliFailure.js"
-import { backupArchives } from "../internal/backupArchives.js"
-import { backUpToDirectory } from "../internal/directoryBackup.js"
-import * as Flags from "../internal/Flags.js"
-import { date, done } from "../Output.js"
-import { backUpToS3, isS3Url, listBackups, restoreFromS3 } from "../S3Backup.js"
-import { loadSettings, settingsOptions } from "../SettingsOptions.js"
-import { megabytes, period, quantityOption } from "../UnitOptions.js"
+import { backupArchives } from "../backup/backupArchives.js"
+import { backUpToDirectory } from "../backup/directoryBackup.js"
+import * as Flags from "../options/Flags.js"
+import { date, done } from "../output/Output.js"
+import { backUpToS3, isS3Url, listBackups, restoreFromS3 } from "../backup/S3Backup.js"
+import { loadSettings, settingsOptions } from "../options/SettingsOptions.js"
+import { megabytes, period, quantityOption } from "../options/UnitOptions.js"
 
 const directory = Argument.String("directory")
 
@@ -82,7 +82,7 @@ export const restore = Command.make(
       const settings = yield* loadSettings(options)
       // Messages and password hashes are for this user only, as after a start.
       process.umask(0o077)
-      const { backupOfNode, restoreBackup } = yield* Effect.promise(() => import("@effectmq/server/RestoreBackup"))
+      const { backupOfNode, restoreBackup } = yield* Effect.promise(() => import("@effectmq/server/backup/RestoreBackup"))
       const isS3 = isS3Url(options.directory)
       if (!isS3 && Option.isSome(options.nodeIds)) return yield* Effect.fail(usage("--node-ids needs a backup in S3"))
       const asFailure = Effect.mapError(({ message }: Error) => failed(message))

@@ -8,12 +8,12 @@ import * as Flag from "effect/cli/Flag"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, call } from "../admin/AdminClient.js"
 import { usage } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
-import { date, done, list } from "../Output.js"
-import { quantityOption, seconds as wholeSeconds } from "../UnitOptions.js"
+import * as Flags from "../options/Flags.js"
+import { perform } from "../admin/perform.js"
+import { date, done, list } from "../output/Output.js"
+import { quantityOption, seconds as wholeSeconds } from "../options/UnitOptions.js"
 
 const kind = Argument.Literals("user|clientId|address|pattern", BanKind.literals).pipe(
   Argument.withDescription("what the ban applies to")

@@ -1,9 +1,9 @@
 /**
  * `effectmq cluster`: the nodes of a cluster, who takes part, who leads, and snapshots of its metadata.
  */
-import { yes } from "../internal/confirmation.js"
-import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
+import { yes } from "../options/confirmation.js"
+import * as Flags from "../options/Flags.js"
+import { perform } from "../admin/perform.js"
 import { balance, drain, groupsOf, groupsText, replicate } from "./ShardGroups.js"
 import { carryOutRemoval, confirmRemoval, remove } from "./RemoveNode.js"
 import { compatibility } from "./Compatibility.js"
@@ -16,13 +16,21 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { type AdminTarget, call, download, nodeOptions } from "../AdminClient.js"
+import { type AdminTarget, call, download, nodeOptions } from "../admin/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
-import { firstPorts, isOwnSetting, localNodes, localSecret, portStep, runLocalNodes, secretFile } from "../LocalNodes.js"
-import { notReplaced, remarksOn, stateOf } from "../NodeStates.js"
-import { saveFile } from "../internal/saveFile.js"
-import { done, json, line, record, table } from "../Output.js"
-import { loadSettings, settingsOptions } from "../SettingsOptions.js"
+import {
+  firstPorts,
+  isOwnSetting,
+  localNodes,
+  localSecret,
+  portStep,
+  runLocalNodes,
+  secretFile
+} from "../processes/LocalNodes.js"
+import { notReplaced, remarksOn, stateOf } from "../output/NodeStates.js"
+import { saveFile } from "../files/saveFile.js"
+import { done, json, line, record, table } from "../output/Output.js"
+import { loadSettings, settingsOptions } from "../options/SettingsOptions.js"
 
 /** Ports of more would meet those of others. */
 const localNodesMax = 9
@@ -191,7 +199,7 @@ const exportTo = Command.make("export", { file, ...nodeOptions }, (options) =>
 const restore = Command.make("restore", { file, ...settingsOptions }, (options) =>
   Effect.gen(function* () {
     const settings = yield* loadSettings(options)
-    const { restoreMetadata } = yield* Effect.promise(() => import("@effectmq/server/RestoreMetadata"))
+    const { restoreMetadata } = yield* Effect.promise(() => import("@effectmq/server/backup/RestoreMetadata"))
     const restored = yield* Effect.mapError(restoreMetadata(settings, options.file), (error) => failed(error.message))
     const { topics, users, version, dataDir, memberIds } = restored
     yield* line(

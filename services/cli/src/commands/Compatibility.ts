@@ -5,11 +5,11 @@ import * as Command from "effect/cli/Command"
 import type { PendingChange } from "@effectmq/schemas/admin/Compatibility"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { call, nodeOptions } from "../AdminClient.js"
-import { changeText, levelText } from "../internal/compatibilityText.js"
-import { confirmLoss, yes } from "../internal/confirmation.js"
-import * as Flags from "../internal/Flags.js"
-import { done, wrap } from "../Output.js"
+import { call, nodeOptions } from "../admin/AdminClient.js"
+import { changeText, levelText } from "../output/compatibilityText.js"
+import { confirmLoss, yes } from "../options/confirmation.js"
+import * as Flags from "../options/Flags.js"
+import { done, wrap } from "../output/Output.js"
 
 const textWidth = 100
 

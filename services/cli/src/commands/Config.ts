@@ -9,11 +9,11 @@ import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call, json, nodeOptions } from "../AdminClient.js"
+import { adminOptions, call, json, nodeOptions } from "../admin/AdminClient.js"
 import { usage } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { done, json as printJson, line, record, table } from "../Output.js"
-import { loadSettings, settingsOptions } from "../SettingsOptions.js"
+import * as Flags from "../options/Flags.js"
+import { done, json as printJson, line, record, table } from "../output/Output.js"
+import { loadSettings, settingsOptions } from "../options/SettingsOptions.js"
 
 const withEnvironment = (entry: ConfigEntry) => ({ ...entry, environment: environmentNameOf(entry.key) })
 
@@ -94,7 +94,7 @@ const unset = Command.make("unset", { key, ...nodeOptions }, (options) =>
 
 const validate = Command.make("validate", { ...settingsOptions, json }, (options) =>
   Effect.gen(function* () {
-    const { startProblems } = yield* Effect.promise(() => import("@effectmq/server/StartProblems"))
+    const { startProblems } = yield* Effect.promise(() => import("@effectmq/server/settings/StartProblems"))
     const problems = yield* startProblems(yield* loadSettings(options))
     if (problems.length > 0) return yield* Effect.fail(usage(problems.join("\n")))
     yield* done(options.json, "The configuration is valid.", { valid: true })

@@ -4,10 +4,10 @@
 import { hasReached, type NodeEncryption } from "@effectmq/schemas/admin/Encryption"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { type AdminTarget, call, nodeOptions } from "../AdminClient.js"
+import { type AdminTarget, call, nodeOptions } from "../admin/AdminClient.js"
 import { failed } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { type Cell, done, json, line, table } from "../Output.js"
+import * as Flags from "../options/Flags.js"
+import { type Cell, done, json, line, table } from "../output/Output.js"
 
 const wait = Flags.flag("wait", "wait until all data on all nodes uses the newest key")
 

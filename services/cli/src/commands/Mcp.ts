@@ -3,8 +3,8 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { adminOptions } from "../AdminClient.js"
-import * as Flags from "../internal/Flags.js"
+import { adminOptions } from "../admin/AdminClient.js"
+import * as Flags from "../options/Flags.js"
 
 const { json: _, ...targetOptions } = adminOptions
 
@@ -16,7 +16,7 @@ const options = {
 
 export const mcp = Command.make("mcp", options, (chosen) =>
   Effect.flatMap(
-    Effect.promise(() => import("../internal/mcp/serve.js")),
+    Effect.promise(() => import("../mcp/serve.js")),
     ({ serve }) => serve(chosen)
   )
 ).pipe(Command.withDescription("let an AI agent inspect the broker: an MCP server on standard input and output"))

@@ -6,11 +6,11 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
-import { yes } from "../internal/confirmation.js"
-import * as Flags from "../internal/Flags.js"
-import { performConfirmed } from "../internal/perform.js"
-import { date, line, list, payloadOf, record } from "../Output.js"
+import { adminOptions, call } from "../admin/AdminClient.js"
+import { yes } from "../options/confirmation.js"
+import * as Flags from "../options/Flags.js"
+import { performConfirmed } from "../admin/perform.js"
+import { date, line, list, payloadOf, record } from "../output/Output.js"
 
 const limit = Flags.integer("limit", "maximum number to list").pipe(Flag.withDefault(100))
 const topic = Flags.argument("topic", "MQTT topic")

@@ -11,10 +11,10 @@ import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
 import type { IClientPublishOptions, MqttClient } from "mqtt"
 import { type CliFailure, failed, usage } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { connect, mqttOptions, readBytes, rejected } from "../MqttClient.js"
-import { mqttReason } from "../MqttReasons.js"
-import { seconds } from "../UnitOptions.js"
+import * as Flags from "../options/Flags.js"
+import { connect, mqttOptions, readBytes, rejected } from "../mqtt/MqttClient.js"
+import { mqttReason } from "../mqtt/MqttReasons.js"
+import { seconds } from "../options/UnitOptions.js"
 
 type Properties = NonNullable<IClientPublishOptions["properties"]>
 

@@ -3,12 +3,12 @@
  */
 import * as Command from "effect/cli/Command"
 import type { AmqpConnectionSummary, AmqpQueueDetails } from "@effectmq/schemas/admin/AmqpDetails"
-import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
-import { formatSize } from "@effectmq/schemas/Units"
+import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
+import { formatSize } from "@effectmq/schemas/config/Units"
 import * as Effect from "effect/Effect"
-import { adminOptions, call } from "../AdminClient.js"
-import * as Flags from "../internal/Flags.js"
-import { type Cell, json, line, record, table } from "../Output.js"
+import { adminOptions, call } from "../admin/AdminClient.js"
+import * as Flags from "../options/Flags.js"
+import { type Cell, json, line, record, table } from "../output/Output.js"
 
 const name = Flags.argument("name", "name of the queue")
 

@@ -2,17 +2,17 @@
  * `effectmq cluster recover`: turns the survivors of a cluster that has lost its majority into a working cluster. It runs on stopped nodes.
  */
 import process from "node:process"
-import type { RecoveryReport } from "@effectmq/server/RecoverCluster"
+import type { RecoveryReport } from "@effectmq/server/backup/RecoverCluster"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { json as jsonOption } from "../AdminClient.js"
+import { json as jsonOption } from "../admin/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
-import { answerTo, yes } from "../internal/confirmation.js"
-import * as Flags from "../internal/Flags.js"
-import { saveFile } from "../internal/saveFile.js"
-import { done, line } from "../Output.js"
-import { loadSettings, settingsOptions } from "../SettingsOptions.js"
+import { answerTo, yes } from "../options/confirmation.js"
+import * as Flags from "../options/Flags.js"
+import { saveFile } from "../files/saveFile.js"
+import { done, line } from "../output/Output.js"
+import { loadSettings, settingsOptions } from "../options/SettingsOptions.js"
 
 const options = {
   survivors: Flags.optionalText(
@@ -73,7 +73,9 @@ export const recover = Command.make("recover", options, ({ dryRun, from, json, s
     const resolved = yield* loadSettings(choice)
     // The metadata hold password hashes.
     process.umask(0o077)
-    const { planRecovery, saveState, setAsideFolders } = yield* Effect.promise(() => import("@effectmq/server/RecoverCluster"))
+    const { planRecovery, saveState, setAsideFolders } = yield* Effect.promise(
+      () => import("@effectmq/server/backup/RecoverCluster")
+    )
     for (const folder of yield* setAsideFolders(resolved)) process.stderr.write(setAsideWarning(folder))
     if (Option.isSome(save)) {
       const file = save.value

@@ -5,12 +5,12 @@ import * as Command from "effect/cli/Command"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
-import { yes } from "../internal/confirmation.js"
-import * as Flags from "../internal/Flags.js"
-import { perform, performConfirmed } from "../internal/perform.js"
-import { resetOffsets, resetOptions } from "../internal/resetOffsets.js"
-import { date, json, line, list, record, table } from "../Output.js"
+import { adminOptions, call } from "../admin/AdminClient.js"
+import { yes } from "../options/confirmation.js"
+import * as Flags from "../options/Flags.js"
+import { perform, performConfirmed } from "../admin/perform.js"
+import { resetOffsets, resetOptions } from "../options/resetOffsets.js"
+import { date, json, line, list, record, table } from "../output/Output.js"
 
 const lagOf = ({ lag, queues }: RocketMqGroupView) => (queues.some((queue) => queue.lag === null) ? `${lag} or more` : lag)
 

@@ -3,16 +3,16 @@
  */
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import { AdminRole } from "@effectmq/schemas/metadata/User"
-import { validityText } from "@effectmq/schemas/WeeklyHours"
+import { validityText } from "@effectmq/schemas/metadata/WeeklyHours"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
+import { adminOptions, call } from "../admin/AdminClient.js"
 import { usage } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
-import { done, json, line, list, record, table } from "../Output.js"
-import { validityOf, validityOptions } from "../ValidityOptions.js"
+import * as Flags from "../options/Flags.js"
+import { perform } from "../admin/perform.js"
+import { done, json, line, list, record, table } from "../output/Output.js"
+import { validityOf, validityOptions } from "../options/ValidityOptions.js"
 
 const name = Flags.argument("role", "name of the role")
 

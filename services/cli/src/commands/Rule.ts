@@ -4,11 +4,23 @@
 import * as Command from "effect/cli/Command"
 import { actionInWords } from "@effectmq/schemas/admin/Rules"
 import * as Effect from "effect/Effect"
-import { adminOptions, call, unchecked } from "../AdminClient.js"
+import { adminOptions, call, unchecked } from "../admin/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { done, json, line, list, payloadOf, record } from "../Output.js"
-import { controls, headersOf, integer, jobOptions, lagOf, name, startOf, stateOf, statusFields, text, texts } from "./Jobs.js"
+import * as Flags from "../options/Flags.js"
+import { done, json, line, list, payloadOf, record } from "../output/Output.js"
+import {
+  controls,
+  headersOf,
+  integer,
+  jobOptions,
+  lagOf,
+  name,
+  startOf,
+  stateOf,
+  statusFields,
+  text,
+  texts
+} from "../jobs/Jobs.js"
 
 const add = Command.make(
   "add",

@@ -17,14 +17,14 @@ import {
 } from "@effectmq/schemas/metadata/Registry"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, type AdminTarget, call } from "../AdminClient.js"
+import { adminOptions, type AdminTarget, call } from "../admin/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
-import { confirmLoss, yes } from "../internal/confirmation.js"
-import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
-import { nameOptions, namesQuery } from "../NameOptions.js"
-import { done, json, line, list, record } from "../Output.js"
-import { textOf } from "../TextFile.js"
+import { confirmLoss, yes } from "../options/confirmation.js"
+import * as Flags from "../options/Flags.js"
+import { perform } from "../admin/perform.js"
+import { nameOptions, namesQuery } from "../options/NameOptions.js"
+import { done, json, line, list, record } from "../output/Output.js"
+import { textOf } from "../files/TextFile.js"
 
 const given = Option.getOrUndefined
 

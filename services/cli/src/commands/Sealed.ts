@@ -5,10 +5,10 @@ import { sealedTargets } from "@effectmq/schemas/metadata/Sealing"
 import * as Argument from "effect/cli/Argument"
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { adminOptions, call } from "../AdminClient.js"
-import * as Flags from "../internal/Flags.js"
-import { perform } from "../internal/perform.js"
-import { done, list } from "../Output.js"
+import { adminOptions, call } from "../admin/AdminClient.js"
+import * as Flags from "../options/Flags.js"
+import { perform } from "../admin/perform.js"
+import { done, list } from "../output/Output.js"
 
 const destination = {
   target: Argument.Literals("target", sealedTargets).pipe(

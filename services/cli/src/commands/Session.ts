@@ -6,12 +6,12 @@ import * as Command from "effect/cli/Command"
 import * as Flag from "effect/cli/Flag"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
-import { adminOptions, call } from "../AdminClient.js"
-import { yes } from "../internal/confirmation.js"
-import * as Flags from "../internal/Flags.js"
-import { perform, performConfirmed } from "../internal/perform.js"
-import { nameOptions, namesQuery } from "../NameOptions.js"
-import { date, done, json, line, list, record, table } from "../Output.js"
+import { adminOptions, call } from "../admin/AdminClient.js"
+import { yes } from "../options/confirmation.js"
+import * as Flags from "../options/Flags.js"
+import { perform, performConfirmed } from "../admin/perform.js"
+import { nameOptions, namesQuery } from "../options/NameOptions.js"
+import { date, done, json, line, list, record, table } from "../output/Output.js"
 
 const clientId = Flags.argument("client-id", "MQTT client id")
 

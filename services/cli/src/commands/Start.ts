@@ -8,13 +8,13 @@ import type { RunOptions } from "@effectmq/server/Main"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import { failed, usage } from "../CliFailure.js"
-import { awaitKilledOwner } from "../internal/awaitKilledOwner.js"
-import * as Flags from "../internal/Flags.js"
-import { machineSize } from "../MachineSize.js"
-import { canReusePorts, claimPort } from "../PortClaims.js"
-import { allRestored } from "../ProcessMessages.js"
-import { ownPart, runProcesses } from "../ServerProcesses.js"
-import { loadSettings, settingsOptions } from "../SettingsOptions.js"
+import { awaitKilledOwner } from "../processes/awaitKilledOwner.js"
+import * as Flags from "../options/Flags.js"
+import { machineSize } from "../processes/MachineSize.js"
+import { canReusePorts, claimPort } from "../processes/PortClaims.js"
+import { allRestored } from "../processes/ProcessMessages.js"
+import { ownPart, runProcesses } from "../processes/ServerProcesses.js"
+import { loadSettings, settingsOptions } from "../options/SettingsOptions.js"
 
 const processes = Flags.text("processes", "number of processes, or auto for one per core; they serve clients together").pipe(
   Flag.withDefault("1")
@@ -30,7 +30,7 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
     const options = { ...given, set: [...Option.toArray(given.roles).map((names) => `node.roles=${names}`), ...given.set] }
     const settings = yield* loadSettings(options)
     const { automaticProcesses, misfit, processesMax, settingsOfPart } = yield* Effect.promise(
-      () => import("@effectmq/server/ProcessPart")
+      () => import("@effectmq/server/processes/ProcessPart")
     )
     const part = ownPart()
     if (part === undefined) {
@@ -51,13 +51,13 @@ export const start = Command.make("start", { ...settingsOptions, processes, role
     const serve = (more: RunOptions) =>
       Effect.mapError(run(ownOf(settings), { readAgain, ...more }), (error) => failed(error.message))
     if (part === undefined) return yield* serve({})
-    const { protocolsOfProcess } = yield* Effect.promise(() => import("@effectmq/server/ProcessProtocols"))
+    const { protocolsOfProcess } = yield* Effect.promise(() => import("@effectmq/server/protocols/ProcessProtocols"))
     const running = serve({
       isQuiet: part.index > 1,
       protocols: protocolsOfProcess(part.index),
       reservedPorts: part.reservedPorts ?? []
     })
-    const { OtherProcesses } = yield* Effect.promise(() => import("@effectmq/server/OtherProcesses"))
+    const { OtherProcesses } = yield* Effect.promise(() => import("@effectmq/server/processes/OtherProcesses"))
     return yield* Effect.provideService(running, OtherProcesses, {
       count: 1 + (part.reservedPorts?.length ?? 0),
       restored: allRestored,

@@ -3,8 +3,8 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { call, nodeOptions } from "../AdminClient.js"
-import { date, record } from "../Output.js"
+import { call, nodeOptions } from "../admin/AdminClient.js"
+import { date, record } from "../output/Output.js"
 
 const authenticationText = {
   open: "none: only clients on this machine may connect",

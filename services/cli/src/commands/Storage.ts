@@ -3,8 +3,8 @@
  */
 import * as Command from "effect/cli/Command"
 import * as Effect from "effect/Effect"
-import { call, nodeOptions } from "../AdminClient.js"
-import { json, line, table } from "../Output.js"
+import { call, nodeOptions } from "../admin/AdminClient.js"
+import { json, line, table } from "../output/Output.js"
 
 const open = Command.make("open", nodeOptions, (options) =>
   Effect.gen(function* () {

@@ -8,12 +8,12 @@ import { ExportFormat } from "@effectmq/schemas/admin/Export"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 import * as Stream from "effect/Stream"
-import { adminOptions, call, receive } from "../AdminClient.js"
+import { adminOptions, call, receive } from "../admin/AdminClient.js"
 import { failed, usage } from "../CliFailure.js"
-import * as Flags from "../internal/Flags.js"
-import { saveFile } from "../internal/saveFile.js"
-import { done } from "../Output.js"
-import { quantityOption, time } from "../UnitOptions.js"
+import * as Flags from "../options/Flags.js"
+import { saveFile } from "../files/saveFile.js"
+import { done } from "../output/Output.js"
+import { quantityOption, time } from "../options/UnitOptions.js"
 
 const given = Option.getOrUndefined
 

@@ -3,7 +3,7 @@
  */
 import type { NodeDiagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
-import { changeText, levelText } from "../internal/compatibilityText.js"
+import { changeText, levelText } from "../output/compatibilityText.js"
 import { type Check, error, type Facts, type Finding, namesText, roughly, warning } from "./Finding.js"
 
 const uncheckedNodes = ({ cluster, nodes, processes }: Facts): ReadonlyArray<Finding> => {

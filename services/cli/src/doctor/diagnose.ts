@@ -2,7 +2,7 @@
  * Runs the checks of `effectmq doctor`, adds the active alarms to them, and words the report.
  */
 import { adviceFor } from "@effectmq/schemas/admin/alarmAdvice"
-import { wrap } from "../Output.js"
+import { wrap } from "../output/Output.js"
 import { backups, compatibility, health, listeners, replicas } from "./clusterChecks.js"
 import { type Check, type CheckName, checkNames, error, type Facts, type Finding, type Severity, warning } from "./Finding.js"
 import { certificates, clocks, disks, limits } from "./machineChecks.js"

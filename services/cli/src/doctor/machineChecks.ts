@@ -2,8 +2,8 @@
  * The checks of each node's machine: open files, memory, disk, clock and certificates.
  */
 import type { NodeDiagnostics } from "@effectmq/schemas/admin/Diagnostics"
-import { formatSize } from "@effectmq/schemas/Units"
-import { connectionsPossible, openFilesNeeded } from "@effectmq/server/ConnectionRoom"
+import { formatSize } from "@effectmq/schemas/config/Units"
+import { connectionsPossible, openFilesNeeded } from "@effectmq/server/settings/ConnectionRoom"
 import { type Check, error, type Facts, type Finding, namesText, roughly, warning } from "./Finding.js"
 
 const budgetBytesMin = 256 * 2 ** 20

@@ -2,7 +2,7 @@
  * Roles, and whom they are granted to.
  */
 import type { GrantSummary, RoleSummary } from "@effectmq/schemas/admin/Roles"
-import { validityText } from "@effectmq/schemas/WeeklyHours"
+import { validityText } from "@effectmq/schemas/metadata/WeeklyHours"
 import { call } from "../api.js"
 import { Act, Delete } from "../ask.js"
 import { useLive } from "../live.js"

@@ -4,7 +4,7 @@
 import type { AclVerdict, AclView } from "@effectmq/schemas/admin/Acl"
 import { aclTarget } from "@effectmq/schemas/admin/aclTarget"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import { validityText } from "@effectmq/schemas/WeeklyHours"
+import { validityText } from "@effectmq/schemas/metadata/WeeklyHours"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { useLive } from "../live.js"

@@ -1,7 +1,7 @@
 /**
  * The bindings of a queue or of an exchange.
  */
-import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
 import { call } from "../api.js"
 import { useLive } from "../live.js"

@@ -8,7 +8,7 @@ import type {
   AmqpPolicyList,
   AmqpQueueList
 } from "@effectmq/schemas/admin/Amqp"
-import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { parseWithBigInts, stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { useState } from "preact/hooks"
 import { call, tenant } from "../api.js"
 import { ask } from "../ask.js"

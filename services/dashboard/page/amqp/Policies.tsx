@@ -1,7 +1,7 @@
 /**
  * Policies: arguments for all queues and exchanges of some names.
  */
-import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import type { AmqpPolicySummary, AmqpQueueSummary } from "@effectmq/schemas/admin/Amqp"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"

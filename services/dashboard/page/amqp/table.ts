@@ -1,7 +1,7 @@
 /**
  * Arguments of AMQP as people type them: a JSON object, or nothing.
  */
-import { parseWithBigInts } from "@effectmq/schemas/ExactJson"
+import { parseWithBigInts } from "@effectmq/schemas/json/ExactJson"
 
 export const tableOf = (text: string): Readonly<Record<string, unknown>> => {
   if (text.trim() === "") return {}

@@ -2,7 +2,7 @@
  * One topic: its size, records and partitions; producing to it, and its retention.
  */
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { lossByChange } from "@effectmq/schemas/admin/internal/topicLoss"
+import { lossByChange } from "@effectmq/schemas/admin/topicLoss"
 import type { TopicPartition } from "@effectmq/schemas/admin/Topics"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"

@@ -1,7 +1,7 @@
 /**
  * The schema registry: subjects with their versions, and where they are enforced.
  */
-import { indentJson } from "@effectmq/schemas/ExactJson"
+import { indentJson } from "@effectmq/schemas/json/ExactJson"
 import type { SchemaCheckCount, SchemaVersion, SubjectSummary } from "@effectmq/schemas/admin/Registry"
 import type { SchemaBinding } from "@effectmq/schemas/metadata/Registry"
 import { useState } from "preact/hooks"

@@ -5,7 +5,7 @@
  * leaves or is upgraded, and gives a replacement a new number.
  */
 import { createHash } from "node:crypto"
-import { stableJson } from "@effectmq/schemas/metadata/StableJson"
+import { stableJson } from "@effectmq/schemas/json/StableJson"
 import { backupJobSpec } from "./Backups.js"
 import { brokerSettings } from "./BrokerSettings.js"
 import * as Names from "./Names.js"

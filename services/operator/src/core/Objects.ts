@@ -1,7 +1,7 @@
 /**
  * Kubernetes objects, as far as the operator reads them, and where the API has each kind.
  */
-import { type Json, stableJson } from "@effectmq/schemas/metadata/StableJson"
+import { type Json, stableJson } from "@effectmq/schemas/json/StableJson"
 
 export const apiGroup = "effectmq.io"
 export const ownVersion = `${apiGroup}/v1alpha1`

@@ -1,7 +1,7 @@
 /**
  * RabbitMQ's dynamic shovels as connectors. One that touches another broker is imported paused: the old broker's may still be running.
  */
-import { stringifyWithBigInts } from "@effectmq/schemas/ExactJson"
+import { stringifyWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { badRequest, readThenWrite } from "@effectmq/admin/http/AdminRequest"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"

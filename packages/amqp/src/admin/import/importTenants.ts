@@ -3,13 +3,13 @@
  */
 import { readThenWrite } from "@effectmq/admin/http/AdminRequest"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { sameTenant } from "@effectmq/metadata/core/preconditions"
+import { sameTenant } from "@effectmq/metadata/core/deciders/preconditions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
 import { QueueType, type TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import * as Effect from "effect/Effect"
 import { isObject } from "effect/Predicate"
-import { changeLimits } from "../internal/HostsResource.js"
+import { changeLimits } from "../HostsResource.js"
 import { nameIn, type Report, submit, type TenantOf } from "./Report.js"
 
 /** The file of a single virtual host describes it at the top. */

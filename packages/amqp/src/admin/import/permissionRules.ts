@@ -2,12 +2,12 @@
  * The permissions of one user on one virtual host as ACL rules. In RabbitMQ nobody may do what no pattern finds, so the rules deny the rest.
  * Where they allow more or less than RabbitMQ did, a note says so.
  */
-import { sharedExchange } from "../../exchanges/Route.js"
+import { sharedExchange } from "../../routing/Route.js"
 import type { RabbitPermission, RabbitTopicPermission } from "@effectmq/schemas/admin/RabbitDefinitions"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import { literally } from "@effectmq/security/core/KeyRules"
+import { literally } from "@effectmq/security/acl/core/KeyRules"
 import { allTopics, topicFilters } from "./topicFilters.js"
-import { Pattern } from "@effectmq/security/Pattern"
+import { Pattern } from "@effectmq/security/patterns/Pattern"
 
 type Permission = typeof RabbitPermission.Type
 type TopicPermission = typeof RabbitTopicPermission.Type

@@ -3,8 +3,8 @@
  */
 import type { AmqpPermission, AmqpTopicPermission } from "@effectmq/schemas/admin/AmqpDetails"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import { literally } from "@effectmq/security/core/KeyRules"
-import { sharedExchange } from "../../exchanges/Route.js"
+import { literally } from "@effectmq/security/acl/core/KeyRules"
+import { sharedExchange } from "../../routing/Route.js"
 import { expressionOf, findsNothing } from "./permissionRules.js"
 
 const withoutDefaultExchange = (names: string): string => {

@@ -7,8 +7,8 @@
 import type { Delivery } from "@effectmq/queues/Queue"
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
-import type { Handler } from "../internal/Handler.js"
-import { countsRequeue } from "../../queue/internal/returnCounts.js"
+import type { Handler } from "../Handler.js"
+import { countsRequeue } from "../../queue/returnCounts.js"
 import { type Settling, settle } from "../Transaction.js"
 import type { Holder } from "../Unacked.js"
 

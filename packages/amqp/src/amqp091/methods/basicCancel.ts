@@ -1,5 +1,5 @@
 /** basic.cancel: nothing is delivered after cancel-ok; what the consumer holds stays held. An unknown tag gets its cancel-ok too. */
-import type { Handler } from "../internal/Handler.js"
+import type { Handler } from "../Handler.js"
 
 export const basicCancel: Handler<"basic.cancel"> = (channel, { consumerTag, nowait }) => {
   const consumer = channel.consumersByTag.get(consumerTag)

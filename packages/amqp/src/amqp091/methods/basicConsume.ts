@@ -10,10 +10,10 @@ import type { MethodOf } from "../../codec/Methods.js"
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
 import { ChannelConsumer } from "../ChannelConsumer.js"
-import type { Handler } from "../internal/Handler.js"
+import type { Handler } from "../Handler.js"
 import { queueNameOf } from "../names.js"
-import { newReplyName, replyAddress } from "../../publishing/internal/replies.js"
-import { streamStartOf } from "../../queue/internal/streamStartOf.js"
+import { newReplyName, replyAddress } from "../../publishing/replies.js"
+import { streamStartOf } from "../../queue/streamStartOf.js"
 
 export const basicConsume: Handler<"basic.consume"> = (channel, method) => {
   const { connection, host } = channel

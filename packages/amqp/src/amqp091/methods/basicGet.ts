@@ -1,10 +1,10 @@
 /** basic.get: one message, without a consumer; get-ok says how many are left. It counts towards no prefetch. */
 import type { Queue } from "@effectmq/queues/Queue"
 import { AmqpError } from "../../codec/ReplyCode.js"
-import type { Handler } from "../internal/Handler.js"
+import type { Handler } from "../Handler.js"
 import { queueNameOf } from "../names.js"
 import type { Channel } from "../Channel.js"
-import { waitsFor } from "../../server/internal/Intake.js"
+import { waitsFor } from "../../connections/Intake.js"
 
 export const basicGet: Handler<"basic.get"> = (channel, { noAck, queue: given }) => {
   const { connection, host, rights } = channel

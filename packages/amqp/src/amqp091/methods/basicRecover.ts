@@ -1,8 +1,8 @@
 /** basic.recover: everything that the channel holds goes back to its queues. Without `requeue`: 540. */
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
-import type { Handler } from "../internal/Handler.js"
-import { countsRequeue } from "../../queue/internal/returnCounts.js"
+import type { Handler } from "../Handler.js"
+import { countsRequeue } from "../../queue/returnCounts.js"
 
 const recover = (channel: Channel, requeue: boolean): void => {
   if (!requeue) throw new AmqpError("notImplemented", "requeue=false")

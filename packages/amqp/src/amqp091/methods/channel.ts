@@ -1,7 +1,7 @@
 /** channel.open, flow and close. */
 import { AmqpError } from "../../codec/ReplyCode.js"
-import { afterCancels, remoteAutoDeleteQueuesOf } from "../../cluster/internal/afterCancels.js"
-import type { Handler } from "../internal/Handler.js"
+import { afterCancels, remoteAutoDeleteQueuesOf } from "../../cluster/afterCancels.js"
+import type { Handler } from "../Handler.js"
 
 /** The first one made the channel. */
 export const channelOpen: Handler<"channel.open"> = () => {

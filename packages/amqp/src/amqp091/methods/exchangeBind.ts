@@ -3,9 +3,9 @@
  */
 import type { MethodOf } from "../../codec/Methods.js"
 import type { Binding } from "../../exchanges/Binding.js"
-import type { Handler } from "../internal/Handler.js"
+import type { Handler } from "../Handler.js"
 import { cleanName } from "../names.js"
-import { bindingToMake, checkBinding } from "../../access/internal/hostRights.js"
+import { bindingToMake, checkBinding } from "../../connections/hostRights.js"
 
 const bindingOf = (method: MethodOf<"exchange.bind"> | MethodOf<"exchange.unbind">): Binding => {
   const destination = cleanName(method.destination)

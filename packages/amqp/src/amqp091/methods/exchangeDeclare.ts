@@ -3,9 +3,9 @@
  *
  * A second declaration must ask for the same, else 406. A passive one only asks whether it is there, else 404.
  */
-import type { Handler } from "../internal/Handler.js"
+import type { Handler } from "../Handler.js"
 import { cleanName } from "../names.js"
-import { checkExchangeDeclare } from "../../access/internal/hostRights.js"
+import { checkExchangeDeclare } from "../../connections/hostRights.js"
 
 export const exchangeDeclare: Handler<"exchange.declare"> = (channel, method) => {
   const { connection, host, rights } = channel

@@ -1,7 +1,7 @@
 /** exchange.delete: its bindings go with it. What is not there is deleted already. Rights: configure. */
-import type { Handler } from "../internal/Handler.js"
+import type { Handler } from "../Handler.js"
 import { cleanName } from "../names.js"
-import { checkExchangeDelete } from "../../access/internal/hostRights.js"
+import { checkExchangeDelete } from "../../connections/hostRights.js"
 
 export const exchangeDelete: Handler<"exchange.delete"> = (channel, { exchange, ifUnused, nowait }) => {
   const { host } = channel

@@ -7,11 +7,11 @@
 import type { Queue } from "@effectmq/queues/Queue"
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
-import type { Handler } from "../internal/Handler.js"
+import type { Handler } from "../Handler.js"
 import { cleanName, queueNameOf } from "../names.js"
 import { replyAddress } from "../publish.js"
-import { queueToDeclare, visibleQueue } from "../../access/internal/hostRights.js"
-import { whenCounted } from "../../cluster/internal/knownCounts.js"
+import { queueToDeclare, visibleQueue } from "../../connections/hostRights.js"
+import { whenCounted } from "../../queue/knownCounts.js"
 
 const answer = (channel: Channel, queue: Queue, nowait: boolean): void => {
   channel.lastQueue = queue.name

@@ -1,10 +1,10 @@
 /**
  * queue.delete: its consumers are told (basic.cancel), its messages gone. What is not there is deleted already. Rights: configure.
  */
-import { unmetCondition } from "../../hosts/internal/ConditionalDeletions.js"
-import type { Handler } from "../internal/Handler.js"
+import { unmetCondition } from "../../hosts/ConditionalDeletions.js"
+import type { Handler } from "../Handler.js"
 import { queueNameOf } from "../names.js"
-import { checkQueueDelete } from "../../access/internal/hostRights.js"
+import { checkQueueDelete } from "../../connections/hostRights.js"
 
 export const queueDelete: Handler<"queue.delete"> = (channel, { ifEmpty, ifUnused, nowait, queue: given }) => {
   const { connection, host } = channel

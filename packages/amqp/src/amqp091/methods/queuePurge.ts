@@ -1,7 +1,7 @@
 /** queue.purge: drops what is ready and answers how many there were. Rights: read. */
 import { AmqpError } from "../../codec/ReplyCode.js"
-import { auditPurge } from "../../access/internal/auditPurge.js"
-import type { Handler } from "../internal/Handler.js"
+import { auditPurge } from "../../connections/auditPurge.js"
+import type { Handler } from "../Handler.js"
 import { queueNameOf } from "../names.js"
 import { purgeQueue } from "@effectmq/queues/Queue"
 

@@ -1,7 +1,7 @@
 /** tx.select, commit and rollback. Not together with confirms. */
 import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
-import type { Handler } from "../internal/Handler.js"
+import type { Handler } from "../Handler.js"
 import { Transaction } from "../Transaction.js"
 
 const transactionOf = ({ transaction }: Channel): Transaction => {

@@ -10,7 +10,7 @@
  * - Nobody is in a generation that did not join it, save static members, who keep their part while they are away.
  * - `tick` is to be called at `wakeMs`; calling it earlier changes nothing.
  */
-import { LazyMap, LazySet } from "../../internal/LazyCollections.js"
+import { LazyMap, LazySet } from "../../LazyCollections.js"
 import {
   type Answer,
   type GroupError,

@@ -1,7 +1,7 @@
 /**
  * Who is in a classic group: its members, who of them leads, and which protocols all of them know.
  */
-import { LazyMap } from "../../internal/LazyCollections.js"
+import { LazyMap } from "../../LazyCollections.js"
 import { type Answer, type JoinResult, type MemberProtocol, noBytes, type SyncResult } from "./GroupMessages.js"
 
 export interface Member {

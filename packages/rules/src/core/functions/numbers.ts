@@ -2,7 +2,7 @@
  * Functions of mathematics and bits, and those that test or convert a type.
  */
 import { Decimal } from "@effectmq/registry/logical/Decimal"
-import { DecimalText, integerDigitsMax, isExactNumber, narrowed, partsOf } from "@effectmq/schemas/ExactJson"
+import { DecimalText, integerDigitsMax, isExactNumber, narrowed, partsOf } from "@effectmq/schemas/json/ExactJson"
 import { roundedDecimal } from "../arithmetic.js"
 import { type Builtin, type Builtins, builtin, unary } from "../Frame.js"
 import { unitOf, withUnit } from "../timeArithmetic.js"

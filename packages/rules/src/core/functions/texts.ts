@@ -4,7 +4,7 @@
 import { foldedRangesIn } from "@effectmq/registry/limits"
 import { Decimal } from "@effectmq/registry/logical/Decimal"
 import { LeastRecent } from "@effectmq/runtime/caches/LeastRecent"
-import { expandsTooFar, expansionProblem } from "@effectmq/security/PatternSize"
+import { expandsTooFar, expansionProblem } from "@effectmq/security/patterns/PatternSize"
 import { RE2JS } from "re2js"
 import { type Builtins, builtin, type Frame, unary } from "../Frame.js"
 import { asArray, asBigInt, asInteger, asNumber, asText, fail, operandOf, toText } from "../Values.js"

@@ -3,7 +3,7 @@
  */
 import { TimeCount } from "@effectmq/registry/logical/TimeCount"
 import { TimeValue } from "@effectmq/registry/logical/TimeValue"
-import { narrowed } from "@effectmq/schemas/ExactJson"
+import { narrowed } from "@effectmq/schemas/json/ExactJson"
 import { type Builtins, builtin, type Frame } from "../Frame.js"
 import { unwrappedTime } from "../timeArithmetic.js"
 import { asInteger, asNumber, asText, fail, operandOf, shown, unwrapped } from "../Values.js"

@@ -1,0 +1,71 @@
+/**
+ * One message in the words of both worlds: as exchanges and queues have it, and as the topics that all protocols share do.
+ *
+ * `a/b` is `a.b`, `+` is `*`. QoS 1 is delivery mode 2, an expiry in seconds is an expiration in ms.
+ */
+import { Message } from "@effectmq/messaging/messages/Message"
+import { headersOfProperties, propertiesOfHeaders } from "@effectmq/messaging/messages/MessageHeaders"
+import { sourceIdOfMessage } from "@effectmq/messaging/messages/sourceIdOfMessage"
+import { filterOfKey, keyOfTopic, patternOfFilter, topicOfKey } from "@effectmq/schemas/RoutingKey"
+import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
+import { readProperties, writeProperties } from "../codec/ContentHeader.js"
+import { sharedExchange } from "./Route.js"
+import { fromHeaders, toHeaders } from "../messages/PropertyHeaders.js"
+import { as091 } from "../messages/Formats.js"
+
+export { filterOfKey, keyOfTopic, patternOfFilter, topicOfKey }
+
+/** The header in which RabbitMQ has MQTT's Response Topic. */
+const replyTopicHeader = "x-reply-to-topic"
+
+/** undefined: its key is no topic that one may publish to. `target` says where publishes to a topic go. */
+export const toTopicMessage = (
+  message: AmqpMessage,
+  publisher: string,
+  target: (topic: string) => string | undefined = (topic) => topic
+): Message | undefined => {
+  const named = topicOfKey(message.routingKey)
+  if (named === "" || /[+#\u0000]/.test(named) || named.startsWith("$")) return undefined
+  const topic = target(named)
+  if (topic === undefined) return undefined
+  const { bodyEnd, bodyStart, bytes, expirationMs, persistent, publishedAtMs, properties: encoded } = as091(message)
+  const given = readProperties(encoded)
+  const replyTopic = given.headers?.get(replyTopicHeader)
+  const headers = toHeaders(replyTopic?.type === "S" ? { ...given, replyTo: replyTopic.value } : given)
+  const properties = headers.length === 0 ? undefined : propertiesOfHeaders(headers, bytes.subarray(bodyStart, bodyEnd))
+  const shared = new Message(
+    topic,
+    bytes,
+    bodyStart,
+    bodyEnd,
+    persistent ? 1 : 0,
+    false,
+    properties,
+    publishedAtMs,
+    expirationMs < 0 ? 0 : publishedAtMs + expirationMs,
+    publisher,
+    undefined
+  )
+  shared.sourceId = message.sourceId
+  return shared
+}
+
+export const fromTopicMessage = (message: Message, nowMs: number): AmqpMessage => {
+  const given = message.properties
+  const replyTopic = given?.responseTopic === undefined ? [] : [{ name: replyTopicHeader, value: given.responseTopic }]
+  const expirationMs = message.expiresAtMs === 0 ? -1 : Math.max(0, message.remainingMs(nowMs))
+  const persistent = message.qos > 0
+  const properties = writeProperties({
+    ...(given && fromHeaders([...headersOfProperties(given), ...replyTopic])),
+    deliveryMode: persistent ? 2 : 1,
+    expiration: expirationMs < 0 ? undefined : String(expirationMs)
+  })
+  const taken = framedMessage(sharedExchange, keyOfTopic(message.topic), properties, message.payload, {
+    persistent,
+    priority: -1,
+    expirationMs,
+    publishedAtMs: nowMs
+  })
+  taken.sourceId = sourceIdOfMessage(message)
+  return taken
+}

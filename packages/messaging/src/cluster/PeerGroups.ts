@@ -1,0 +1,499 @@
+/**
+ * The other shard groups of the cluster, as one group sees them: which are online, what it tells them, and who waits for them.
+ *
+ * Invariants
+ * - `whenTold` calls back once every online group has confirmed the earlier changes of routes, or has had its time.
+ * - Publishers of QoS 1 and 2 wait until this group has the routes of every online group, or those have had their time.
+ */
+import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
+import { keeperAmong, type Peer } from "./BrokerNodes.js"
+import { Barrier } from "./core/Barrier.js"
+import { RouteBatches } from "./core/RouteBatches.js"
+import { makeSlicesOf } from "../scheduling/makeSlices.js"
+import type { Message } from "../messages/Message.js"
+import type { Acknowledger } from "../routing/Publish.js"
+import type { RetainedOwners } from "../SpacePeers.js"
+import type { TenantSpace } from "../space/TenantSpace.js"
+import { oneAfterAnother } from "./oneAfterAnother.js"
+import { JoinDeadline } from "./JoinDeadline.js"
+import { type KnownGroup, willKeepersAmong } from "./KnownGroup.js"
+import type { LogPositions } from "./forwarding/LogName.js"
+import { OwnOutage } from "./OwnOutage.js"
+import { PeerCounters, PeerGroup } from "./PeerGroup.js"
+import type { GroupRetained, OutgoingLink, PeerGroupsParts, RouteWaiter } from "./PeerGroupsParts.js"
+import type { PeerOrigin } from "./forwarding/PeerInbox.js"
+import { encodeMessage, type NamedTenant, vacant } from "./links/PeerMessages.js"
+import type { PeerStore } from "./PeerStore.js"
+import { everyGroup, noGroup } from "./wills/PeerWills.js"
+import { PublishGate } from "./PublishGate.js"
+import { RouteFeed, wholeTable } from "./routes/RouteFeed.js"
+import type { Router, RouterMember } from "./routes/Router.js"
+import { type TenantHost, TenantPeers } from "./TenantPeers.js"
+
+/** How long a client waits for groups that are online and do not answer. */
+const tellMsMax = 10_000
+
+export class PeerGroups implements TenantHost, RouterMember {
+  readonly groupId: number
+  readonly start: string
+  readonly router: Router
+  readonly counters = new PeerCounters()
+  readonly namedTenants: Array<NamedTenant> = []
+  readonly outbound = new Set<OutgoingLink>()
+  /** Tenants that are opening, and writes that must be durable before routes are confirmed. */
+  readonly barrier = new Barrier()
+  readonly outage: OwnOutage
+  readonly gate: PublishGate
+  /** Sessions are restored, so the other groups may get their routes. */
+  isRestored = false
+  isMixed = false
+  /** The group is departing, and leaves new messages of the others to its next activation. */
+  isDeferring = false
+  readonly carried: PeerGroupsParts["carried"]
+  private hasOpened = false
+  /** The number of the latest change of this group's routes. */
+  routeNumber = 0
+  retained: GroupRetained | undefined
+  readonly groupsById = new Map<number, PeerGroup>()
+  private readonly tenantsByName = new Map<string, TenantPeers>()
+  private readonly openingByName = new Map<string, Array<(tenant: TenantPeers) => void>>()
+  private readonly feedsByRouter = new Map<string, RouteFeed>()
+  private readonly changedRoutes = new Set<TenantPeers>()
+  private readonly changedWills = new Set<TenantPeers>()
+  private readonly slices: ReturnType<typeof makeSlicesOf>
+  private willKeepers: ReadonlyArray<Pick<Peer, "nodeId">> = []
+  private isMarked = false
+  private readonly batches: RouteBatches
+  private readonly waiters: Array<RouteWaiter> = []
+  /** Online groups whose routes this one has lacked since it was activated or came back. undefined while it is offline. */
+  private missing: Set<number> | undefined
+  readonly joinDeadline = new JoinDeadline(() => this.uptimeMs())
+  private isOwnOffline = false
+  private joining: Array<() => void> = []
+
+  constructor(private readonly parts: PeerGroupsParts) {
+    const { time } = parts
+    this.groupId = parts.groupId
+    this.start = parts.start
+    this.carried = parts.carried
+    this.router = parts.router
+    this.slices = makeSlicesOf("messaging.peer-groups", time)
+    const processCount = () => this.feedsByRouter.size
+    this.batches = new RouteBatches({ time, processCount, send: () => this.sendRoutes(), wake: () => this.mark() })
+    this.outage = new OwnOutage(time, () => this.tenants())
+    this.gate = new PublishGate(parts, this.outage, () => this.look())
+  }
+
+  get peerCount(): number {
+    return this.groupsById.size
+  }
+
+  get transfers() {
+    return this.parts.transfers?.() ?? "none"
+  }
+
+  /** Bytes on their way to other groups. */
+  get waitingBytes(): number {
+    let bytes = 0
+    for (const { queue } of this.groupsById.values()) bytes += queue.sizeBytes
+    return bytes
+  }
+
+  group(groupId: number): PeerGroup | undefined {
+    return this.groupsById.get(groupId)
+  }
+
+  tenant(name: string): TenantPeers | undefined {
+    return this.tenantsByName.get(name)
+  }
+
+  tenants(): IterableIterator<TenantPeers> {
+    return this.tenantsByName.values()
+  }
+
+  after(delayMs: number, task: () => void): void {
+    this.parts.time.after(delayMs, task)
+  }
+
+  afterTick(task: () => void): void {
+    this.parts.time.afterTick(task)
+  }
+
+  // --- membership
+
+  /** Takes what the metadata say of the other groups and of this one. */
+  follow(known: ReadonlyArray<KnownGroup>, isOwnOffline: boolean, isMixed: boolean): void {
+    const ids = new Set(known.map(({ groupId }) => groupId))
+    const wasMixed = this.isMixed
+    this.isMixed = isMixed
+    if (isMixed !== wasMixed) this.releasesChanged()
+    for (const group of [...this.groupsById.values()]) if (!ids.has(group.groupId)) this.remove(group)
+    // This comes first: the routes and wills that this group has of the others are outdated, and nothing below may act on them.
+    if (isOwnOffline && !this.isOwnOffline) this.wentOfflineItself()
+    const isLowest = known.every(({ groupId, isOffline }) => isOffline || groupId > this.groupId)
+    const lost: Array<PeerGroup> = []
+    for (const one of known) {
+      const group = this.groupsById.get(one.groupId) ?? this.add(one)
+      group.isNear = one.isNear
+      if (one.isOffline === group.isOffline && one.outage === group.outage) continue
+      if (one.isOffline && !group.isOffline) {
+        this.wentOffline(group)
+        lost.push(group)
+      }
+      group.isOffline = one.isOffline
+      group.outage = one.outage
+      for (const tenant of this.tenants()) tenant.follow(group)
+    }
+    if (isOwnOffline !== this.isOwnOffline) this.joinDeadline.restart()
+    this.isOwnOffline = isOwnOffline
+    for (const group of lost) group.areWillsPublished = isMixed && isLowest && group.hasBeenSynced
+    const jobsOf = ({ groupId }: PeerGroup) =>
+      Array.from(this.tenants(), ({ wills }) => wills.publish(groupId, isLowest, isMixed))
+    runInSteps("messaging.peer-groups", oneAfterAnother(lost.flatMap(jobsOf)))
+    this.placeWills(known, isMixed !== wasMixed)
+    this.confirmed()
+    this.look()
+  }
+
+  /** Another group says that the cluster goes on without this one. */
+  wasFenced(by: PeerGroup): void {
+    this.missing?.add(by.groupId)
+    this.joinDeadline.restart()
+    this.gate.openUntilMs = 0
+    this.unsync(by)
+  }
+
+  private add({ groupId, isDedicated, isOffline, outage }: KnownGroup): PeerGroup {
+    // A group that is created later knows this one from its start, and waits for its confirmations.
+    const { counters, missing, parts } = this
+    const group = new PeerGroup(groupId, !isDedicated, missing !== undefined, counters, () => this.mark(), parts.limits)
+    group.outage = outage
+    const inbox = this.carried?.inboxes.find((one) => one.groupId === groupId)
+    if (inbox !== undefined) group.inbox.continueFrom(inbox)
+    if (isOffline) this.wentOffline(group)
+    this.groupsById.set(groupId, group)
+    for (const tenant of this.tenants()) tenant.add(group)
+    return group
+  }
+
+  private wentOffline(group: PeerGroup): void {
+    group.wentOffline()
+    this.missing?.delete(group.groupId)
+    this.router.wentOffline(group.groupId)
+  }
+
+  /** The others grant subscriptions without this group from now on, so it learns their routes anew once it is back. */
+  private wentOfflineItself(): void {
+    this.missing = undefined
+    for (const link of this.outbound) link.close("this group is offline")
+    for (const group of this.groupsById.values()) {
+      this.unsync(group)
+      for (const { wills } of this.tenants()) wills.forget(group.groupId)
+    }
+    this.barrier.release()
+  }
+
+  private unsync(group: PeerGroup): void {
+    if (!group.isSynced) return
+    group.isSynced = false
+    for (const tenant of this.tenants()) tenant.follow(group)
+  }
+
+  private remove(group: PeerGroup): void {
+    this.groupsById.delete(group.groupId)
+    this.missing?.delete(group.groupId)
+    this.router.remove(group.groupId)
+    group.wentOffline()
+    group.end()
+    for (const tenant of this.tenants()) tenant.remove(group)
+  }
+
+  private releasesChanged(): void {
+    if (!this.isMixed) for (const tenant of this.tenants()) tenant.endCopies()
+    else for (const group of this.groupsById.values()) group.isBehind = true
+    // The copies of retained messages begin with a welcome.
+    if (this.isMixed) for (const link of this.outbound) link.close("a node of an older release has joined")
+  }
+
+  private placeWills(known: ReadonlyArray<KnownGroup>, isForced: boolean): void {
+    const keepers = willKeepersAmong(known)
+    if (!isForced && JSON.stringify(keepers) === JSON.stringify(this.willKeepers)) return
+    this.willKeepers = keepers
+    for (const { wills } of this.tenants()) {
+      const steps = wills.rebalance()
+      this.slices.run({ step: () => this.willKeepers === keepers && steps.next().done !== true })
+    }
+  }
+
+  willKeeperOf(tenant: string, clientId: string): number {
+    if (this.isMixed) return everyGroup
+    return this.willKeepers.length === 0 ? noGroup : keeperAmong(this.willKeepers, `${tenant}\0${clientId}`).nodeId
+  }
+
+  // --- tenants
+
+  /** A tenant is open in this group. */
+  join(space: TenantSpace, store: PeerStore, found: ReadonlyArray<PeerOrigin>): TenantPeers {
+    const vacantIndex = this.namedTenants.includes(vacant) ? this.namedTenants.indexOf(vacant) : undefined
+    const index = vacantIndex ?? this.namedTenants.length
+    this.namedTenants[index] = { name: space.tenant, log: store.log }
+    const tenant = new TenantPeers(space, index, this, this.router.table(space.tenant), store, found)
+    space.peers = tenant
+    this.tenantsByName.set(space.tenant, tenant)
+    this.retained?.opened(tenant)
+    for (const { group, welcome } of this.outbound) if (welcome !== undefined) this.renameIfLost(tenant, group, welcome)
+    for (const link of this.outbound) link.tell(this.namedTenants[index] as NamedTenant, vacantIndex)
+    for (const group of this.groupsById.values()) {
+      tenant.add(group)
+      if (group.link !== undefined) tenant.copyRetained(group, [])?.begin()
+    }
+    const waiting = this.openingByName.get(space.tenant)
+    this.openingByName.delete(space.tenant)
+    for (const use of waiting ?? []) use(tenant)
+    return tenant
+  }
+
+  /** No tenant is idle during an outage, because the returning group must learn which retained messages were removed. */
+  isIdle(name: string): boolean {
+    const isSteady = this.retained?.isSettled === true && !this.isMixed && !this.isOwnOffline && this.gate.heldCount === 0
+    return isSteady && [...this.groupsById.values()].every(({ isAwaited }) => isAwaited) && this.tenant(name)?.isIdle === true
+  }
+
+  retire(name: string): void {
+    const tenant = this.tenantsByName.get(name) as TenantPeers
+    this.tenantsByName.delete(name)
+    tenant.retire()
+    this.namedTenants[tenant.index] = vacant
+    for (const link of this.outbound) link.retire?.(name, tenant.index)
+    for (const { host } of this.groupsById.values()) host?.forgetIfUnused?.(name)
+    this.retained?.forget(tenant)
+    this.router.release(name)
+  }
+
+  /** Returns false if the welcome has made a log change its name. All links are then closed, because they have announced the former name. */
+  acceptWelcome(group: PeerGroup, welcome: LogPositions): boolean {
+    const renamed = [...this.tenants()].filter((tenant) => this.renameIfLost(tenant, group, welcome))
+    if (renamed.length > 0) for (const link of this.outbound) link.close("a log has a new name")
+    return renamed.length === 0
+  }
+
+  private renameIfLost({ index, logName, space }: TenantPeers, { groupId }: PeerGroup, welcome: LogPositions): boolean {
+    if (!logName.renameIfLost(groupId, welcome)) return false
+    this.namedTenants[index] = { name: space.tenant, log: logName.current }
+    this.parts.warn("the MQTT log has lost messages that were not synced", { tenant: space.tenant, readByGroup: groupId })
+    return true
+  }
+
+  isOpen(name: string): boolean {
+    return this.tenantsByName.has(name)
+  }
+
+  open(name: string): void {
+    if (this.tenantsByName.has(name) || this.openingByName.has(name)) return
+    const operation = this.barrier.begin()
+    this.openingByName.set(name, [() => this.barrier.end(operation)])
+    this.parts.open(name)
+  }
+
+  /** Opens the tenant if necessary. Callers are served in order. */
+  withTenant(name: string, use: (tenant: TenantPeers) => void): void {
+    this.open(name)
+    const waiting = this.openingByName.get(name)
+    if (waiting === undefined) use(this.tenantsByName.get(name) as TenantPeers)
+    else waiting.push(use)
+  }
+
+  indexOf(name: string): number {
+    return this.tenantsByName.get(name)?.index ?? -1
+  }
+
+  /** Adds the committed end of the tenant's log. */
+  withEnds(word: NamedTenant): NamedTenant {
+    const log = this.tenantsByName.get(word.name)?.space.log
+    return log === undefined ? word : { ...word, ends: Array.from({ length: log.sourceCount }, (_, at) => log.dispatched(at)) }
+  }
+
+  logOf(name: string): string | undefined {
+    return this.namedTenants[this.indexOf(name)]?.log
+  }
+
+  retainedOwners(tenant: TenantPeers): RetainedOwners | undefined {
+    return this.retained?.of(tenant)
+  }
+
+  // --- this group's routes and wills
+
+  /** All sessions are restored. `done` is called once this group has the routes of the others, or those have had their time. */
+  restored(done: () => void): void {
+    // The whole table has only what was flushed. Without the restored sessions in it, the others would drop what waits for them.
+    this.sendRoutes()
+    this.flush()
+    this.isRestored = true
+    this.joinDeadline.restart()
+    for (const { host } of this.groupsById.values()) host?.welcome()
+    this.joining.push(done)
+    this.look()
+  }
+
+  /** The group has called from the process with this router. */
+  feedFor(group: PeerGroup, router: string): RouteFeed {
+    const feed = this.feedsByRouter.get(router) ?? new RouteFeed(() => wholeTable(this.tenantsByName, this.routeNumber))
+    this.feedsByRouter.set(router, feed)
+    group.feed = feed
+    group.isConfirming = false
+    const used = new Set(Array.from(this.groupsById.values(), (one) => one.feed))
+    for (const [id, other] of this.feedsByRouter) if (!used.has(other)) this.feedsByRouter.delete(id)
+    return feed
+  }
+
+  /** The group has this one's routes, and knows what happened while it was offline. */
+  callerSynced(group: PeerGroup): void {
+    group.isConfirming = true
+    group.wasLost = false
+    group.areWillsPublished = false
+    for (const { wills } of this.tenants()) wills.handedBack(group.groupId)
+    this.confirmed()
+  }
+
+  whenTold(goOn: () => void): void {
+    const number = this.routeNumber + this.changedRoutes.size
+    if (this.waiters.at(-1)?.number !== number && this.isConfirmed(number)) goOn()
+    else if (this.waiters.push({ number, goOn, dueMs: this.uptimeMs() + tellMsMax }) > 1) this.batches.overlapped()
+  }
+
+  /** A group has confirmed a change, or no longer needs to. */
+  confirmed(): void {
+    const { waiters } = this
+    let count = 0
+    for (let known = -1; count < waiters.length; count++) {
+      const { number } = waiters[count] as RouteWaiter
+      if (number !== known && !this.isConfirmed(number)) break
+      known = number
+    }
+    if (count > 0) for (const { goOn } of waiters.splice(0, count)) goOn()
+    if (this.batches.isGathering) this.mark()
+  }
+
+  private isConfirmed(number: number): boolean {
+    for (const group of this.groupsById.values()) if (!group.isOffline && !group.hasConfirmed(number)) return false
+    return true
+  }
+
+  markRoutes(tenant: TenantPeers): void {
+    this.changedRoutes.add(tenant)
+    this.mark()
+  }
+
+  markWills(tenant: TenantPeers): void {
+    this.changedWills.add(tenant)
+    this.mark()
+  }
+
+  private mark(): void {
+    if (this.isMarked) return
+    this.isMarked = true
+    this.parts.time.afterTick(() => this.flush())
+  }
+
+  private flush(): void {
+    const { changedRoutes, changedWills, groupsById } = this
+    this.isMarked = false
+    for (const { wills } of changedWills) {
+      for (const [groupId, word] of wills.take()) {
+        if (groupId === everyGroup) for (const { host } of groupsById.values()) host?.tell(word)
+        else groupsById.get(groupId)?.host?.tell(word)
+      }
+    }
+    if (changedWills.size > 0) changedWills.clear()
+    if (changedRoutes.size > 0) this.batches.offer(this.isConfirmed(this.routeNumber))
+    for (const group of groupsById.values()) group.flush()
+  }
+
+  private sendRoutes(): void {
+    this.batches.sent()
+    for (const { own, space } of this.changedRoutes) {
+      const change = encodeMessage({ is: "routes", tenant: space.tenant, number: ++this.routeNumber, changes: own.take() })
+      for (const feed of this.feedsByRouter.values()) feed.send(change)
+    }
+    this.changedRoutes.clear()
+  }
+
+  // --- the routes of the others
+
+  whenSettled(done: () => void): void {
+    // An offline group cannot finish its writes, and must not hold up the other groups of its process.
+    if (this.isOwnOffline) done()
+    else this.barrier.wait(done)
+  }
+
+  advanced(groupId: number): void {
+    for (const link of this.outbound) if (link.group.groupId === groupId) link.checkSynced()
+  }
+
+  synced(group: PeerGroup): void {
+    const wasSynced = group.isSynced
+    group.synced()
+    if (!wasSynced) for (const tenant of this.tenants()) tenant.follow(group)
+    this.missing?.delete(group.groupId)
+    this.look()
+  }
+
+  // --- whether this group may accept messages
+
+  get mayBeBehind(): boolean {
+    return this.parts.time.nowMs() > this.gate.openUntilMs
+  }
+
+  /** The message's time saves reading the clock, but is not enough to hold it: it may come from a clock that was ahead. */
+  isHolding({ publishedAtMs, qos }: Message, isWill: boolean): boolean {
+    if (this.gate.isBetweenSteps || (!this.hasOpened && this.carried !== undefined)) return true
+    return publishedAtMs > this.gate.openUntilMs && this.mayBeBehind && (qos > 0 || isWill || this.joining.length > 0)
+  }
+
+  hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): void {
+    if (!this.gate.hold(space, message, acknowledger, token) && message.qos === 0) this.counters.dropped++
+  }
+
+  tick(): void {
+    this.look()
+    this.retained?.tick()
+  }
+
+  private look(): void {
+    const nowMs = this.uptimeMs()
+    if (this.missing === undefined && !this.isOwnOffline) {
+      this.missing = new Set([...this.groupsById.values()].flatMap(({ groupId, isOffline }) => (isOffline ? [] : groupId)))
+    }
+    const { missing, waiters } = this
+    const isCertain = missing !== undefined && (missing.size === 0 || this.joinDeadline.isOver)
+    const isOpen = this.gate.renew(isCertain && this.isRestored)
+    this.hasOpened ||= isOpen
+    if (isCertain && this.joining.length > 0) {
+      const groups = [...missing].join(" ")
+      if (missing.size > 0)
+        this.parts.warn("other shard groups have not sent their subscriptions; continuing without them", { groups })
+      this.outage.sessionsRestored()
+      for (const done of this.joining.splice(0)) done()
+    }
+    if (isOpen) this.gate.release()
+    if (waiters[0] === undefined || waiters[0].dueMs >= nowMs) return
+    const silent = [...this.groupsById.values()].filter((group) => !group.isOffline && !group.hasConfirmed(this.routeNumber))
+    this.parts.warn("other shard groups have not confirmed subscriptions; answering clients anyway", {
+      groups: silent.map(({ groupId }) => groupId).join(" ")
+    })
+    while (waiters[0] !== undefined && waiters[0].dueMs < nowMs) waiters.shift()?.goOn()
+  }
+
+  uptimeMs(): number {
+    const { time } = this.parts
+    return time.uptimeMs?.() ?? time.nowMs()
+  }
+
+  stop(): void {
+    this.router.leave(this)
+    this.batches.stop()
+    for (const tenant of this.tenants()) tenant.stop() // Must come first: see `WillRecords.stop`.
+    for (const group of this.groupsById.values()) group.end()
+    this.barrier.release()
+  }
+}

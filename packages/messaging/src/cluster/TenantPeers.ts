@@ -1,0 +1,419 @@
+/**
+ * One tenant of this shard group among the other groups: the routes to their subscribers, and what they are told of the subscribers here.
+ */
+import type { Barrier } from "./core/Barrier.js"
+import { groupKey } from "../routing/core/GroupNodes.js"
+import { exclusivePrefix, groupPrefix, OwnRoutes, storedKind } from "./core/OwnRoutes.js"
+import { filterOfGroup, kindsOf, type PeerTable, type SharedInterest, type TableListener } from "./core/PeerTable.js"
+import type { PeerMatches, Route } from "../routing/core/RouteTable.js"
+import { isNodeFigure } from "../topics/core/TopicFilter.js"
+import type { Message } from "../messages/Message.js"
+import { wasReceived } from "../messages/MessageRecord.js"
+import type { Acknowledger, PendingPublish } from "../routing/Publish.js"
+import type { KeptWill, RetainedOwners, SpacePeers } from "../SpacePeers.js"
+import type { LogEntry, OpenPublish } from "../subscribers/Subscriber.js"
+import type { TenantSpace } from "../space/TenantSpace.js"
+import type { RemovalBudget, RemovalNeed } from "../retained/Removals.js"
+import { Forwarder } from "./forwarding/Forwarder.js"
+import { LogName } from "./forwarding/LogName.js"
+import { OfflineFilters } from "./routes/OfflineFilters.js"
+import type { PeerGroup } from "./PeerGroup.js"
+import type { PeerOrigin } from "./forwarding/PeerInbox.js"
+import type { NamedTenant } from "./links/PeerMessages.js"
+import { type PeerMatch, PeerRoute, type RouteContext } from "./routes/PeerRoute.js"
+import type { PeerStore } from "./PeerStore.js"
+import { PeerWills } from "./wills/PeerWills.js"
+import { RetainedCopy } from "../legacy/RetainedCopy.js"
+import { SharedChoice, type Turns } from "./forwarding/SharedChoice.js"
+import { membersElsewhere, SharedPeers } from "./forwarding/SharedPeers.js"
+
+/** `live` needs all nodes to know transfers. `stored` also needs the compatibility level, because a log then has records of them. */
+export type Transfers = "none" | "live" | "stored"
+
+/** What the tenants of a group have in common. */
+export interface TenantHost {
+  readonly groupId: number
+  readonly barrier: Barrier
+  readonly router: { readonly removals: RemovalBudget }
+  /** The cluster has nodes of release 0.6.0. */
+  readonly isMixed: boolean
+  readonly peerCount: number
+  /** Which messages of shared subscriptions the cluster can transfer between groups. */
+  readonly transfers?: Transfers
+  /** The other groups are to get a numbered change of routes. */
+  markRoutes(tenant: TenantPeers): void
+  markWills(tenant: TenantPeers): void
+  willKeeperOf(tenant: string, clientId: string): number
+  retainedOwners(tenant: TenantPeers): RetainedOwners | undefined
+  readonly mayBeBehind: boolean
+  isHolding(message: Message, isWill: boolean): boolean
+  hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): void
+  whenTold(callback: () => void): void
+}
+
+/** Routes that are prepared for choices among the members of shared subscriptions. At the limit, all routes are computed anew. */
+const preparedMax = 32_768
+/** A route with a longer signature is not shared between topics. */
+const signatureLengthMax = 2048
+
+export class TenantPeers implements SpacePeers, TableListener, RouteContext {
+  readonly own: OwnRoutes
+  readonly wills: PeerWills
+  readonly logName: LogName
+  readonly groupId: number
+  private readonly offline: OfflineFilters
+  private readonly sharedPeers: SharedPeers
+  private readonly forwarders = new Map<number, Forwarder>()
+  private readonly copies = new Map<PeerGroup, RetainedCopy>()
+  private readonly turnsBySubscription = new WeakMap<SharedInterest, Turns>()
+  /** The topics of a fleet match the same shared subscriptions, and share what is prepared for them. */
+  private readonly routesBySignature = new Map<string, PeerRoute>()
+  private preparedCount = 0
+  private readonly releaseRemovals: (() => void) | undefined
+  /** Writes of retained messages that their holders have not answered. */
+  retainedWriteCount = 0
+
+  constructor(
+    readonly space: TenantSpace,
+    /** Its index among the tenants that this group has named. */
+    readonly index: number,
+    private readonly peers: TenantHost,
+    private readonly table: PeerTable,
+    readonly store: PeerStore,
+    /** Messages of other groups' logs that this group's log has after the position that `PeerStore.heard` names. */
+    private readonly found: ReadonlyArray<PeerOrigin>
+  ) {
+    this.groupId = peers.groupId
+    this.logName = new LogName(space.tenant, store, space.log.ends())
+    this.own = new OwnRoutes(() => peers.markRoutes(this))
+    this.wills = new PeerWills(
+      space,
+      (clientId) => peers.willKeeperOf(space.tenant, clientId),
+      () => peers.markWills(this),
+      store.wills
+    )
+    this.offline = new OfflineFilters(space, store, table, peers.barrier, () => this.sharedPeers?.changed())
+    this.sharedPeers = new SharedPeers({
+      groupId: this.groupId,
+      forwarders: this.forwarders,
+      tables: [table, this.offline.table],
+      canStore: () => peers.transfers === "stored",
+      isUncertain: () => this.offline.unknown.size > 0 || peers.mayBeBehind
+    })
+    space.routes.watcher = this.own
+    space.routes.elsewhere = (topic, own = []) => this.route(topic, own)
+    const neededSinceMs = () => this.retained?.removalsNeededSinceMs ?? 0
+    this.releaseRemovals = space.retained.removals?.share(peers.router.removals, () => this.removalNeed(), neededSinceMs)
+    table.listeners.add(this)
+  }
+
+  /** Begins to forward to the group, and recalls what came from it before a restart. */
+  add(group: PeerGroup): void {
+    const { groupId, inbox } = group
+    const { log, tenant } = this.space
+    this.offline.follow(group)
+    const position = this.store.position(groupId) ?? log.ends()
+    this.store.setPosition(groupId, position)
+    // The position has to be stored before the first message that waits for the group.
+    this.store.flush()
+    const forwarder = new Forwarder(
+      group,
+      tenant,
+      this.index,
+      log,
+      position,
+      this.space.counters.reachedLimits,
+      this.space.shared
+    )
+    this.sharedPeers.changed()
+    this.forwarders.set(groupId, forwarder)
+    group.forwarders.set(this.index, forwarder)
+    if (group.takesLogged) forwarder.attach(group.positionsOf(tenant))
+    const heard = this.store.heard(groupId)
+    const found = this.found.filter((origin) => origin.groupId === groupId)
+    const name = found.at(-1)?.log ?? heard?.log
+    if (name === undefined) return
+    const known = found.flatMap((origin) => (origin.log === name ? [[origin.source, origin.offset] as const] : []))
+    const { ahead = [], positions = [] } = heard?.log === name ? heard : {}
+    inbox.recall(tenant, name, positions, [...ahead, ...known])
+  }
+
+  /** The group has gone offline or returned, or its `isSynced` has changed. */
+  follow(group: PeerGroup): void {
+    this.offline.follow(group)
+    this.sharedPeers.changed()
+  }
+
+  /** The group has left the cluster. */
+  remove(group: PeerGroup): void {
+    const { groupId } = group
+    this.offline.remove(groupId)
+    this.wills.forget(groupId)
+    this.wills.handedBack(groupId)
+    this.forwarders.delete(groupId)
+    this.copies.delete(group)
+    this.store.setPosition(groupId, undefined)
+    this.store.setHeard(groupId, undefined)
+    this.store.setCopied(groupId, undefined)
+    this.invalidated()
+  }
+
+  stop(): void {
+    this.table.listeners.delete(this)
+    this.store.wills.stop()
+    this.releaseRemovals?.()
+  }
+
+  /** Without owners, a returning group sends only its latest changes. A dedicated group holds no retained messages. */
+  private removalNeed(): RemovalNeed {
+    const { retained } = this
+    if (retained === undefined) return "none"
+    for (const { group } of this.forwarders.values()) if (group.isOffline && group.hasSubscribers) return "outage"
+    return retained.isSettled === false ? "handover" : "none"
+  }
+
+  /** No group has a route or a will in the tenant, and nothing is being sent or written. */
+  get isIdle(): boolean {
+    const isEmpty = this.own.isEmpty && this.table.size === 0 && this.wills.isEmpty && this.retainedWriteCount === 0
+    return (
+      isEmpty && this.space.shared.isSettled && this.store.isIdle && [...this.forwarders.values()].every(({ isIdle }) => isIdle)
+    )
+  }
+
+  /** Detaches an idle tenant from the other groups. */
+  retire(): void {
+    this.stop()
+    for (const forwarder of this.forwarders.values()) {
+      forwarder.end()
+      forwarder.group.forwarders.delete(this.index)
+      forwarder.group.queue.forget(this.index)
+    }
+  }
+
+  // --- SpacePeers
+
+  onFenced: SpacePeers["onFenced"] = () => {}
+  onExclusiveLost: (filter: string) => void = () => {}
+
+  get nodeId(): number {
+    return this.groupId
+  }
+
+  get isAlone(): boolean {
+    return this.peers.peerCount === 0
+  }
+
+  get retained(): RetainedOwners | undefined {
+    return this.peers.retainedOwners(this)
+  }
+
+  get sharedMembers(): SharedPeers | undefined {
+    return this.isAlone || (this.peers.transfers ?? "none") === "none" ? undefined : this.sharedPeers
+  }
+
+  whenForwarded(callback: () => void): void {
+    let openCount = this.forwarders.size + 1
+    const arrived = () => --openCount === 0 && callback()
+    for (const { group } of this.forwarders.values()) group.queue.whenAcknowledged(this.index, arrived)
+    // The barrier has the writes of retained messages.
+    this.peers.barrier.wait(arrived)
+  }
+
+  isExclusive(filter: string): boolean {
+    return this.table.isExclusive(filter, this.groupId)
+  }
+
+  hasRealMatch(topic: string, standInFilter: string): boolean {
+    // A stand-in accounts for one match of its group.
+    const standIns = this.table.exclusiveSources(standInFilter)
+    let isFound = false
+    this.table.match(topic, (interest) => {
+      isFound ||= interest.source.groupId !== this.groupId && kindsOf(interest) !== 0 && !standIns.delete(interest.source)
+    })
+    this.table.matchShared(topic, () => (isFound = true))
+    return isFound
+  }
+
+  setExclusive(filter: string, isHeld: boolean): void {
+    this.own.subscribed(exclusivePrefix + filter, false, isHeld ? 1 : -1)
+  }
+
+  setWill(clientId: string, will: KeptWill | undefined): void {
+    this.wills.set(clientId, will)
+  }
+
+  clientCame(clientId: string, startsNew: boolean): void {
+    this.wills.clientCame(clientId, startsNew)
+  }
+
+  get mayBeBehind(): boolean {
+    return this.peers.mayBeBehind
+  }
+
+  isHolding(message: Message, isWill: boolean): boolean {
+    return this.peers.isHolding(message, isWill)
+  }
+
+  hold(message: Message, acknowledger: Acknowledger | undefined, token: number): number {
+    this.peers.hold(this.space, message, acknowledger, token)
+    return 1
+  }
+
+  whenTold(callback: () => void): void {
+    this.peers.whenTold(callback)
+  }
+
+  spread(publish: OpenPublish, known: PeerMatches | undefined): void {
+    const { message } = publish
+    if (!this.peers.isMixed || isNodeFigure(message.topic)) return
+    for (const [groupId, forwarder] of this.forwarders) {
+      if (known?.has(groupId) !== true) forwarder.send(message, message.qos > 0 ? publish : undefined)
+    }
+  }
+
+  committed(publish: PendingPublish): void {
+    for (const groupId of publish.destinations?.groupIds ?? []) this.forwarders.get(groupId)?.committed(publish)
+  }
+
+  get readsAgain(): boolean {
+    for (const { readsAgain } of this.forwarders.values()) if (readsAgain) return true
+    return false
+  }
+
+  readAgain(entry: LogEntry, route: Route): void {
+    const { destinations } = entry.message
+    if (destinations !== undefined) for (const groupId of destinations.groupIds) this.forwarders.get(groupId)?.readAgain(entry)
+    else if (!wasReceived(entry.message)) route.peers?.readAgain(entry)
+  }
+
+  save(): void {
+    const { tenant, log } = this.space
+    for (const [groupId, forwarder] of this.forwarders) {
+      const { group } = forwarder
+      forwarder.releasePassed()
+      this.store.setPosition(groupId, forwarder.positions)
+      const copy = this.copies.get(group)
+      copy?.settle()
+      if (copy?.log !== undefined) this.store.setCopied(groupId, { log: copy.log, position: copy.position })
+      else if (!this.peers.isMixed) this.store.setCopied(groupId, undefined)
+      for (const [of, name, positions] of group.inbox.positions()) {
+        if (of === tenant) this.store.setHeard(groupId, { log: name, positions, ahead: group.inbox.ahead(tenant) })
+      }
+    }
+    this.wills.forgetRemoved(this.forwarders)
+    this.store.heardFrom = Array.from({ length: log.sourceCount }, (_, source) => log.told(source))
+    // The log is trimmed next, and may drop the only other record of what has arrived.
+    this.store.flush()
+  }
+
+  flush(): void {
+    this.store.flush()
+  }
+
+  /** Creates the copy to the group, if the cluster needs one and there is none yet. `theirs` are the tenants that the group has named. */
+  copyRetained(group: PeerGroup, theirs: ReadonlyArray<NamedTenant>): RetainedCopy | undefined {
+    const { tenant, retained } = this.space
+    const log = theirs.find(({ name }) => name === tenant)?.log
+    const known = this.copies.get(group)
+    known?.follow(log)
+    if (known !== undefined || !this.peers.isMixed) return undefined
+    const copied = this.store.copied(group.groupId)
+    const copy = new RetainedCopy(group, { tenant, index: this.index, retained }, copied?.position ?? 0, copied?.log)
+    copy.follow(log)
+    this.copies.set(group, copy)
+    group.copies.set(tenant, copy)
+    return copy
+  }
+
+  /** The last node of release 0.6.0 has been upgraded. */
+  endCopies(): void {
+    for (const group of this.copies.keys()) group.copies.delete(this.space.tenant)
+    this.copies.clear()
+  }
+
+  // --- routes
+
+  changed(filter: string, groupId: number, kinds: number): void {
+    if (groupId === this.groupId) return
+    this.space.routes.changed(filterOfGroup(filter) ?? filter)
+    if (filter.startsWith(groupPrefix)) {
+      this.sharedPeers.changed(filter.slice(groupPrefix.length))
+      this.space.shared.changed(filter.slice(groupPrefix.length))
+    }
+    // Of two clients that took an exclusive subscription at the same time, that of the lower group keeps it.
+    if (kinds !== 0 && groupId < this.groupId && filter.startsWith(exclusivePrefix)) {
+      this.onExclusiveLost(filter.slice(exclusivePrefix.length))
+    }
+  }
+
+  invalidated(): void {
+    this.sharedPeers.changed()
+    this.routesBySignature.clear()
+    this.space.routes.invalidate()
+  }
+
+  prepared(): void {
+    if (++this.preparedCount < preparedMax) return
+    this.preparedCount = 0
+    this.routesBySignature.clear()
+    this.space.routes.clear()
+  }
+
+  private route(topic: string, own: Route["groups"]): PeerRoute | undefined {
+    const { forwarders, offline, table } = this
+    if (forwarders.size === 0) return undefined
+    const matches: Array<{ readonly forwarder: Forwarder; isStored: boolean }> = []
+    const add = (groupId: number, kinds: number) => {
+      const forwarder = forwarders.get(groupId)
+      if (forwarder === undefined || kinds === 0) return
+      const isStored = (kinds & storedKind) !== 0
+      const known = matches.find((match) => match.forwarder === forwarder)
+      if (known === undefined) matches.push({ forwarder, isStored })
+      else known.isStored ||= isStored
+    }
+    const shared: Array<SharedInterest> = []
+    for (const one of offline.table.size === 0 ? [table] : [table, offline.table]) {
+      one.match(topic, (interest) => add(interest.source.groupId, kindsOf(interest)))
+      one.matchShared(topic, (subscription) => shared.push(subscription))
+    }
+    const isGuess = offline.unknown.size > 0 && !isNodeFigure(topic)
+    if (isGuess) for (const groupId of offline.unknown) add(groupId, storedKind)
+    const choices = shared.length === 0 ? [] : this.choicesOf(shared)
+    if (choices.length > 0) return this.sharedRoute(matches, choices, own, isGuess)
+    return matches.length === 0 ? undefined : new PeerRoute(matches, choices, this, isGuess)
+  }
+
+  private sharedRoute(
+    matches: ReadonlyArray<PeerMatch>,
+    choices: ReadonlyArray<SharedChoice>,
+    own: Route["groups"],
+    isGuess: boolean
+  ): PeerRoute {
+    const groups = matches.map(({ forwarder, isStored }) => `${forwarder.group.groupId},${isStored}`)
+    // No filter contains a null character.
+    const signature = [
+      isGuess,
+      groups.join(" "),
+      own.length,
+      ...own.map(groupKey),
+      ...choices.map((choice) => choice.signature)
+    ].join("\0")
+    const known = this.routesBySignature.get(signature)
+    if (known !== undefined) return known
+    const route = new PeerRoute(matches, choices, this, isGuess)
+    this.prepared()
+    if (signature.length <= signatureLengthMax) this.routesBySignature.set(signature, route)
+    return route
+  }
+
+  private choicesOf(subscriptions: ReadonlyArray<SharedInterest>): ReadonlyArray<SharedChoice> {
+    const reportsByKey = new Map<string, ReadonlyArray<SharedInterest>>()
+    for (const one of subscriptions) reportsByKey.set(one.key, [...(reportsByKey.get(one.key) ?? []), one])
+    return [...reportsByKey].flatMap(([key, reports]) => {
+      const turns = this.turnsBySubscription.get(reports[0]) ?? { next: 0 }
+      this.turnsBySubscription.set(reports[0], turns)
+      const remote = membersElsewhere(reports, this.forwarders)
+      return remote.length === 0 ? [] : new SharedChoice(key, remote, turns, this.groupId, this.space)
+    })
+  }
+}

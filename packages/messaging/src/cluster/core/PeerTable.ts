@@ -1,0 +1,137 @@
+/**
+ * The filters that shard groups have reported for one tenant. A process has one table for each tenant, which all its groups read.
+ *
+ * A filter that one group reported costs its key and one reference: the interests of a source are shared by all its filters.
+ */
+import { FilterTree } from "../../topics/core/FilterTree.js"
+import { exclusivePrefix, groupPrefix, storedKind } from "./OwnRoutes.js"
+
+export interface Interest {
+  readonly source: RouteSource
+  /** As in `OwnRoutes`, and never 0. */
+  readonly kinds: number
+}
+
+/** One report of a group's whole table, with the changes that followed it. */
+export class RouteSource {
+  /** The group has gone offline since. Only its stored subscriptions are left. */
+  isOffline = false
+  /** The group has been activated anew since, so the members of its shared subscriptions are no longer connected. */
+  hasRestarted = false
+  /** A newer report has replaced it. Its filters no longer match, and `sweep` removes them. */
+  isRetired = false
+  private readonly usual: ReadonlyArray<Interest> = [1, 2, 3].map((kinds) => ({ source: this, kinds }))
+
+  constructor(
+    readonly groupId: number,
+    /** Higher in a newer report. */
+    readonly sequence = 0
+  ) {}
+
+  interest(kinds: number): Interest {
+    return this.usual[kinds - 1] ?? { source: this, kinds }
+  }
+}
+
+/** The kinds of subscribers that there are now. */
+export const kindsOf = ({ kinds, source }: Interest): number =>
+  source.isRetired ? 0 : source.isOffline ? kinds & storedKind : kinds
+
+/** The filter of a shared subscription; undefined if the text is not one. */
+export const filterOfGroup = (text: string): string | undefined =>
+  text.startsWith(groupPrefix) ? text.slice(text.indexOf("/", groupPrefix.length) + 1) : undefined
+
+export interface SharedInterest {
+  /** As `groupKey`. */
+  readonly key: string
+  interests: ReadonlyArray<Interest>
+}
+
+export interface TableListener {
+  changed(filter: string, groupId: number, kinds: number): void
+  /** Any route may have changed. */
+  invalidated(): void
+}
+
+type Interests = Interest | ReadonlyArray<Interest>
+
+const none: ReadonlyArray<Interest> = []
+const listOf = (interests: Interests | undefined): ReadonlyArray<Interest> =>
+  interests === undefined ? none : "source" in interests ? [interests] : interests
+
+const replaced = (interests: ReadonlyArray<Interest>, source: RouteSource, kinds: number): ReadonlyArray<Interest> => {
+  const others = interests.filter((one) => one.source !== source && !one.source.isRetired)
+  return kinds === 0 ? others : others.concat(source.interest(kinds))
+}
+
+export class PeerTable {
+  readonly listeners = new Set<TableListener>()
+  private readonly filters = new FilterTree<Interests>()
+  private readonly sharedByFilter = new FilterTree<Map<string, SharedInterest>>()
+
+  get size(): number {
+    return this.filters.size
+  }
+
+  /** With `kinds` 0, the group has no subscriber for the filter any more. */
+  set(source: RouteSource, filter: string, kinds: number): void {
+    const before = this.filters.get(filter)
+    if (before === undefined && kinds !== 0 && !filter.startsWith(groupPrefix)) this.filters.set(filter, source.interest(kinds))
+    else this.put(filter, replaced(listOf(before), source, kinds))
+    for (const listener of this.listeners) listener.changed(filter, source.groupId, kinds)
+  }
+
+  /** Visits the interests in all filters that match the topic, apart from shared subscriptions. */
+  match(topic: string, visit: (interest: Interest) => void): void {
+    if (topic.startsWith(groupPrefix)) return
+    this.filters.match(topic, (interests) => ("source" in interests ? visit(interests) : interests.forEach(visit)))
+  }
+
+  matchShared(topic: string, visit: (shared: SharedInterest) => void): void {
+    if (this.sharedByFilter.size > 0) this.sharedByFilter.match(topic, (byKey) => byKey.forEach(visit))
+  }
+
+  /** `key` is the subscription's `groupKey`. */
+  shared(key: string): SharedInterest | undefined {
+    return this.sharedByFilter.get(key.slice(key.indexOf("/") + 1))?.get(key)
+  }
+
+  /** Whether a client of another group than `groupId` has the filter to itself. */
+  isExclusive(filter: string, groupId: number): boolean {
+    return listOf(this.filters.get(exclusivePrefix + filter)).some((one) => one.source.groupId !== groupId && kindsOf(one) !== 0)
+  }
+
+  /** The reports of groups in which a client has the filter to itself. */
+  exclusiveSources(filter: string): Set<RouteSource> {
+    return new Set(listOf(this.filters.get(exclusivePrefix + filter)).map(({ source }) => source))
+  }
+
+  /** Yields once for every filter: its text if the group stores messages for it, and otherwise undefined. */
+  *storedFilters(groupId: number): Generator<string | undefined> {
+    const isStored = (one: Interest) => one.source.groupId === groupId && (kindsOf(one) & storedKind) !== 0
+    for (const [filter, interests] of this.filters.entries()) yield listOf(interests).some(isStored) ? filter : undefined
+  }
+
+  /** Removes the filters of retired sources, one for each step. */
+  *sweep(): Generator<void> {
+    for (const [filter, interests] of this.filters.entries()) {
+      const all = listOf(interests)
+      const kept = all.filter(({ source }) => !source.isRetired)
+      if (kept.length < all.length) this.put(filter, kept)
+      yield
+    }
+  }
+
+  private put(text: string, interests: ReadonlyArray<Interest>): void {
+    if (interests.length === 0) this.filters.delete(text)
+    else this.filters.set(text, interests.length === 1 ? (interests[0] as Interest) : interests)
+    const filter = filterOfGroup(text)
+    if (filter === undefined) return
+    const key = text.slice(groupPrefix.length)
+    const byKey = this.sharedByFilter.get(filter) ?? new Map<string, SharedInterest>()
+    if (interests.length === 0) byKey.delete(key)
+    else byKey.set(key, Object.assign(byKey.get(key) ?? { key }, { interests }))
+    if (byKey.size === 0) this.sharedByFilter.delete(filter)
+    else this.sharedByFilter.set(filter, byKey)
+  }
+}

@@ -1,0 +1,172 @@
+/**
+ * The link that this group has opened to another. This group publishes on it, and may learn the other's routes on it.
+ */
+import type { NodeLink, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
+import type { PeerGroup } from "../PeerGroup.js"
+import type { PeerGroups } from "../PeerGroups.js"
+import { decodeMessage, encodeMessage, type PeerMessage, type NamedTenant } from "./PeerMessages.js"
+import type { RouteReport } from "../routes/Router.js"
+
+type Welcome = Extract<PeerMessage, { readonly is: "welcome" }>
+
+const renewalCheckMs = 500
+
+export class OutboundLink implements NodeLinkHandler {
+  welcome: Welcome | undefined
+  /** Present if this link carries the other group's routes. */
+  private report: RouteReport | undefined
+  private isSynced = false
+  private isClosed = false
+  /** The tenants whose retirement the other group has not confirmed. Its acknowledgements may still refer to their former logs. */
+  private readonly retiring: Array<string> = []
+
+  constructor(
+    private readonly link: NodeLink,
+    readonly group: PeerGroup,
+    private readonly peers: PeerGroups
+  ) {
+    peers.outbound.add(this)
+    const tenants = peers.namedTenants.map((message) => peers.withEnds(message))
+    this.say({ is: "hello", start: peers.start, router: peers.router.id, tenants })
+  }
+
+  /** This group has opened another tenant. */
+  tell(tenant: NamedTenant, vacantIndex?: number): void {
+    const message = { is: "tenant", tenant: this.peers.withEnds(tenant), index: vacantIndex } as const
+    if (vacantIndex === undefined) this.say(message)
+    else this.changeIndex(message)
+  }
+
+  retire(tenant: string, index: number): void {
+    this.retiring.push(tenant)
+    this.changeIndex({ is: "retired", tenant, index })
+  }
+
+  /** A group that misread the message would deliver to the wrong tenant. In doubt, a new link gives it the whole list. */
+  private changeIndex(message: PeerMessage): void {
+    if (this.welcome?.reusesIndexes === true) this.say(message)
+    else this.close("the tenants have new indexes")
+  }
+
+  onFrame(frame: Uint8Array): void {
+    if (this.isClosed) return
+    const message = decodeMessage(frame)
+    const { group, peers } = this
+    switch (message.is) {
+      case "acks":
+        group.failed(message.failed)
+        if (message.live !== undefined) group.queue.acknowledged(message.live)
+        for (const [tenant, source, position] of message.logs ?? []) {
+          if (this.hasFormerName(tenant) || this.retiring.includes(tenant)) continue
+          group.forwarders.get(peers.indexOf(tenant))?.acknowledged(source, position)
+        }
+        return
+      case "retired":
+        this.retiring.shift()
+        return
+      case "routes":
+      case "whole":
+        return this.learn(message)
+      case "fenced":
+        peers.wasFenced(group)
+        return this.close("the other group considers this one offline")
+      case "starting":
+        if (message.lineage === undefined || message.isSlow === true) peers.router.activated(group.groupId, message.start)
+        return group.starting(message.start, message.lineage, message.isSlow)
+      case "willsHandled":
+        peers.joinDeadline.extend()
+        return peers.outage.willsHandled(message.tenant, message.clientIds, message.connections)
+      case "welcome":
+        return this.welcomed(message)
+      case "wills":
+        return peers.withTenant(message.tenant, ({ wills }) =>
+          wills.learn(group.groupId, message.changes, message.isOnlyCopy === true, message.namesConnections === true)
+        )
+      case "kept":
+        return group.copies.get(message.tenant)?.kept(message.position, message.log)
+      default:
+        return
+    }
+  }
+
+  onDrain(): void {
+    this.group.drained()
+  }
+
+  close(reason: string): void {
+    this.isClosed = true
+    this.link.close(reason)
+  }
+
+  onClose(): void {
+    this.isClosed = true
+    this.peers.outbound.delete(this)
+    if (this.report !== undefined) this.peers.router.end(this.report)
+    this.group.unlinked(this.link)
+  }
+
+  /** Tells the other group once this process has the routes that its welcome named, on whichever link they came. */
+  checkSynced(): void {
+    const { group, peers, welcome } = this
+    if (this.isSynced || welcome === undefined) return
+    const { routes, start } = welcome
+    if (routes === undefined ? (this.report?.number ?? -1) < 0 : !peers.router.has(group.groupId, start, routes)) return
+    this.isSynced = true
+    peers.whenSettled(() => {
+      if (this.isClosed) return
+      this.say({ is: "synced" })
+      peers.synced(group)
+    })
+  }
+
+  private welcomed(message: Welcome): void {
+    const { group, peers } = this
+    if (!peers.acceptWelcome(group, message)) return
+    this.welcome = message
+    if (message.lineage === undefined) peers.router.activated(group.groupId, message.start)
+    if (message.wasLost === true) peers.outage.noticed(message.areWillsPublished === true, message.delayedMs)
+    for (const tenant of peers.tenants()) {
+      tenant.wills.forget(group.groupId)
+      tenant.copyRetained(group, message.tenants ?? [])
+    }
+    const positionsOf = (name: string) => peers.tenant(name)?.logName.positionsIn(group.groupId, message)
+    group.welcomed(this.link, message, positionsOf)
+    this.checkSynced()
+    if (message.routes === undefined) this.renewAfterRenaming(message)
+  }
+
+  /**
+   * Release 0.6.0 acknowledges positions in the log that it has read last, without naming it. If its welcome had a former name, no
+   * acknowledgement on this link says for certain that it has a message of the current log.
+   */
+  private hasFormerName(tenant: string): boolean {
+    const { welcome } = this
+    if (welcome === undefined || welcome.routes !== undefined) return false
+    return welcome.logs.some(([name, log]) => name === tenant && log !== this.peers.tenant(tenant)?.logName.current)
+  }
+
+  /** The first messages under the new name make the other group adopt it. Its next welcome then gives their positions. */
+  private renewAfterRenaming(welcome: Welcome): void {
+    const { group, peers } = this
+    const tenants = welcome.logs.flatMap(([tenant]) => (this.hasFormerName(tenant) ? [tenant] : []))
+    if (this.isClosed || tenants.length === 0) return
+    const isWaiting = (tenant: string) => group.forwarders.get(peers.indexOf(tenant))?.hasUnacknowledged === true
+    const wasWaiting = tenants.some(isWaiting)
+    peers.after(renewalCheckMs, () => {
+      if (!wasWaiting) this.renewAfterRenaming(welcome)
+      else if (!this.isClosed) this.close("a log has a new name")
+    })
+  }
+
+  private learn(message: Extract<PeerMessage, { readonly is: "routes" | "whole" }>): void {
+    const { router } = this.peers
+    const { number } = message
+    this.report ??= router.begin(this.group.groupId, this.welcome?.start ?? "")
+    if (message.is === "routes") router.learn(this.report, message.tenant, message.changes)
+    if (number !== undefined) router.advance(this.report, number, () => this.say({ is: "confirmed", number }))
+  }
+
+  private say(message: PeerMessage): void {
+    if (!this.isClosed) this.link.send(encodeMessage(message))
+  }
+}

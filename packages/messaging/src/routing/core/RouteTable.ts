@@ -1,0 +1,489 @@
+/**
+ * Who gets a message that is published to a topic: the subscriptions of one tenant, and a cache of what they come to per topic.
+ *
+ * Invariants
+ * - One subscription per subscriber and filter; one shared group per group name and filter.
+ * - A `Route` is immutable. A cached one is used while neither its topic's exact subscriptions nor a wildcard that may match it changed.
+ */
+import { Cache } from "@effectmq/runtime/caches/Cache"
+import type { StorageError } from "@effectmq/storage/StorageError"
+import { Crowd } from "./Crowd.js"
+import { CrowdedFilter, crowdedAbove, crowdedDownTo } from "./CrowdedFilter.js"
+import type { Message } from "../../messages/Message.js"
+import type { LogEntry, Match, OpenPublish, Subscriber, Subscription } from "../../subscribers/Subscriber.js"
+import type { SharedGroup } from "../../subscribers/SharedGroup.js"
+import type { Destinations } from "../../messages/Destinations.js"
+import { FilterTree } from "../../topics/core/FilterTree.js"
+import { isLogged, isStored, matchOf, mergeMatch } from "../../subscribers/Match.js"
+import { bucketOf, RouteVersions } from "./RouteVersions.js"
+import { hasWildcard } from "../../topics/core/TopicFilter.js"
+import { topicHash } from "../../topics/core/topicHash.js"
+
+export { matchOf, topicHash }
+
+export interface PendingTake {
+  /** Its publisher cannot be refused any more: the taker retries what it fails to store, and reports only refusals by a rule. */
+  readonly isAccepted?: boolean
+  /** It is accepted and stored nowhere else: the taker keeps it for a queue that is full. */
+  readonly isOnlyCopy?: boolean
+  /** A will has no publisher to refuse, so the taker keeps the message for a queue that is full. After a failure it is published again. */
+  readonly isWill?: boolean
+  /** The record of a bound topic from which the message was read. */
+  readonly record?: { readonly topic: string; readonly partition: number; readonly offset: number } | undefined
+  /** Before `done`: a destination does not accept such a payload. A publisher that can be told is; trying again is of no use. */
+  refused?(reason: string): void
+  done(error: StorageError | undefined): void
+}
+
+/** Another protocol that stores what it gets itself. */
+export interface MessageTaker {
+  /** Every node has it: it gets a message once, where that enters the cluster, and needs no hold at a start. */
+  readonly isOnEveryNode?: boolean
+  /** Called inside `publish`; `pending.done` must follow, where one is given, once the message is as durable as it will be. */
+  take(message: Message, pending: PendingTake | undefined): void
+}
+
+/** A stored topic that takes in what is published to its MQTT filter. */
+export interface StreamBinding {
+  readonly topic: string
+  readonly filter: string
+  /** Where another protocol takes the messages into what it stores itself: `topic` is then only a name for it. */
+  readonly taker?: MessageTaker
+}
+
+/** The other shard groups that have a match for a topic. */
+export interface PeerMatches {
+  readonly count: number
+  /** Chooses a shard group for each shared subscription that has members in several, and returns the route for that choice. */
+  share(message: Message, route: Route): Route
+  has(groupId: number): boolean
+  /** Those that get the message by way of its record in this group's log. */
+  destinations(message: Message): Destinations
+  /** Forwards a message of QoS 0 that is not retained. */
+  pass(message: Message): void
+  /** Forwards the message to all but its `destinations`. */
+  send(publish: OpenPublish): void
+  /** Forwards a record that release 0.6.0 wrote, which names no destinations. */
+  readAgain(entry: LogEntry): void
+}
+
+export interface Route {
+  readonly topic: string
+  /** Source of the tenant's log for this topic. */
+  readonly source: number
+  /** Every subscriber, each once, apart from shared groups and from the members of `crowd`. */
+  readonly direct: ReadonlyArray<Match>
+  /** Those of `direct` that are fed at once even for QoS 1 and 2. */
+  readonly live: ReadonlyArray<Match>
+  /** Those of `direct` that QoS 1 and 2 reach by way of the log. */
+  readonly logged: ReadonlyArray<Match>
+  /** Only `routeWithCrowd` sets it, if a matching filter has very many subscribers. It then has all those with a `crowdKey`. */
+  readonly crowd?: Crowd | undefined
+  readonly groups: ReadonlyArray<SharedGroup>
+  readonly streams: ReadonlyArray<StreamBinding>
+  /** Other shard groups that have a match; undefined where there is none. */
+  readonly peers: PeerMatches | undefined
+  /** True where it is for messages that another shard group has passed on: they go no further. */
+  readonly isReceived: boolean
+  /** This route for such messages, once it was asked for. */
+  received: Route | undefined
+  /** The version of its bucket in `RouteVersions` when it was made. */
+  readonly version: number
+  readonly bucket?: number
+}
+
+/** The route of a message that another shard group has passed on: that one has seen to groups and stored topics. */
+export const receivedRoute = (route: Route): Route =>
+  (route.received ??= {
+    ...route,
+    groups: none,
+    streams: route.streams.filter(({ taker }) => taker !== undefined && taker.isOnEveryNode !== true),
+    peers: undefined,
+    isReceived: true
+  })
+
+/** Is told of every subscription that comes or goes. */
+export interface RouteWatcher {
+  /** `isStored`: QoS 1 and 2 reach the subscriber by way of the log. */
+  subscribed(filter: string, isStored: boolean, by: 1 | -1): void
+  /** Members of a shared group came, went, or are connected or not. */
+  grouped(group: SharedGroup): void
+}
+
+/** Told how long the routes took that were not kept: reading the clock twice costs 0.2 of the 5 microseconds that finding one takes. */
+export interface RouteTimer {
+  nowMs(): number
+  found(tookMs: number): void
+}
+
+interface Entry {
+  subscribers: Map<Subscriber, Subscription> | CrowdedFilter | undefined
+  /** The only subscriber, while there is one: a map each would be most of a million subscriptions' memory. */
+  single: Subscriber | undefined
+  singleSubscription: Subscription | undefined
+  groups: Map<string, SharedGroup> | undefined
+  streams: Map<string, StreamBinding> | undefined
+}
+
+const cacheLimits = { bytesMax: 256 * 1024 * 1024, entriesMax: 65_536 }
+const matchBytes = 80
+/** A route without receivers is cached only below this size. A fleet's state topics would otherwise fill the cache with 15 MiB of them. */
+const emptyRoutesMax = 4096
+
+export class RouteTable {
+  private readonly filters = new FilterTree<Entry>()
+  private readonly routes = new Cache<string, Route>(cacheLimits)
+  /** The one that was asked for last, until anything changes: messages of one topic come in runs. */
+  private recent: Route | undefined = undefined
+  private readonly matched: Array<Entry> = []
+  private readonly collect = (entry: Entry) => void this.matched.push(entry)
+  private readonly versions = new RouteVersions()
+  private count = 0
+  private filterLengthSum = 0
+  private sysFilters = 0
+  private crowdedFilters = 0
+  private lastCrowdKey = 0
+  private epoch = 0
+  watcher: RouteWatcher | undefined = undefined
+  /** Finds the other shard groups that have a match. `groups` are the matching shared subscriptions with members in this one. */
+  elsewhere: ((topic: string, groups?: ReadonlyArray<SharedGroup>) => PeerMatches | undefined) | undefined = undefined
+
+  constructor(
+    private readonly sourceCount: number,
+    private readonly timer?: RouteTimer
+  ) {}
+
+  /** Subscriptions, those of group members among them. */
+  get subscriptionCount(): number {
+    return this.count
+  }
+
+  /** The length of the filters of all subscriptions together. */
+  get filterBytes(): number {
+    return this.filterLengthSum
+  }
+
+  /** It has no subscriptions and no bindings. */
+  get isEmpty(): boolean {
+    return this.filters.size === 0
+  }
+
+  /** Whether anything is subscribed below `$SYS/`: what is told only to whoever listens needs not be made where nobody does. */
+  get watchesSys(): boolean {
+    return this.sysFilters > 0
+  }
+
+  /** Numbers the subscribers in the order of their creation. The numbers may repeat. */
+  nextCrowdKey(): number {
+    return (this.lastCrowdKey = (this.lastCrowdKey + 1) % 2 ** 30)
+  }
+
+  /** Returns the current epoch and begins the next. All subscriptions that exist now are of that epoch or an earlier one. */
+  endEpoch(): number {
+    return this.epoch++
+  }
+
+  /** The epoch for a subscription that is being made, or undefined for the first. A replacement keeps the epoch [MQTT-3.8.4-4]. */
+  epochOf(subscriber: Subscriber, filter: string): number | undefined {
+    if (this.epoch === 0) return undefined
+    const entry = this.filters.get(filter)
+    const known = entry && subscriptionOf(entry, subscriber)
+    return known === undefined ? this.epoch : known.epoch
+  }
+
+  get hasCrowds(): boolean {
+    return this.crowdedFilters > 0
+  }
+
+  /** Adds or replaces the subscriber's subscription; answers whether there was one. */
+  subscribe(subscriber: Subscriber, subscription: Subscription): boolean {
+    const entry = this.entryFor(subscription.filter)
+    this.changed(subscription.filter)
+    if (this.watcher !== undefined) {
+      this.tellGone(entry, subscriber)
+      this.watcher.subscribed(subscription.filter, isStored(subscriber, subscription.qos), 1)
+    }
+    if (entry.single === subscriber) {
+      entry.singleSubscription = subscription
+      return true
+    }
+    if (entry.subscribers !== undefined) {
+      const replaced = entry.subscribers.has(subscriber)
+      entry.subscribers.set(subscriber, subscription)
+      if (!replaced) this.counted(1, subscription.filter)
+      this.resized(entry)
+      return replaced
+    }
+    this.counted(1, subscription.filter)
+    if (entry.single === undefined) {
+      entry.single = subscriber
+      entry.singleSubscription = subscription
+    } else {
+      entry.subscribers = new Map([
+        [entry.single, entry.singleSubscription as Subscription],
+        [subscriber, subscription]
+      ])
+      entry.single = undefined
+      entry.singleSubscription = undefined
+    }
+    return false
+  }
+
+  /** Answers whether there was such a subscription. */
+  unsubscribe(subscriber: Subscriber, filter: string): boolean {
+    const entry = this.filters.get(filter)
+    if (entry === undefined) return false
+    if (this.watcher !== undefined) this.tellGone(entry, subscriber)
+    if (entry.single === subscriber) {
+      entry.single = undefined
+      entry.singleSubscription = undefined
+    } else if (entry.subscribers?.delete(subscriber) === true) {
+      this.resized(entry)
+      if (entry.subscribers.size === 0) entry.subscribers = undefined
+    } else {
+      return false
+    }
+    this.counted(-1, filter)
+    this.changed(filter)
+    this.drop(filter, entry)
+    return true
+  }
+
+  /** Whether one of the subscriber's own (not shared) subscriptions matches the topic now. */
+  isSubscribed(subscriber: Subscriber, topic: string): boolean {
+    let isFound = false
+    this.filters.match(topic, ({ single, subscribers }) => {
+      isFound ||= single === subscriber || subscribers?.has(subscriber) === true
+    })
+    return isFound
+  }
+
+  group(filter: string, name: string): SharedGroup | undefined {
+    return this.filters.get(filter)?.groups?.get(name)
+  }
+
+  addGroup(group: SharedGroup): void {
+    const entry = this.entryFor(group.filter)
+    entry.groups ??= new Map()
+    entry.groups.set(group.name, group)
+    this.changed(group.filter)
+  }
+
+  removeGroup(group: SharedGroup): void {
+    const entry = this.filters.get(group.filter)
+    if (entry?.groups?.delete(group.name) !== true) return
+    if (entry.groups.size === 0) entry.groups = undefined
+    this.changed(group.filter)
+    this.drop(group.filter, entry)
+  }
+
+  memberCountChanged(by: number, filter = ""): void {
+    this.counted(by, filter)
+  }
+
+  private counted(by: number, filter: string): void {
+    this.count += by
+    this.filterLengthSum += by * filter.length
+  }
+
+  bindStream(binding: StreamBinding): void {
+    const entry = this.entryFor(binding.filter)
+    entry.streams ??= new Map()
+    entry.streams.set(binding.topic, binding)
+    this.changed(binding.filter)
+  }
+
+  unbindStream(binding: StreamBinding): void {
+    const entry = this.filters.get(binding.filter)
+    if (entry?.streams?.delete(binding.topic) !== true) return
+    if (entry.streams.size === 0) entry.streams = undefined
+    this.changed(binding.filter)
+    this.drop(binding.filter, entry)
+  }
+
+  /** Forgets what is cached: a subscriber became durable, or stopped being so. */
+  invalidate(): void {
+    this.versions.allChanged()
+    this.recent = undefined
+  }
+
+  /** The same, and frees the memory at once. */
+  clear(): void {
+    this.routes.clear()
+    this.recent = undefined
+  }
+
+  /** Lists every subscriber, which takes long for a crowd. */
+  route(topic: string): Route {
+    const route = this.routeWithCrowd(topic)
+    if (route.crowd === undefined) return route
+    const direct = [...route.direct, ...route.crowd.matches()]
+    const [live, logged] = [direct.filter((match) => !isLogged(match)), direct.filter(isLogged)]
+    return { ...route, direct, live, logged, crowd: undefined, received: undefined }
+  }
+
+  routeWithCrowd(topic: string): Route {
+    if (this.recent?.topic === topic) return this.recent
+    this.recent = this.find(topic)
+    return this.recent
+  }
+
+  /** Returns these parts of the route. It does not cache a topic with a single subscriber: a pass over a fleet's log meets each only once. */
+  logReaders(topic: string): Pick<Route, "logged" | "crowd" | "groups"> {
+    if (this.recent?.topic === topic) return this.recent
+    const entries = this.matched
+    entries.length = 0
+    this.filters.match(topic, this.collect)
+    const { groups, single, singleSubscription, subscribers } = entries[0] ?? {}
+    if (entries.length > 1 || (subscribers ?? groups) !== undefined) return this.routeWithCrowd(topic)
+    if (single === undefined || singleSubscription === undefined || !isStored(single, singleSubscription.qos)) return emptyRoute
+    return { logged: [matchOf(single, singleSubscription, undefined)], crowd: undefined, groups: none }
+  }
+
+  private find(topic: string): Route {
+    let route = this.routes.get(topic)
+    if (route !== undefined && this.isCurrent(route)) return route
+    if (route !== undefined) this.routes.delete(topic)
+    route = this.computeTimed(topic)
+    // A route with a crowd is quickly found again, and in the cache it would keep an old snapshot alive.
+    if (route.crowd !== undefined) return route
+    const isEmpty = route.direct.length + route.groups.length + route.streams.length === 0 && route.peers === undefined
+    if (isEmpty && this.routes.size >= emptyRoutesMax) return route
+    this.routes.set(topic, route, topic.length + matchBytes * route.direct.length)
+    return route
+  }
+
+  private isCurrent({ bucket = 0, version }: Route): boolean {
+    return version === this.versions.of(bucket)
+  }
+
+  /** The subscription that the subscriber has there, if any, goes. */
+  private tellGone(entry: Entry, subscriber: Subscriber): void {
+    const known = subscriptionOf(entry, subscriber)
+    if (known !== undefined) this.watcher?.subscribed(known.filter, isStored(subscriber, known.qos), -1)
+  }
+
+  private resized(entry: Entry): void {
+    const { subscribers } = entry
+    if (subscribers instanceof CrowdedFilter) {
+      if (subscribers.size >= crowdedDownTo) return
+      entry.subscribers = subscribers.toMap()
+      this.crowdedFilters--
+    } else if (subscribers !== undefined && subscribers.size > crowdedAbove) {
+      entry.subscribers = new CrowdedFilter(subscribers)
+      this.crowdedFilters++
+    }
+  }
+
+  private entryFor(filter: string): Entry {
+    let entry = this.filters.get(filter)
+    if (entry === undefined) {
+      entry = { subscribers: undefined, single: undefined, singleSubscription: undefined, groups: undefined, streams: undefined }
+      this.filters.set(filter, entry)
+      if (isSysFilter(filter)) this.sysFilters++
+    }
+    return entry
+  }
+
+  private drop(filter: string, entry: Entry): void {
+    const used = entry.single ?? entry.subscribers ?? entry.groups ?? entry.streams
+    if (used !== undefined) return
+    this.filters.delete(filter)
+    if (isSysFilter(filter)) this.sysFilters--
+  }
+
+  /** Routes to topics that the filter matches are found anew. */
+  changed(filter: string): void {
+    this.recent = undefined
+    if (hasWildcard(filter)) {
+      this.versions.filterChanged(filter)
+    } else {
+      this.routes.delete(filter)
+    }
+  }
+
+  private computeTimed(topic: string): Route {
+    const { timer } = this
+    if (timer === undefined) return this.compute(topic)
+    const startMs = timer.nowMs()
+    const route = this.compute(topic)
+    timer.found(timer.nowMs() - startMs)
+    return route
+  }
+
+  private compute(topic: string): Route {
+    const entries = this.matched
+    entries.length = 0
+    this.filters.match(topic, this.collect)
+    let matches: ReadonlyArray<Match> = none
+    let groups: ReadonlyArray<SharedGroup> = none
+    let streams: ReadonlyArray<StreamBinding> = none
+    const first = entries[0]
+    if (entries.length === 1 && first?.single !== undefined) {
+      matches = [matchOf(first.single, first.singleSubscription as Subscription, undefined)]
+    } else if (entries.length > 0) {
+      matches = mergeEntries(entries)
+    }
+    const crowd = this.crowdedFilters === 0 ? undefined : crowdOf(entries, matches)
+    if (crowd !== undefined) matches = matches.filter(({ subscriber }) => subscriber.crowdKey === undefined)
+    for (const entry of entries) {
+      if (entry.groups !== undefined) groups = [...groups, ...entry.groups.values()]
+      if (entry.streams !== undefined) streams = [...streams, ...entry.streams.values()]
+    }
+    const loggedCount = matches.reduce((count, match) => count + (isLogged(match) ? 1 : 0), 0)
+    const bucket = bucketOf(topic)
+    return {
+      topic,
+      source: topicHash(topic) % this.sourceCount,
+      direct: matches,
+      live: loggedCount === 0 ? matches : matches.filter((match) => !isLogged(match)),
+      logged: loggedCount === 0 ? none : loggedCount === matches.length ? matches : matches.filter(isLogged),
+      crowd,
+      groups,
+      streams,
+      peers: this.elsewhere?.(topic, groups),
+      isReceived: false,
+      received: undefined,
+      version: this.versions.of(bucket),
+      bucket
+    }
+  }
+}
+
+const none: ReadonlyArray<never> = []
+
+/** For a record of the log that no subscriber of this group gets. */
+export const emptyRoute: Route = new RouteTable(1).route("")
+
+const subscriptionOf = (entry: Entry, subscriber: Subscriber): Subscription | undefined =>
+  entry.single === subscriber ? entry.singleSubscription : entry.subscribers?.get(subscriber)
+
+/** Wildcards in the first level do not match `$SYS` [MQTT-4.7.2-1]. */
+const isSysFilter = (filter: string): boolean => filter.startsWith("$SYS/")
+
+/** `matches` are those of all subscriptions that are not in the crowd of their filter. */
+const crowdOf = (entries: ReadonlyArray<Entry>, matches: ReadonlyArray<Match>): Crowd | undefined => {
+  const crowds = entries
+    .flatMap(({ subscribers }) => (subscribers instanceof CrowdedFilter ? [subscribers.crowd()] : []))
+    .filter(({ liveCount, loggedCount }) => liveCount + loggedCount > 0)
+  if (crowds.length === 0) return undefined
+  const members = matches.filter(({ subscriber }) => subscriber.crowdKey !== undefined)
+  return Crowd.of(crowds, members)
+}
+
+/** Leaves out the crowds of the filters. */
+const mergeEntries = (entries: ReadonlyArray<Entry>): ReadonlyArray<Match> => {
+  const matches = new Map<Subscriber, Match>()
+  for (const entry of entries) {
+    if (entry.single !== undefined) addMatch(matches, entry.single, entry.singleSubscription as Subscription)
+    const listed = entry.subscribers instanceof CrowdedFilter ? entry.subscribers.outsiders : entry.subscribers
+    if (listed !== undefined) for (const [subscriber, subscription] of listed) addMatch(matches, subscriber, subscription)
+  }
+  return [...matches.values()]
+}
+
+/** Overlapping subscriptions of one subscriber become one delivery with all their identifiers [MQTT-3.3.4-2], [MQTT-3.3.4-4]. */
+const addMatch = (matches: Map<Subscriber, Match>, subscriber: Subscriber, subscription: Subscription): void => {
+  const before = matches.get(subscriber)
+  matches.set(subscriber, before === undefined ? matchOf(subscriber, subscription, undefined) : mergeMatch(before, subscription))
+}

@@ -1,0 +1,30 @@
+/**
+ * The members that a tenant's shared subscriptions have in other shard groups. A subscription is named by its `groupKey`.
+ */
+import type { StorageError } from "@effectmq/storage/StorageError"
+import type { Message } from "../messages/Message.js"
+
+/** What a shard group must offer to get a message. */
+export interface Need {
+  /** The message is in a log, and must stay in one. */
+  readonly isStored: boolean
+  /** The message could stay where it is, so it goes only to connected members that keep up. */
+  readonly wantsRoom: boolean
+}
+
+export interface RemoteMembers {
+  /** The id of this shard group. */
+  readonly groupId: number
+  /** Whether the compatibility level allows transfers in logs. */
+  readonly canStore: boolean
+  /** False only if it is certain that no other group has a member. */
+  mayExist(key: string): boolean
+  isConnected(key: string): boolean
+  /** Whether the subscription is durable in another group. */
+  isStored(key: string): boolean
+  canTransfer(key: string, need: Need): boolean
+  /** Whether a link can carry the message. */
+  fits(message: Message): boolean
+  /** Returns false if no group can take the message now. With an `origin`, the message goes by way of this group's log. */
+  transfer(key: string, message: Message, need: Need, done: (error: StorageError | undefined) => void, origin?: string): boolean
+}

@@ -1,0 +1,33 @@
+/**
+ * Checks the number of partitions that a topic is to have. Every protocol and API creates and extends topics through these checks.
+ */
+import type { InvalidField } from "@effectmq/schemas/metadata/MetadataError"
+import type { Topic } from "@effectmq/schemas/metadata/Topic"
+import { type ConfiguredLimits, limitInForce, settingByLimit } from "../ConfiguredLimits.js"
+import type { Image } from "../image/Image.js"
+import { limits } from "../limits.js"
+import { invalid } from "./validate.js"
+import { activeMirrorOf } from "../image/MirroredTopics.js"
+
+export const checkPartitionCount = (
+  image: Image,
+  count: number,
+  configured: ConfiguredLimits | undefined
+): InvalidField | undefined => {
+  const max = limitInForce(image, "partitionsPerTopicMax", configured)
+  if (Number.isInteger(count) && count >= 1 && count <= max) return undefined
+  const setting = settingByLimit.partitionsPerTopicMax
+  const isHeldBack = max < (configured?.partitionsPerTopicMax ?? max)
+  const cause = isHeldBack ? `${setting} applies once every node runs release 0.8.0 or later` : setting
+  return invalid("partitions", count, `a whole number from 1 to ${max} (${cause})`)
+}
+
+/** An operator may extend a topic that its mirror has stopped copying, but a failover must still be able to store its state. */
+export const checkMirroredPartitions = (image: Image, topic: Topic): InvalidField | undefined =>
+  topic.partitions > limits.partitionsPerMirroredTopicMax && activeMirrorOf(image, topic) !== undefined
+    ? invalid(
+        "partitions",
+        topic.partitions,
+        `at most ${limits.partitionsPerMirroredTopicMax} until the topic's mirror is promoted`
+      )
+    : undefined

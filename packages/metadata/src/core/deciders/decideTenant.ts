@@ -1,0 +1,133 @@
+/**
+ * Commands on tenants.
+ */
+import { clusterHas, versionHas, versionOf } from "@effectmq/schemas/Features"
+import { LimitReached, TenantExists, TenantInUse, UnknownTenant, UpgradeNeeded } from "@effectmq/schemas/metadata/MetadataError"
+import { defaultTenant } from "@effectmq/schemas/Ids"
+import { deletedHosts, deletedHostsMax, deletedHostsName, hostDigestOf } from "@effectmq/schemas/metadata/DeletedHosts"
+import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
+import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
+import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
+import { releasedVersionOf } from "@effectmq/schemas/Version"
+import * as Result from "effect/Result"
+import { limitInForce, settingByLimit } from "../ConfiguredLimits.js"
+import { aclRulesOf, type Image, nameKey } from "../image/Image.js"
+import { type DecideOne, defined, done, refuse } from "./Outcome.js"
+import { checkInt, checkTenant } from "./validate.js"
+
+const checkQuota = (quota: TenantQuota) =>
+  checkInt("quota.connectionsMax", quota.connectionsMax, 0) ??
+  checkInt("quota.publishMessagesPerSecondMax", quota.publishMessagesPerSecondMax, 1) ??
+  checkInt("quota.publishBytesPerSecondMax", quota.publishBytesPerSecondMax, 1) ??
+  checkInt("quota.subscriptionsMax", quota.subscriptionsMax, 0)
+
+export const createTenant: DecideOne<"CreateTenant"> = (
+  image,
+  { tenant, quota, defaultQueueType, atMs },
+  _passedMs,
+  configured
+) => {
+  const wrong = checkTenant(tenant) ?? checkQuota(quota)
+  if (wrong !== undefined) return refuse(wrong)
+  if (image.tenantsById.has(tenant)) return refuse(new TenantExists({ tenant }))
+  const max = limitInForce(image, "tenantsMax", configured)
+  if (image.tenantsById.size >= max) return refuse(new LimitReached({ what: "tenants", max, setting: settingByLimit.tenantsMax }))
+  return done(defined({ _tag: "TenantCreated", tenant, quota: defined(quota), defaultQueueType, createdAtMs: atMs }))
+}
+
+export const configureTenant: DecideOne<"ConfigureTenant"> = (image, { tenant, quota, defaultQueueType }) => {
+  const wrong = checkQuota(quota)
+  if (wrong !== undefined) return refuse(wrong)
+  if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
+  return done(defined({ _tag: "TenantConfigured", tenant, quota: defined(quota), defaultQueueType }))
+}
+
+const hasQueues = (image: Image, tenant: string): boolean =>
+  image.amqpByKey.withPrefix(nameKey(tenant, "queue/")).next().done !== true
+
+/** The events of a command must fit into 1 MiB. Above this many characters, one event replaces the list of deletions. */
+const listedLengthMax = 128 * 1024
+/** No deletion is shorter than 32 characters, so more than these cannot be listed. */
+const listedCountMax = listedLengthMax / 32
+
+function* contentDeletions(image: Image, tenant: string): Generator<MetadataEvent> {
+  const prefix = nameKey(tenant, "")
+  for (const { id } of aclRulesOf(image, tenant)) yield { _tag: "AclDeleted", tenant, id }
+  for (const [, { kind, value }] of image.bansByKey.withPrefix(prefix)) yield { _tag: "BanDeleted", tenant, kind, value }
+  for (const [key] of image.amqpByKey.withPrefix(prefix)) yield { _tag: "AmqpDeleted", tenant, key: key.slice(prefix.length) }
+  for (const [, configs] of image.configsByKey.withPrefix(prefix)) yield { _tag: "ConfigsPut", ...configs, values: [] }
+}
+
+/** Returns undefined if the tenant can be deleted. */
+export const refusalOfDeletion = (image: Image, tenant: string): UnknownTenant | TenantInUse | undefined => {
+  if (!image.tenantsById.has(tenant)) return new UnknownTenant({ tenant })
+  if (tenant === defaultTenant) return new TenantInUse({ tenant, reason: "it always exists" })
+  if (image.topicsByName.sizeOf(tenant) > 0) return new TenantInUse({ tenant, reason: "it has topics" })
+  if (image.usersByName.sizeOf(tenant) > 0) return new TenantInUse({ tenant, reason: "it has users" })
+  return hasQueues(image, tenant) ? new TenantInUse({ tenant, reason: "it has queues" }) : undefined
+}
+
+/** A command may have 1 MiB of events, and each event has a few more characters when it is stored. */
+const oldFormLengthMax = 1023 * 1024
+const storedEventOverhead = 32
+
+/**
+ * Older nodes need one event for each object of a deleted tenant. Returns a refusal if those events would not fit into a command even after
+ * the tenant's queues have been deleted.
+ */
+export const upgradeNeededForDeletion = (image: Image, tenant: string): UpgradeNeeded | undefined => {
+  const older = [...image.nodesById.values()].find(({ version }) => !versionHas(version, "tenant-contents"))
+  if (older === undefined || tenant === defaultTenant) return undefined
+  const release = releasedVersionOf(versionOf("tenant-contents"))
+  let length = 0
+  for (const event of contentDeletions(image, tenant)) {
+    const object = event._tag === "AmqpDeleted" ? image.amqpByKey.get(nameKey(tenant, event.key)) : undefined
+    if (object?.kind === "queue" || (object?.kind === "binding" && object.destinationKind === "queue")) continue
+    length += JSON.stringify(event).length + storedEventOverhead
+    if (length > oldFormLengthMax) return new UpgradeNeeded({ release, nodeId: older.nodeId, version: older.version })
+  }
+  return undefined
+}
+
+/** The events that delete a tenant with its users, queues and streams. Returns undefined if one command cannot do that. */
+export const virtualHostDeletion = (image: Image, tenant: string): ReadonlyArray<MetadataEvent> | undefined => {
+  if (tenant === defaultTenant || !image.tenantsById.has(tenant) || !clusterHas(image, "tenant-contents")) return undefined
+  if (image.usersByName.sizeOf(tenant) + image.topicsByName.sizeOf(tenant) > listedCountMax) return undefined
+  const events: Array<MetadataEvent> = []
+  for (const [, topic] of image.topicsByName.withPrefix(nameKey(tenant, ""))) {
+    if (streamOfTopic(topic) === undefined) return undefined
+    events.push({ _tag: "TopicDeleted", tenant, name: topic.name })
+  }
+  for (const [, { name }] of image.usersByName.withPrefix(nameKey(tenant, ""))) events.push({ _tag: "UserDeleted", tenant, name })
+  const sizeBytes = new TextEncoder().encode(JSON.stringify(events)).length + events.length * storedEventOverhead
+  return sizeBytes > oldFormLengthMax / 2 ? undefined : [...events, { _tag: "TenantDeleted", tenant, withContents: true }]
+}
+
+const recordOfDeletedHost = (image: Image, tenant: string, atMs: number): MetadataEvent => {
+  const [{ kind }, name] = [deletedHosts, deletedHostsName]
+  const earlier: ReadonlyArray<unknown> = JSON.parse(image.definitions.setOf(kind, defaultTenant).byName.get(name)?.value ?? "[]")
+  const value = JSON.stringify([...earlier, [hostDigestOf(tenant), atMs]].slice(-deletedHostsMax))
+  return { _tag: "DefinitionPut", tenant: defaultTenant, kind, name, revision: image.version + 1, value }
+}
+
+export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, atMs, tenant }) => {
+  const whole = asVirtualHost === true ? virtualHostDeletion(image, tenant) : undefined
+  if (whole !== undefined)
+    return Result.succeed({
+      events: hasQueues(image, tenant) ? [...whole, recordOfDeletedHost(image, tenant, atMs)] : whole,
+      reply: {}
+    })
+  const refusal = refusalOfDeletion(image, tenant)
+  if (refusal !== undefined) return refuse(refusal)
+  const hasShortForm = clusterHas(image, "tenant-contents")
+  const withContents = () => done({ _tag: "TenantDeleted", tenant, withContents: true })
+  if (hasShortForm && image.amqpByKey.sizeOf(tenant) > listedCountMax) return withContents()
+  const events: Array<MetadataEvent> = []
+  let length = 0
+  for (const event of contentDeletions(image, tenant)) {
+    length += JSON.stringify(event).length
+    if (hasShortForm && length > listedLengthMax) return withContents()
+    events.push(event)
+  }
+  return Result.succeed({ events: [...events, { _tag: "TenantDeleted", tenant }], reply: {} })
+}

@@ -1,8 +1,0 @@
-/**
- * Why a connection has ended, as another node says it.
- */
-import type { CloseReason } from "../Connection.js"
-import { closeReasons } from "./ConnectionHome.js"
-
-/** One that this release does not know is an end by the broker. */
-export const closeReasonOf = (text: string): CloseReason => closeReasons.find((reason) => reason === text) ?? "closed-by-broker"

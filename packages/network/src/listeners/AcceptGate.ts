@@ -1,0 +1,194 @@
+/**
+ * What an accepted socket passes before anything is read from it: the limits. Holds its places until the socket is gone.
+ */
+import type { Socket } from "node:net"
+import type { Duplex } from "node:stream"
+import type { PeerCertificate } from "../connections/Connection.js"
+import type { RefusalReason } from "../ConnectionLimits.js"
+import { clientAddress } from "../sockets/ClientAddress.js"
+import type { Admission } from "./Admission.js"
+import type { RefusalLog } from "./RefusalLog.js"
+import type { PeerAddress } from "../connections/Carrier.js"
+import { fromNextScan } from "../connections/ConnectionState.js"
+
+const queuedMsMax = 60_000
+
+const arrivalOf = Symbol("arrival")
+
+/** A TCP socket, or the stream of a QUIC connection. */
+type ClientSocket = Duplex & Pick<Socket, "remoteAddress" | "remotePort" | "localAddress" | "localPort">
+
+interface ArrivedSocket extends Duplex {
+  [arrivalOf]?: Arrival
+}
+
+/** A socket that was let in, from its accept to its end. */
+export class Arrival implements PeerAddress {
+  /** A place of this address is held. */
+  placed = false
+  /** Still on its way to the protocol: PROXY header, TLS, WebSocket request. */
+  arriving = true
+  /** What the client proved by TLS. */
+  certificate: PeerCertificate | undefined = undefined
+  sinceMs: number = fromNextScan
+  /** It waits for the node, and not the node for it. */
+  isQueued = false
+
+  constructor(
+    readonly gate: AcceptGate,
+    /** The accepted one, below TLS. */
+    readonly socket: Duplex,
+    public remoteAddress: string,
+    public remotePort: number,
+    readonly localPort: number,
+    readonly localAddress: string | undefined
+  ) {}
+}
+
+function onSocketClosed(this: ArrivedSocket): void {
+  const arrival = this[arrivalOf]
+  if (arrival !== undefined) arrival.gate.leave(arrival)
+}
+
+/** A socket may fail before it has an owner that cares; its end is all that matters then. */
+export function ignoreError(): void {}
+
+export const arrivalOfSocket = (socket: object): Arrival | undefined => (socket as ArrivedSocket)[arrivalOf]
+
+/** Lets a TLS socket be found as what its raw socket is. */
+export const shareArrival = (socket: Socket, arrival: Arrival): void => {
+  ;(socket as ArrivedSocket)[arrivalOf] = arrival
+}
+
+export class AcceptGate {
+  /** Those on their way to the protocol that wait for something. */
+  private readonly arriving = new Set<Arrival>()
+
+  constructor(
+    private readonly admission: Admission,
+    private readonly refusals: RefusalLog,
+    private readonly handshakeTimeoutMs: number,
+    private readonly nowMs: () => number,
+    private readonly handshakesMax: number
+  ) {}
+
+  /** Lets the socket in, or ends it. The address is not counted yet: see `place`. */
+  enter(socket: ClientSocket): Arrival | undefined {
+    const address = clientAddress(socket.remoteAddress)
+    const reason = this.admission.enter(this.nowMs())
+    if (reason !== undefined) {
+      socket.on("error", ignoreError)
+      socket.destroy()
+      this.refusals.refused(reason, address, this.nowMs())
+      return undefined
+    }
+    return this.arrive(socket, address)
+  }
+
+  /** `enter`, `place` and `wait` for a socket that is costly to make: `open` is called only once it has both places. */
+  admit<S extends ClientSocket>(remoteAddress: string, open: () => S): S | undefined {
+    const address = clientAddress(remoteAddress)
+    if (!this.takePlaces(address)) return undefined
+    let socket: S
+    try {
+      socket = open()
+    } catch (error) {
+      this.releasePlaces(address)
+      throw error
+    }
+    const arrival = this.arrive(socket, address)
+    arrival.placed = true
+    this.wait(arrival)
+    return socket
+  }
+
+  /** Takes a place of the listener and one of the address, or counts a refusal. */
+  takePlaces(address: string): boolean {
+    const notEntered = this.admission.enter(this.nowMs())
+    const reason = notEntered ?? this.admission.place(address)
+    if (reason === undefined) return true
+    if (notEntered === undefined) this.admission.leave(address, false)
+    this.refusals.refused(reason, address, this.nowMs())
+    return false
+  }
+
+  releasePlaces(address: string): void {
+    this.admission.leave(address, true)
+  }
+
+  private arrive(socket: ClientSocket, address: string): Arrival {
+    const localAddress = socket.localAddress === undefined ? undefined : clientAddress(socket.localAddress)
+    const arrival = new Arrival(this, socket, address, socket.remotePort ?? 0, socket.localPort ?? 0, localAddress)
+    ;(socket as ArrivedSocket)[arrivalOf] = arrival
+    socket.on("close", onSocketClosed)
+    return arrival
+  }
+
+  /** Takes the place of the client's address, which must be known by now; or ends the socket. */
+  place(arrival: Arrival): boolean {
+    const reason = this.admission.place(arrival.remoteAddress)
+    if (reason !== undefined) this.refuse(arrival, reason)
+    arrival.placed = reason === undefined
+    return arrival.placed
+  }
+
+  /** The socket has something to pass that takes time; bounded by the handshake timeout. */
+  wait(arrival: Arrival): void {
+    if (this.arriving.has(arrival)) return
+    this.arriving.add(arrival)
+    arrival.socket.on("error", ignoreError)
+    if (this.arriving.size <= this.handshakesMax) return
+    // The one that took longest, so that those who are quick get in however many are slow.
+    for (const oldest of this.arriving) {
+      this.refuse(oldest, "handshakes-limit")
+      this.arriving.delete(oldest)
+      return
+    }
+  }
+
+  /** The time in the node's own queue does not count towards the handshake timeout. */
+  setQueued(arrival: Arrival, isQueued: boolean): void {
+    arrival.isQueued = isQueued
+    arrival.sinceMs = fromNextScan
+  }
+
+  /** The protocol gets it now. */
+  arrived(arrival: Arrival): void {
+    arrival.arriving = false
+    this.arriving.delete(arrival)
+  }
+
+  /** Counts and ends it. */
+  refuse(arrival: Arrival, reason: RefusalReason, detail = ""): void {
+    this.refuseGently(arrival, reason, detail)
+    arrival.socket.destroy()
+  }
+
+  /** Counts it; the caller has told the client why and ends it. */
+  refuseGently(arrival: Arrival, reason: RefusalReason, detail = ""): void {
+    if (!arrival.arriving) return
+    this.wait(arrival)
+    arrival.arriving = false
+    this.refusals.refused(reason, arrival.remoteAddress, this.nowMs(), detail)
+  }
+
+  /** @internal the socket is gone */
+  leave(arrival: Arrival): void {
+    this.arriving.delete(arrival)
+    this.admission.leave(arrival.remoteAddress, arrival.placed)
+  }
+
+  /** Ends those that take too long. */
+  scan(nowMs: number): void {
+    for (const arrival of this.arriving) {
+      if (arrival.sinceMs === fromNextScan) arrival.sinceMs = nowMs
+      else if (nowMs - arrival.sinceMs >= (arrival.isQueued ? queuedMsMax : this.handshakeTimeoutMs))
+        this.refuse(arrival, "handshake-timeout")
+    }
+  }
+
+  shutDown(): void {
+    this.admission.closed = true
+    for (const arrival of [...this.arriving]) this.refuse(arrival, "shutting-down")
+  }
+}

@@ -1,0 +1,214 @@
+/**
+ * Listens on a port and gives each connection to a protocol: TCP, TLS, WebSocket, secure WebSocket and QUIC.
+ *
+ * The listener lives as long as its scope. At its end it takes no more connections, calls `onShutdown` of every handler, waits
+ * `drainTimeoutMs` for them to end, and destroys the rest. Errors of single connections never end it.
+ */
+import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
+import type * as Context from "effect/Context"
+import { Meters } from "@effectmq/metrics/Meters"
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import * as Effect from "effect/Effect"
+import type { Scope } from "effect/Scope"
+import { createSecureContext, type SecureContextOptions } from "node:tls"
+import type { ConnectionAcceptor, TransportKind } from "../connections/Connection.js"
+import { ConnectionLimits } from "../ConnectionLimits.js"
+import { withConnectionDefaults } from "../connections/ConnectionOptions.js"
+import { TokenBucket } from "../budgets/core/TokenBucket.js"
+import { requestsByConnection } from "./Inlet.js"
+import { AcceptGate } from "./AcceptGate.js"
+import { Admission } from "./Admission.js"
+import { readCertificates } from "./tls/Certificates.js"
+import { chosenHandles } from "../sockets/chosenHandles.js"
+import { ConnectionHome } from "../connections/ConnectionHome.js"
+import { InletServer } from "./InletServer.js"
+import { ListenerServer, type PortServer, type Stage } from "./ListenerServer.js"
+import { makeProxyStage } from "./proxy/ProxyStage.js"
+import { type LogLine, RefusalLog } from "./RefusalLog.js"
+import { carrySocket } from "../sockets/SocketCarrier.js"
+import { socketFlush } from "../pacing/TickFlush.js"
+import { TlsStage } from "./tls/TlsStage.js"
+import { carryWebSocket } from "./websocket/WebSocketCarrier.js"
+import { WebSocketStage } from "./websocket/WebSocketStage.js"
+import { ListenError, type ListenErrorReason, listenErrorOf, listenPlace } from "./ListenError.js"
+import { defaultBacklog, defaultHandshakeTimeoutMs, type ListenerLimits, type AnyListenOptions } from "./ListenOptions.js"
+import { type TicketSeedKeeper, TicketSeeds } from "./tls/TicketSeeds.js"
+import { whenChanged } from "./tls/TlsCertificates.js"
+import type { TlsOptions } from "./tls/TlsOptions.js"
+import { defaultWebSocketOptions, type WebSocketOptions } from "./websocket/WebSocketOptions.js"
+
+export interface BoundListener {
+  readonly kind: TransportKind
+  /** Its `kind` is `tls` then, and its port is one of UDP. */
+  readonly isQuic?: boolean
+  readonly host: string
+  /** The port that was bound, also where 0 was asked for. */
+  readonly port: number
+  /** Connections that the protocol has. */
+  connections(): number
+  /** Ends all connections in the way in which their protocol announces a shutdown. The listener stays open. */
+  dismissClients?(): void
+  /** Other limits from now on. */
+  configure(limits: ListenerLimits): void
+  /** Reads the certificates again for all handshakes to come; what cannot be used leaves the old ones. Without TLS: nothing. */
+  readonly reloadCertificates: Effect.Effect<void, ListenError>
+}
+
+/** About what a socket takes while it waits for its handshake. */
+const arrivalBytes = 4096
+
+const defaultHandshakesMax = (): number =>
+  processMemory.isAmple ? Number.POSITIVE_INFINITY : processMemory.capped(Number.POSITIVE_INFINITY, 1 / 8 / arrivalBytes)
+
+/** Whole milliseconds of a clock that does not jump. */
+const nowMs = (): number => Math.floor(performance.now())
+
+const makeLog = (runtime: Context.Context<never>): LogLine => {
+  const runFork = Effect.runForkWith(runtime)
+  return (level, message, annotations) => {
+    const line =
+      level === "debug" ? Effect.logDebug(message) : level === "error" ? Effect.logError(message) : Effect.logWarning(message)
+    runFork(Effect.annotateLogs(line, annotations))
+  }
+}
+
+/** The gates from the accept to the protocol. @throws Error that says which option is wrong */
+const makeStages = (
+  options: AnyListenOptions,
+  home: ConnectionHome,
+  context: SecureContextOptions | undefined,
+  seeds: TicketSeedKeeper
+): { readonly first: Stage; readonly tls: TlsStage | undefined; readonly webSocket: WebSocketStage | undefined } => {
+  const carry: Stage = (socket, arrival) => {
+    arrival.gate.arrived(arrival)
+    carrySocket(home, socket, arrival, arrival.certificate)
+  }
+  const webSocketStage = (ws: Partial<WebSocketOptions> | undefined): WebSocketStage =>
+    new WebSocketStage({ ...defaultWebSocketOptions, ...ws }, (socket, arrival, messageBytesMax, request) => {
+      arrival.gate.arrived(arrival)
+      const connection = carryWebSocket(home, socket, messageBytesMax, arrival, arrival.certificate)
+      if (ws?.keepsRequest === true) requestsByConnection.set(connection, request)
+    })
+  const webSocket = options.kind === "ws" || options.kind === "wss" ? webSocketStage(options.ws) : undefined
+  const inner = webSocket?.stage ?? carry
+  const tls =
+    (options.kind === "tls" || options.kind === "wss") && context !== undefined
+      ? new TlsStage(context, options.tls, options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs, inner, seeds)
+      : undefined
+  const placed: Stage = (socket, arrival) => {
+    if (arrival.gate.place(arrival)) (tls?.stage ?? inner)(socket, arrival)
+  }
+  return { first: options.proxyProtocol === undefined ? placed : makeProxyStage(options.proxyProtocol, placed), tls, webSocket }
+}
+
+/** Listens until the scope closes. */
+export const listen = (
+  options: AnyListenOptions,
+  acceptor: ConnectionAcceptor
+): Effect.Effect<BoundListener, ListenError, Scope | ConnectionLimits | Meters> =>
+  Effect.gen(function* () {
+    const limits = yield* ConnectionLimits
+    const meters = yield* Meters
+    const seeds = yield* TicketSeeds
+    const log = makeLog(yield* Effect.context<never>())
+    const { exclusive = false, host, kind, port, rate, reusePort = false } = options
+    const at = { kind, host, port, backlog: options.backlog ?? defaultBacklog, exclusive: exclusive || reusePort, reusePort }
+    const refused = (reason: ListenErrorReason) => (cause: unknown) =>
+      new ListenError({ ...listenPlace(options), reason, detail: cause instanceof Error ? cause.message : String(cause), cause })
+    const checked = <A>(make: () => A) => Effect.try({ try: make, catch: refused("invalid-options") })
+
+    const tlsOptions = kind === "tls" || kind === "wss" || kind === "quic" ? options.tls : undefined
+    if (tlsOptions !== undefined) yield* checked(() => checkTlsOptions(tlsOptions))
+    const certificates =
+      tlsOptions && (yield* Effect.tryPromise({ try: () => readCertificates(tlsOptions), catch: refused("certificate") }))
+    if (certificates !== undefined)
+      yield* Effect.try({ try: () => createSecureContext(certificates), catch: refused("certificate") })
+
+    const connectionOptions = yield* checked(() => withConnectionDefaults(options))
+    const bucket = yield* checked(() => rate && new TokenBucket(rate.connectionsPerSecond, rate.burst))
+    const refusals = new RefusalLog(limits, log, `${kind}:${host}:${port}`, options.onRefused)
+    const admission = new Admission(limits, bucket)
+    const gate = new AcceptGate(
+      admission,
+      refusals,
+      options.handshakeTimeoutMs ?? defaultHandshakeTimeoutMs,
+      nowMs,
+      options.handshakesMax ?? defaultHandshakesMax()
+    )
+    const home = new ConnectionHome(
+      kind,
+      connectionOptions,
+      socketFlush,
+      acceptor,
+      meters,
+      (error, connection) => {
+        const detail = error instanceof Error ? (error.stack ?? error.message) : String(error)
+        log("error", "a protocol handler threw; closing its connection", { address: connection.remoteAddress, detail })
+      },
+      limits.memory
+    )
+    const { first, webSocket, ...stages } = yield* checked(() => makeStages(options, home, certificates, seeds))
+
+    const onAcceptError = (error: Error): void => refusals.refused("accept-error", "", nowMs(), error.message)
+    const quic =
+      options.kind === "quic" && certificates !== undefined
+        ? yield* Effect.tryPromise({
+            try: async () => {
+              const { QuicServer } = await import("./quic/QuicServer.js")
+              return new QuicServer(options, certificates, gate, home, nowMs, onAcceptError)
+            },
+            catch: refused("other")
+          })
+        : undefined
+    const tls = quic ?? stages.tls
+    const inlet = options.kind === "tcp" && options.inlet ? new InletServer(options.inlet, gate, home, nowMs) : undefined
+    const handles =
+      kind === "tcp" && inlet === undefined && (options.proxyProtocol?.mode ?? "off") === "off" ? yield* chosenHandles : undefined
+    const server: PortServer = quic ?? inlet ?? new ListenerServer(at, gate, home, first, nowMs, onAcceptError, handles)
+    yield* Effect.acquireRelease(
+      Effect.callback<void, ListenError>((resume) => {
+        server.begin((error) =>
+          resume(
+            error === undefined ? Effect.void : Effect.fail(listenErrorOf({ ...at, portSetting: options.portSetting }, error))
+          )
+        )
+      }),
+      () => drain(server, connectionOptions.drainTimeoutMs)
+    )
+    const reloadCertificates =
+      tls === undefined || tlsOptions === undefined
+        ? Effect.void
+        : Effect.tryPromise({
+            try: async () => tls.replace(await readCertificates(tlsOptions)),
+            catch: refused("certificate")
+          })
+    if (tlsOptions !== undefined) yield* whenChanged(tlsOptions, reloadCertificates)
+    const bound = server.boundAddress()
+    const configure = (now: ListenerLimits) => {
+      admission.configure(now.rate)
+      home.configure(now)
+      if (webSocket !== undefined) webSocket.messageBytesMax = now.messageBytesMax
+    }
+    return {
+      ...listenPlace({ kind, host: bound.address, port: bound.port }),
+      connections: () => home.connections.size,
+      dismissClients: () => home.dismissAll(),
+      configure,
+      reloadCertificates
+    }
+  })
+
+const checkTlsOptions = (options: TlsOptions): void => {
+  if ((options.clientCertificate ?? "none") !== "none" && options.clientAuthorities === undefined)
+    throw new Error("tls.clientCertificate needs tls.clientAuthorities")
+}
+
+const drain = (server: PortServer, drainTimeoutMs: number): Effect.Effect<void> =>
+  awaitCallback<void>((resume) => {
+    server.stopAccepting()
+    server.home.whenEmptyOrAfter(drainTimeoutMs, () => {
+      server.finish()
+      // A destroyed socket tells its end in a later turn of the event loop.
+      server.home.whenEmptyOrAfter(undefined, () => resume(Effect.void))
+    })
+  })

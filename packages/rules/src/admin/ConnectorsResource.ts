@@ -1,0 +1,164 @@
+/**
+ * `/connectors`. A connector that names no topic gets `connector.<name>`, which is deleted with it.
+ */
+import { issuesOf } from "@effectmq/schemas/json/issuesOf"
+import { AdminError, audited, badRequest, body, done, ofMetadata, ok, tenant } from "@effectmq/admin/http/AdminRequest"
+import { callerMay } from "@effectmq/admin/callers/CallerRights"
+import { handle } from "@effectmq/admin/http/handle"
+import * as TopicShards from "@effectmq/admin/topics/TopicShards"
+import { Controller, stamp } from "@effectmq/metadata/Controller"
+import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
+import { identityOf, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/image/Image"
+import * as Definitions from "@effectmq/metadata/Definitions"
+import { Metadata } from "@effectmq/metadata/Metadata"
+import { activeMirrorOf } from "@effectmq/metadata/core/image/MirroredTopics"
+import { type AnyConnectorView, PutAnyConnectorBody } from "@effectmq/schemas/admin/Rules"
+import { ruleRoutes } from "@effectmq/schemas/admin/routes/ruleRoutes"
+import { changes } from "@effectmq/schemas/config/Compatibility"
+import {
+  type AnyConnector,
+  type AnyConnectorOptions,
+  anyConnectors,
+  needsConnectorOptions,
+  ownDeadLetterTopicOf,
+  ownTopicOf,
+  releaseNeededBy,
+  sentTopicOf
+} from "@effectmq/schemas/metadata/Connector"
+import { rules } from "@effectmq/schemas/metadata/Rule"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
+import { releasedVersionOf } from "@effectmq/schemas/Version"
+import { unmarkedCopyStateOf } from "@effectmq/security/acl/core/connectorTopics"
+import * as Effect from "effect/Effect"
+import * as Schema from "effect/Schema"
+import { connectorInWords } from "../definitions/core/connectorInWords.js"
+import { copyMarksOf } from "../definitions/core/copyMarks.js"
+import { withoutSecrets } from "../definitions/core/secrets.js"
+import { NodeRules } from "../engine/NodeRules.js"
+import { checkUser, found, named, target, write } from "./jobs.js"
+import { createOwnTopic, createTopic, existingTopic, isConnectors, runOf } from "./topics.js"
+
+/** The run is part of a bridge's client id. */
+const runBytes = 6
+
+const viewOf = ({ name, tenant, value }: Definitions.Defined<AnyConnector>) =>
+  Effect.zipWith(NodeRules, callerMay(tenant), ({ tallies }, may): AnyConnectorView => {
+    const options = withoutSecrets(value.options)
+    return { name, ...connectorInWords(options), options, status: tallies.of("connector", tenant, name).status(may) }
+  })
+
+const conflict = (message: string) => Effect.fail(new AdminError({ status: 409, error: "Conflict", message }))
+const hasOwnTopic = (name: string, options: AnyConnectorOptions) => sentTopicOf(name, options) === ownTopicOf(name)
+
+const refuseIfUsed = (tenantId: string, name: string) =>
+  Effect.flatMap(Metadata, (metadata) => {
+    const user = Definitions.list(metadata.image(), rules, tenantId).find(({ value }) =>
+      value.actions.some((action) => action.to === "connector" && action.connector === name)
+    )
+    return user === undefined ? Effect.void : conflict(`the rule ${user.name} sends to the connector ${name}`)
+  })
+
+const refuseIfTaken = (tenantId: string, name: string) =>
+  Effect.flatMap(Metadata, (metadata) => {
+    const topic = topicOf(metadata.image(), tenantId, name)
+    if (topic === undefined || isConnectors(topic)) return Effect.void
+    // A mirror of an earlier release has copied the topics of the other site's connector without their mark. A promoted copy may be a user's.
+    return unmarkedCopyStateOf(metadata.image(), topic) === "suspect" && activeMirrorOf(metadata.image(), topic) !== undefined
+      ? Effect.void
+      : conflict(`the topic ${name} exists and is not a connector's`)
+  })
+
+/** Schema's own messages repeat the values, which may be secrets. */
+const decodeBody = (given: unknown) =>
+  Effect.mapError(
+    Schema.decodeUnknownEffect(PutAnyConnectorBody, { onExcessProperty: "error", reportInput: true })(given),
+    (error) => {
+      const paths = new Set(issuesOf(error).map(({ path }) => path.join(".") || "the body"))
+      return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
+    }
+  )
+
+const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
+  const { before, keepsPause, name, tenantId } = yield* target(anyConnectors)
+  const { start, ...given } = yield* decodeBody(yield* body(Schema.Unknown))
+  const options = keepsPause && before !== undefined ? { ...given, isPaused: before.value.options.isPaused } : given
+  const release = releaseNeededBy(options)
+  if (release !== undefined && !isEveryNodeAtLeast((yield* Metadata).image(), release)) {
+    return yield* conflict(
+      `an older node could not read this connector: upgrade all nodes to ${releasedVersionOf(release)} first`
+    )
+  }
+  const engine = yield* (yield* NodeRules).load
+  const resolved = yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))
+  if (needsConnectorOptions(resolved) && !hasChange((yield* Metadata).image(), "connector-options"))
+    return yield* conflict(`this connector needs compatibility level ${changes["connector-options"].level}`)
+  yield* checkUser(tenantId, options.user)
+  if (options.type === "parquet" && options.schema !== undefined && !engine.hasSubject(tenantId, options.schema)) {
+    return yield* Effect.fail(badRequest(`the registry has no subject ${options.schema}`))
+  }
+  const { deadLetterTopic = ownDeadLetterTopicOf(name), topic } = options
+  if (topic === ownTopicOf(name) || deadLetterTopic === sentTopicOf(name, options)) {
+    return yield* Effect.fail(badRequest("the topic that is sent cannot be the connector's own, or that of its dead letters"))
+  }
+  const hadOwnTopic = before !== undefined && hasOwnTopic(name, before.value.options)
+  if (hadOwnTopic && !hasOwnTopic(name, options)) {
+    return yield* conflict(`messages may wait in ${ownTopicOf(name)}: to give the connector another source, delete it first`)
+  }
+  const topics = topic === undefined ? [] : [yield* existingTopic(tenantId, topic)]
+  const run = yield* runOf(topics, start, options.type === "parquet" ? "earliest" : "latest", before?.value, runBytes)
+  if (before === undefined && options.deadLetterTopic === undefined) yield* refuseIfTaken(tenantId, deadLetterTopic)
+  if (options.deadLetterTopic !== undefined) yield* createTopic(tenantId, options.deadLetterTopic)
+  if (options.type === "kafka" && options.intoTopic !== undefined) {
+    const followsSource = hasChange((yield* Metadata).image(), "copied-topic-layout")
+    yield* createTopic(tenantId, options.intoTopic, followsSource ? { settings: copyMarksOf(name) } : {})
+  }
+  if (hasOwnTopic(name, options)) {
+    if (!hadOwnTopic) yield* refuseIfTaken(tenantId, ownTopicOf(name))
+    if (options.filter !== undefined) yield* refuseIfUsed(tenantId, name)
+    yield* createOwnTopic(tenantId, ownTopicOf(name), name, options.filter)
+  }
+  yield* write(tenantId, Definitions.put(anyConnectors, name, { options, ...run }, before?.revision ?? 0))
+  const view = yield* viewOf(yield* found(anyConnectors, tenantId, name))
+  yield* audited(tenantId, "connector-put", name, options.type)
+  return ok(view)
+})
+
+const pause = (isPaused: boolean) =>
+  Effect.gen(function* () {
+    const { name, revision, tenant: tenantId, value } = yield* named(anyConnectors)
+    yield* write(tenantId, Definitions.put(anyConnectors, name, { ...value, options: { ...value.options, isPaused } }, revision))
+    yield* audited(tenantId, isPaused ? "connector-pause" : "connector-resume", name)
+    return done
+  })
+
+const deleteConnector = handle(ruleRoutes, "DELETE /connectors/:name", function* () {
+  const { name, revision, tenant: tenantId, value } = yield* named(anyConnectors)
+  const own = topicOf((yield* Metadata).image(), tenantId, ownTopicOf(name))
+  yield* refuseIfUsed(tenantId, name)
+  yield* write(tenantId, Definitions.remove(anyConnectors, name, revision))
+  yield* audited(tenantId, "connector-delete", name)
+  if (own === undefined || !hasOwnTopic(name, value.options)) return done
+  const command = { _tag: "DeleteTopic", ...(yield* stamp), ...identityOf(own) } as const
+  const deletion = Effect.catchTag((yield* Controller).submit(command), "UnknownTopic", () => Effect.void)
+  yield* Effect.mapError(deletion, ofMetadata)
+  yield* TopicShards.remove(own)
+  return done
+})
+
+const listConnectors = handle(ruleRoutes, "GET /connectors", function* () {
+  return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), anyConnectors, yield* tenant), viewOf))
+})
+
+const showHistory = Effect.zipWith(NodeRules, named(anyConnectors), ({ tallies }, connector) =>
+  ok(tallies.connectorHistories.of(connector.tenant, connector.name, agreedNowMs()))
+)
+
+export const handlers = [
+  listConnectors,
+  handle(ruleRoutes, "GET /connectors/:name", () => Effect.map(Effect.flatMap(named(anyConnectors), viewOf), ok)),
+  handle(ruleRoutes, "GET /connectors/:name/history", () => showHistory),
+  putConnector,
+  deleteConnector,
+  handle(ruleRoutes, "POST /connectors/:name/pause", () => pause(true)),
+  handle(ruleRoutes, "POST /connectors/:name/resume", () => pause(false))
+]

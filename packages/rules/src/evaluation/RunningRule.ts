@@ -1,0 +1,270 @@
+/**
+ * A rule at work on one node.
+ *
+ * Invariants
+ * - A message is answered only when all its outputs are stored, or are given up for good and counted.
+ * - An output that a destination cannot take now is sent again by itself: for a few seconds while a publisher waits, else until the rule changes.
+ * - The outputs for a record of a stored topic have source ids, so stored topics and queues store each of them once.
+ */
+import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
+import { backoffMs } from "@effectmq/runtime/clock/Backoff"
+import type { PublishFailure, QueueDelivery } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { Steps } from "@effectmq/runtime/scheduler/Steps"
+import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
+import * as Effect from "effect/Effect"
+import { destinationInWords, type Outgoing, sizeOf } from "../core/Action.js"
+import { type Chain, chainHeader, rejectionBy, signChain } from "../core/Chain.js"
+import { type CompiledRule, messageOf } from "../core/CompiledRule.js"
+import { Frame, type Input } from "../core/Frame.js"
+import { evaluateWithJq, type JqCall } from "../core/functions/jq.js"
+import { StoredInput } from "../core/Inputs.js"
+import type { Fields } from "../core/Values.js"
+import { attempt, type Connector, fieldsOf, type Letter, Outage } from "../Connector.js"
+import { consumeQueue } from "../delivery/consumeQueue.js"
+import type { Job } from "../jobs/Job.js"
+import { type OutputIds, outputIdsIn } from "./outputIds.js"
+import { OutputRoom } from "../memory/OutputRoom.js"
+import { runJq } from "../jq/runJq.js"
+
+/** What is known of a message once the rule has something to do with it. */
+export interface Origin {
+  readonly letter: Letter
+  /** For its dead letter. */
+  readonly source: string
+  /** Only for a record of a stored topic, which is read again after a crash. */
+  readonly outputIds?: OutputIds | undefined
+  readonly chain: Chain
+  /** It is stored, and nobody can be refused any more. */
+  readonly isAccepted: boolean
+  /** Its source limits how many messages are under way, so it waits for room. A refusal would make the source repeat the others too. */
+  readonly waitsForRoom?: boolean
+  /** The node has stopped reading there: nobody waits. */
+  isAbandoned(): boolean
+}
+
+/** Stands for the outputs of a rule that uses `jq`, which `act` evaluates. */
+const afterJq = Symbol("afterJq")
+
+/** The outputs, or why the message cannot be handled. */
+export type Evaluated = ReadonlyArray<Fields> | string | typeof afterJq
+
+const publisherWaitMsMax = 5000
+const outputSetting = "limits.rules.outputBytesMax"
+const outputOverheadBytes = 1024
+/** What a message that waits for jq counts as. Publishers are slowed once about 500 wait. */
+const jqOverheadBytes = 32 * 1024
+
+const notEvaluated = "the SQL or a template failed on a message"
+const notAccepted = "the destination rejected an output"
+
+export class RunningRule {
+  /** The published messages whose outputs are not stored yet, oldest first. Times are those of the monotonic clock. */
+  readonly openTakes = new Set<{ readonly sinceMs: number }>()
+  private readonly room = new OutputRoom(() => processMemory.stateLimit(this.job.host.currentSettings()[outputSetting]))
+  /** Includes the messages that are admitted and have not continued yet, so that no later message overtakes them. */
+  private waitingCount = 0
+  /** Messages pass through jq in their order. */
+  private jqTurn: Promise<unknown> = Promise.resolve()
+
+  constructor(
+    readonly job: Job,
+    readonly compiled: CompiledRule
+  ) {}
+
+  /** Why its user may not read this MQTT filter now. */
+  refusalOfFilter({ filter, text }: { readonly filter: string; readonly text: string }): string | undefined {
+    return this.job.refusalToRead(`"${text}"`, (permissions) => (permissions.quietly ?? permissions).subscribe(filter))
+  }
+
+  isCongested(): boolean {
+    return this.room.isCongested
+  }
+
+  /** undefined: there is nothing more to do. */
+  evaluate(frame: Frame): Evaluated | undefined {
+    const { tally } = this.job
+    tally.received++
+    if (this.compiled.query.usesJq) return afterJq
+    try {
+      const outputs = this.compiled.outputsOf(frame)
+      if (outputs.length > 0) return outputs
+      tally.filtered++
+      return undefined
+    } catch (error) {
+      return messageOf(error)
+    }
+  }
+
+  /** Rejects with an `Outage` where the message has to be given again. */
+  async act(frame: Frame, evaluated: Evaluated, origin: Origin): Promise<void> {
+    if (evaluated === afterJq) return this.actAfterJq(frame, origin)
+    const rendered = typeof evaluated === "string" ? evaluated : this.render(frame, evaluated, origin.chain)
+    const outgoing = typeof rendered === "string" ? [] : rendered
+    const first = (origin.letter.value?.length ?? 0) + outputOverheadBytes
+    const bytes = outgoing.reduce((sum, one) => sum + sizeOf(one) + outputOverheadBytes, first)
+    await this.withRoom(bytes, origin, "too many outputs wait for their destinations", async () => {
+      const refusals =
+        typeof rendered === "string" ? [rendered] : await Promise.all(outgoing.map((one, index) => this.send(one, index, origin)))
+      const refusal = refusals.find((one) => one !== undefined)
+      if (refusal !== undefined) await this.reject(origin, refusal, typeof rendered === "string" ? notEvaluated : notAccepted)
+    })
+  }
+
+  private async withRoom<A>(bytes: number, origin: Origin, cause: string, work: () => Promise<A>): Promise<A> {
+    const mustQueue = origin.waitsForRoom === true && this.waitingCount > 0
+    if (mustQueue || !this.room.tryTake(bytes)) {
+      if (origin.waitsForRoom !== true) throw new Outage(`${cause}: see ${outputSetting}`)
+      this.waitingCount++
+      const isAdmitted = await this.room.takeLater(bytes, () => this.job.isStopped || origin.isAbandoned())
+      this.waitingCount--
+      if (!isAdmitted) throw new Outage("the rule has stopped")
+    }
+    try {
+      return await work()
+    } finally {
+      this.room.giveBack(bytes)
+    }
+  }
+
+  private async actAfterJq(frame: Frame, origin: Origin): Promise<void> {
+    const { compiled, job } = this
+    const bytes = (origin.letter.value?.length ?? 0) + jqOverheadBytes
+    const run = (call: JqCall) =>
+      job.isStopped || origin.isAbandoned() ? Promise.reject(new Outage("the rule has stopped")) : runJq(job.tenant, call)
+    const evaluated = await this.withRoom(bytes, origin, "too many messages wait for jq", () => {
+      const turn = this.jqTurn.then(() => evaluateWithJq(frame, run, (round) => compiled.query.run(round)))
+      this.jqTurn = turn.catch(() => undefined)
+      return turn.catch((error) => (error instanceof Outage ? Promise.reject(error) : messageOf(error)))
+    })
+    if (evaluated.length === 0) job.tally.filtered++
+    else await this.act(frame, evaluated, origin)
+  }
+
+  /** For its stored topics, and for its queues. */
+  connector(queues: ReadonlyArray<string>, isAbandoned: () => boolean, fieldsOfRecord = fieldsOf): Connector {
+    const take = (letter: Letter, fields: Fields, source: string, isOver: () => boolean, idsOf?: () => OutputIds) => {
+      const input = new StoredInput(letter.value, letter.headers, fields)
+      const frame = this.frameOf(input)
+      const evaluated = this.evaluate(frame)
+      if (evaluated === undefined) return undefined
+      const chain = this.job.chainOf(input.header(chainHeader), letter.value)
+      return this.act(frame, evaluated, {
+        letter,
+        source,
+        outputIds: idsOf?.(),
+        chain,
+        isAccepted: true,
+        waitsForRoom: true,
+        isAbandoned: isOver
+      })
+    }
+    const consume = (queue: string) => {
+      const takeDelivery = async (
+        { content: { headers, payload }, exchange, routingKey }: QueueDelivery,
+        hasReturned: () => boolean
+      ) => {
+        const fields = { topic: queue, exchange, routing_key: routingKey, timestamp: agreedNowMs() }
+        const isOver = () => hasReturned() || isAbandoned()
+        await take({ key: Buffer.from(routingKey), value: payload, headers }, fields, `queue ${queue}`, isOver)
+      }
+      return consumeQueue(this.job, queue, 256, takeDelivery, () => this.isCongested())
+    }
+    return {
+      sink: {
+        recordsMax: 1000,
+        bytesMax: 1024 * 1024,
+        savesEachBatch: true,
+        sharesIds: true,
+        send: (batch, outcomes) =>
+          attempt(async (signal) => {
+            const { name, records } = batch
+            const idsOf = outputIdsIn(batch, this.job.settings.run)
+            let open: Array<Promise<unknown>> = []
+            const steps = new Steps("rules.records")
+            for (const record of records) {
+              const source = `${name}/${record.partition}/${record.offset}`
+              const taken = take(record, fieldsOfRecord(record), source, isAbandoned, () => idsOf(record))
+              if (taken !== undefined) open.push(taken)
+              if (!this.isCongested() && !steps.isTimeOver()) continue
+              // A step can be short, so only a congested rule waits for its outputs.
+              const stored = Promise.all(open)
+              open = [stored]
+              if (this.isCongested()) await stored
+              else stored.catch(() => {})
+              await steps.pause()
+              signal.throwIfAborted()
+            }
+            await Promise.all(open)
+            // The rule has counted its outputs itself.
+            outcomes.skipped(records)
+            return undefined
+          })
+      },
+      feed:
+        queues.length === 0
+          ? undefined
+          : (working) =>
+              Effect.andThen(
+                Effect.sync(working),
+                queues.map(consume).reduce((all, one) => Effect.raceFirst(all, one))
+              )
+    }
+  }
+
+  frameOf(input: Input): Frame {
+    return new Frame(input, this.job.environment)
+  }
+
+  private async reject({ chain, letter, outputIds, source }: Origin, reason: string, summary: string): Promise<void> {
+    const { job } = this
+    const mark = rejectionBy(this.compiled.mark)
+    // A dead letter that the rule reads and rejects again must not go round.
+    if (chain.includes(mark)) {
+      job.tally.failed++
+      return job.noteAboutMessage(reason, summary)
+    }
+    const signed = { name: chainHeader, value: signChain([...chain, mark], job.settings.run, letter.value) }
+    await job.reject(
+      { ...letter, headers: [...letter.headers.filter(({ name }) => name !== chainHeader), signed] },
+      source,
+      reason,
+      summary,
+      outputIds?.("dead-letter")
+    )
+  }
+
+  private render(frame: Frame, outputs: ReadonlyArray<Fields>, chain: Chain): ReadonlyArray<Outgoing> | string {
+    try {
+      return this.compiled.render(frame, outputs, chain)
+    } catch (error) {
+      return messageOf(error)
+    }
+  }
+
+  /** Answers why the destination will never take it. */
+  private async send(outgoing: Outgoing, index: number, origin: Origin): Promise<string | undefined> {
+    const { job } = this
+    const { destination, isFixed, isForConnector } = outgoing
+    const sourceId = origin.outputIds?.(this.compiled.outputKeyOf(index))
+    const content = sourceId === undefined ? outgoing.content : { ...outgoing.content, sourceId }
+    const sender = isForConnector ? { ...job.sender, permissions: undefined } : job.sender
+    const mayPass = ({ code }: PublishFailure) => code === "unavailable" || (code === "missing" && isFixed && origin.isAccepted)
+    for (let [failures, waitedMs] = [0, 0]; ; failures++) {
+      const failure = await job.publish(destination, content, sender)
+      if (failures > 0) job.tally.problems.delete(outgoing)
+      if (failure === undefined) return void job.tally.sent++
+      const reason = `${destinationInWords(destination)}: ${failure.reason}`
+      if (!mayPass(failure)) return reason
+      const isTooLate = !origin.isAccepted && waitedMs >= publisherWaitMsMax
+      // A name or a routing key that a template has filled in can quote the message.
+      const mayQuote = !isFixed || (destination.to === "exchange" && destination.exchange !== "")
+      const outage = mayQuote ? new Outage(`the destination of an output is ${failure.code}`, 0, reason) : new Outage(reason)
+      if (isTooLate || job.isStopped || origin.isAbandoned()) throw outage
+      job.noteProblem(outgoing, outage, performance.now() - waitedMs)
+      // Outputs that failed together are sent again in their order, so there is no jitter.
+      const ms = backoffMs({ firstMs: 100, maxMs: 2000 }, failures)
+      waitedMs += ms
+      await new Promise((resolve) => setTimeout(resolve, ms).unref())
+    }
+  }
+}

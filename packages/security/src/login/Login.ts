@@ -1,0 +1,304 @@
+/**
+ * The login of every protocol. A protocol parses credentials, calls this, and maps a `LoginRefused` to its own code.
+ *
+ * 1. `authenticate` or `exchange` finds the tenant, checks bans and gives a principal.
+ * 2. `admit` gives the principal its permissions and limits. It is synchronous, and checks bans and users again: call it after all waiting.
+ * 3. `connect` counts the connection against the tenant's quota and reports when its login expires.
+ */
+import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
+import { currentRequester } from "@effectmq/runtime/scheduler/FairQueue"
+import * as Context from "effect/Context"
+import * as Data from "effect/Data"
+import * as Effect from "effect/Effect"
+import { AuthenticationFailed, Authenticator, type Credentials, type Principal } from "../Authenticator.js"
+import { Authorizer, type Permissions, type Subject } from "../Authorizer.js"
+import { Bans } from "../Bans.js"
+import { requesterOf } from "../core/Address.js"
+import { ClientRate } from "../rates/core/ClientRate.js"
+import type { RateLimiter } from "../rates/core/RateLimiter.js"
+import { checkImmediately } from "../authentication/ImmediateCheck.js"
+import { atTime } from "./atTime.js"
+import { RecordingPermissions } from "../acl/RecordingPermissions.js"
+import { type FollowRights, type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
+import { Tenancy } from "../Tenancy.js"
+import { none as noQuotas, TenantQuotas, type TenantQuotasService } from "../TenantQuotas.js"
+
+export class LoginRefused extends Data.TaggedError("LoginRefused")<{
+  readonly reason: AuthenticationFailed["reason"] | "banned" | "quota-exceeded"
+  readonly message: string
+  /** The client's tenant if that is known, else the listener's. */
+  readonly tenant: string
+  /** Too many logins are waiting, so the credentials were not checked. The client must be told to try again. */
+  readonly isOverloaded?: boolean | undefined
+}> {}
+
+/**
+ * Called for each connection that `Login.connect` admits. The returned function is called when it ends. Neither may throw.
+ * `current` gives the subject of the connection's latest login.
+ */
+export type WatchConnection = (subject: Subject, current?: () => Subject) => () => void
+
+export class ConnectionWatcher extends Context.Reference("@effectmq/security/Login/ConnectionWatcher", {
+  defaultValue: (): WatchConnection | undefined => undefined
+}) {}
+
+export interface LoginPorts extends RightsPorts {
+  readonly watch?: WatchConnection | undefined
+  readonly quotas?: TenantQuotasService | undefined
+  readonly nowMs: () => number
+}
+
+/** What every protocol needs for its logins. */
+export type LoginNeeds = Authenticator | Authorizer | Bans | Tenancy | TenantQuotas
+
+export const loginPorts: Effect.Effect<LoginPorts, never, LoginNeeds> = Effect.map(
+  Effect.all({
+    authenticator: Authenticator,
+    authorizer: Authorizer,
+    bans: Bans,
+    tenancy: Tenancy,
+    quotas: TenantQuotas,
+    watch: ConnectionWatcher
+  }),
+  ({ quotas, ...ports }) => ({ ...ports, quotas: quotas === noQuotas ? undefined : quotas, nowMs: () => Date.now() })
+)
+
+/** For a protocol that names the tenant apart from the user name, as AMQP names a virtual host. */
+export interface NamedTenant {
+  readonly tenant: string
+  /** Whether the tenant has a user with the client's name. */
+  readonly hasUser: boolean
+}
+
+export interface LoginExchange {
+  /** The last step gives the principal. */
+  step(
+    data: Uint8Array
+  ): Effect.Effect<{ readonly data: Uint8Array | undefined; readonly principal: Principal | undefined }, LoginRefused>
+}
+
+/** The login of one open connection. */
+export interface ClientLogin {
+  readonly subject: Subject
+  /** The same object after `renew`. */
+  readonly permissions: Permissions
+  /** The client's limits and its tenant's. */
+  readonly rate: RateLimiter | undefined
+  usedRights(): Iterable<UsedRight>
+  /** The client has authenticated again. It must be the same user. */
+  renew(principal: Principal): LoginRefused | undefined
+  /** Safe to call twice. */
+  close(): void
+}
+
+export interface ConnectOptions {
+  readonly onExpired: () => void
+  /** Default: the tenant's quota. */
+  readonly connectionsMax?: number | undefined
+}
+
+export const isSameUser = (left: Principal, right: Principal): boolean => left.tenant === right.tenant && left.user === right.user
+
+const refusedIn =
+  ({ tenant }: Credentials) =>
+  ({ isOverloaded, message, reason }: AuthenticationFailed) =>
+    new LoginRefused({ reason, message, tenant, ...(isOverloaded && { isOverloaded }) })
+
+const banned = (tenant: string) => new LoginRefused({ reason: "banned", message: "banned", tenant })
+
+const notAuthorized = (tenant: string, message: string) => new LoginRefused({ reason: "not-authorized", message, tenant })
+
+/** A bug in an adapter refuses one client. */
+const orUnavailable = <A>(tenant: string, effect: () => Effect.Effect<A, LoginRefused>): Effect.Effect<A, LoginRefused> =>
+  Effect.catchDefect(Effect.suspend(effect), (defect) =>
+    Effect.andThen(
+      Effect.logError("a login failed", defect),
+      Effect.fail(new LoginRefused({ reason: "unavailable", message: "authentication is temporarily unavailable", tenant }))
+    )
+  )
+
+/** Outside the listener's tenant a certificate counts only for a user of that tenant, and a client without a name is not anonymous. */
+const inNamedTenant = (given: Credentials, { hasUser, tenant }: NamedTenant): Credentials =>
+  tenant === given.tenant
+    ? given
+    : {
+        ...given,
+        tenant,
+        username: given.username ?? "",
+        certificateCommonName: hasUser ? given.certificateCommonName : undefined
+      }
+
+/** Hashes and requests to a provider wait in the queue of the client's tenant and address. */
+const inFairTurn = <A, E>({ address, tenant }: Credentials, effect: Effect.Effect<A, E>): Effect.Effect<A, E> =>
+  Effect.provideService(effect, currentRequester, requesterOf(tenant, address))
+
+export class Login {
+  readonly onChange: FollowRights
+  private readonly rights: Rights
+  private readonly connectionsByTenant = new Map<string, number>()
+
+  constructor(private readonly ports: LoginPorts) {
+    this.rights = rightsOf(ports)
+    this.onChange = this.rights.onChange
+  }
+
+  /** `given.tenant` is the listener's. */
+  authenticate(given: Credentials, named?: NamedTenant): Effect.Effect<Principal, LoginRefused> {
+    return orUnavailable(named?.tenant ?? this.tenantOf(given), () =>
+      Effect.flatMap(this.locate(given, named), (credentials) =>
+        Effect.matchEffect(inFairTurn(credentials, this.ports.authenticator.authenticate(credentials)), {
+          onFailure: (error) => Effect.fail(refusedIn(credentials)(error)),
+          onSuccess: (principal) => Effect.succeed(this.inItsTenant(principal, given, credentials))
+        })
+      )
+    )
+  }
+
+  /** The result of `authenticate` if it is known without waiting. Otherwise this has no effect, and returns undefined. */
+  authenticateNow(given: Credentials): Principal | LoginRefused | undefined {
+    const credentials = this.locateNow(given)
+    if (credentials instanceof LoginRefused) return credentials
+    const result = checkImmediately(this.ports.authenticator, credentials)
+    if (result instanceof AuthenticationFailed) return refusedIn(credentials)(result)
+    return result && this.inItsTenant(result, given, credentials)
+  }
+
+  /** Renews the login of an open connection with a new password or token of the same user. Review what the client is doing afterwards. */
+  renewWith(client: ClientLogin, secret: Uint8Array, listener: string): Effect.Effect<void, LoginRefused> {
+    const { address, clientId, principal } = client.subject
+    const { external, tenant, user: username } = principal
+    const isToken = this.ports.authenticator
+      .providersOf?.(listener)
+      .some(({ name, takes }) => takes === "token" && name === external?.provider)
+    const credentials = {
+      tenant,
+      clientId,
+      username,
+      password: secret,
+      certificateCommonName: undefined,
+      address,
+      listener,
+      isToken
+    }
+    return Effect.flatMap(
+      this.authenticate(credentials, { tenant, hasUser: false }),
+      (renewed) => client.renew(renewed) ?? Effect.void
+    )
+  }
+
+  /** The tenant that a client asks for, before it is authenticated. */
+  tenantOf(given: Pick<Credentials, "tenant" | "username">): string {
+    return this.ports.tenancy?.tenantOf?.(given) ?? given.tenant
+  }
+
+  /** Whether clients of that listener can log in by OAUTHBEARER. */
+  takesTokens(listener: string): boolean {
+    return this.ports.authenticator.providersOf?.(listener).some(({ takes }) => takes === "token") === true
+  }
+
+  /** Begins a challenge-response method, such as SCRAM. */
+  exchange(method: string, given: Credentials): Effect.Effect<LoginExchange, LoginRefused> {
+    return orUnavailable(this.tenantOf(given), () =>
+      Effect.flatMap(this.locate(given), (credentials) =>
+        Effect.mapBoth(this.ports.authenticator.exchange(method, credentials), {
+          onFailure: refusedIn(credentials),
+          onSuccess: (begun): LoginExchange => ({
+            step: (data) => orUnavailable(credentials.tenant, () => Effect.mapError(begun.step(data), refusedIn(credentials)))
+          })
+        })
+      )
+    )
+  }
+
+  /** Ties a principal, such as one that another node has authenticated, to its user: the login ends with the user or its password. */
+  adopt(principal: Principal): Principal {
+    return this.ports.authenticator.adopt?.(principal) ?? principal
+  }
+
+  admit(subject: Subject): Permissions | LoginRefused {
+    const { tenant } = subject.principal
+    const loss = this.lossOf(subject)
+    if (loss === undefined) return this.ports.authorizer.permissions(subject)
+    return loss.reason === "banned" ? banned(tenant) : notAuthorized(tenant, "the login is no longer valid")
+  }
+
+  /** Admits, too. MQTT counts sessions instead, because a take-over needs no further place. */
+  connect(first: Subject, { connectionsMax, onExpired }: ConnectOptions): ClientLogin | LoginRefused {
+    const { quotas } = this.ports
+    const { tenant } = first.principal
+    const admitted = this.admit(first)
+    if (admitted instanceof LoginRefused) return admitted
+    const max = connectionsMax ?? quotas?.quota(tenant).connectionsMax
+    if (max !== undefined && (this.connectionsByTenant.get(tenant) ?? 0) >= max) {
+      return new LoginRefused({ reason: "quota-exceeded", message: "the tenant's client limit is reached", tenant })
+    }
+    this.count(tenant, 1)
+    const permissions = new RecordingPermissions(admitted)
+    let stopTimer = this.whenExpired(first.principal, onExpired)
+    let isOpen = true
+    const reportEnd = this.ports.watch?.(first, (): Subject => client.subject)
+    const client = {
+      subject: first,
+      permissions,
+      rate: quotas && new ClientRate(quotas.rate(tenant), quotas.clientLimits),
+      usedRights: () => permissions.used(),
+      renew: (principal: Principal) => {
+        if (!isOpen || !isSameUser(principal, first.principal))
+          return notAuthorized(tenant, "a connection cannot change its user")
+        const subject = { ...first, principal }
+        const renewed = this.admit(subject)
+        if (renewed instanceof LoginRefused) return renewed
+        client.subject = subject
+        permissions.inner = renewed
+        stopTimer?.()
+        stopTimer = this.whenExpired(principal, onExpired)
+        return undefined
+      },
+      close: () => {
+        if (!isOpen) return
+        this.count(tenant, -1)
+        isOpen = false
+        stopTimer?.()
+        permissions.inner.withdraw?.()
+        reportEnd?.()
+      }
+    }
+    return client
+  }
+
+  /** Why an admitted client may not stay; undefined if it may. */
+  lossOf(subject: Subject): RightsLoss | undefined {
+    return this.rights.lossOf(subject, this.ports.nowMs())
+  }
+
+  /** Returns how to cancel; undefined if the principal does not expire. */
+  whenExpired({ expiresAtMs }: Principal, task: () => void): (() => void) | undefined {
+    return expiresAtMs === undefined ? undefined : atTime(expiresAtMs, this.ports.nowMs, task)
+  }
+
+  private count(tenant: string, difference: number): void {
+    const count = (this.connectionsByTenant.get(tenant) ?? 0) + difference
+    if (count === 0) this.connectionsByTenant.delete(tenant)
+    else this.connectionsByTenant.set(tenant, count)
+  }
+
+  /** A certificate holds outside the listener's tenant only as long as its user does. */
+  private inItsTenant(principal: Principal, given: Credentials, located: Credentials): Principal {
+    return located.tenant !== given.tenant && located.certificateCommonName !== undefined ? this.adopt(principal) : principal
+  }
+
+  private locate(given: Credentials, named?: NamedTenant): Effect.Effect<Credentials, LoginRefused> {
+    const credentials = this.locateNow(given, named)
+    return credentials instanceof LoginRefused ? Effect.fail(credentials) : Effect.succeed(credentials)
+  }
+
+  /** The credentials in the client's tenant. A banned client costs no password check. */
+  private locateNow(given: Credentials, named?: NamedTenant): Credentials | LoginRefused {
+    const { bans, nowMs, tenancy } = this.ports
+    const credentials = named === undefined ? (tenancy?.locate(given) ?? given) : inNamedTenant(given, named)
+    if (credentials instanceof AuthenticationFailed) return refusedIn(given)(credentials)
+    const { address, clientId, tenant, username: user } = credentials
+    if (bans.banned({ tenant, clientId, address, user }, nowMs()) !== undefined) return banned(tenant)
+    return named === undefined && user !== given.username ? { ...credentials, isTenantNamed: true } : credentials
+  }
+}

@@ -1,8 +1,0 @@
-/**
- * The cores and the memory that this process may use, for `--processes auto`. Both obey the limits of a container.
- */
-import { availableParallelism } from "node:os"
-import type { MachineSize } from "@effectmq/server/ProcessPart"
-import { availableMemoryBytes } from "./internal/heapFlag.js"
-
-export const machineSize = (): MachineSize => ({ cores: availableParallelism(), memoryBytes: availableMemoryBytes() })

@@ -1,0 +1,58 @@
+/**
+ * Requests the archives of a backup from the admin API.
+ */
+import { versionHas, versionOf } from "@effectmq/schemas/Features"
+import { randomUUID } from "node:crypto"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import * as Stream from "effect/Stream"
+import { type AdminTarget, type CallInput, callAs, receive } from "../admin/AdminClient.js"
+import { type CliFailure, failed } from "../CliFailure.js"
+
+export interface NodeArchive {
+  /** Absent if the command has named no nodes. */
+  readonly nodeId?: number
+  /** The node is asked when the stream is run. The streams of one backup must run concurrently. */
+  readonly content: Stream.Stream<Uint8Array, CliFailure>
+}
+
+export const cutOff = failed("backup failed: the broker stopped sending data. See its log for the cause")
+
+const Identity = Schema.Struct({ nodeId: Schema.Int, version: Schema.String })
+
+const download = (target: AdminTarget, query: NonNullable<CallInput<"GET /backup">["query"]>): NodeArchive["content"] =>
+  Stream.unwrap(
+    Effect.map(receive(target, "GET /backup", { query }), (content) =>
+      Stream.fromReadableStream({ evaluate: () => content, onError: () => cutOff })
+    )
+  )
+
+/** Without `urls`, the backup contains only the node of `target`. Otherwise the last node coordinates the capture and supplies the metadata. */
+export const backupArchives = (
+  target: AdminTarget,
+  urls: ReadonlyArray<string>,
+  bytesPerSecond: number
+): Effect.Effect<ReadonlyArray<NodeArchive>, CliFailure> =>
+  Effect.gen(function* () {
+    if (urls.length === 0) return [{ content: download(target, { bytesPerSecond }) }]
+    const nodes = yield* Effect.forEach(urls, (url) => {
+      const node = { ...target, admin: Option.some(url) }
+      return Effect.map(callAs(node, "GET /status", {}, Identity), (identity) => ({ ...node, ...identity }))
+    })
+    if (nodes.length === 1) return nodes.map((node) => ({ nodeId: node.nodeId, content: download(node, { bytesPerSecond }) }))
+    const nodeIds = nodes.map(({ nodeId }) => nodeId)
+    for (const [at, { nodeId, version }] of nodes.entries()) {
+      if (nodeIds.indexOf(nodeId) < at)
+        return yield* failed(`node ${nodeId} was named twice: give the address of each node, not that of a load balancer`)
+      if (!versionHas(version, "backup-calls"))
+        return yield* failed(
+          `node ${nodeId} runs release ${version}: back up each node separately until all run ${versionOf("backup-calls")}`
+        )
+    }
+    const backupId = randomUUID()
+    return nodes.map((node) => ({
+      nodeId: node.nodeId,
+      content: download(node, { bytesPerSecond, backupId, nodeIds: node === nodes.at(-1) ? nodeIds.join(",") : undefined })
+    }))
+  })

@@ -1,0 +1,134 @@
+/**
+ * What `effectmq rule` and `effectmq connector` have in common.
+ */
+import process from "node:process"
+import * as Argument from "effect/cli/Argument"
+import * as Command from "effect/cli/Command"
+import * as Flag from "effect/cli/Flag"
+import type { JobStatus, StartAt } from "@effectmq/schemas/admin/Rules"
+import * as Effect from "effect/Effect"
+import * as Option from "effect/Option"
+import * as Schema from "effect/Schema"
+import { adminOptions, callAs, unchecked } from "../admin/AdminClient.js"
+import { type CliFailure, failed, usage } from "../CliFailure.js"
+import * as Flags from "../options/Flags.js"
+import { perform } from "../admin/perform.js"
+import { type Cell, date, done } from "../output/Output.js"
+import { quantityOption, seconds, time } from "../options/UnitOptions.js"
+
+export const name = Flags.argument("name", "name of the rule or connector")
+
+const absent = <A>(option: Flag.Flag<A>, description: string) =>
+  option.pipe(Flag.withDescription(description), Flag.optional, Flag.map(Option.getOrUndefined))
+
+export const text = (flag: string, description: string) => absent(Flag.String(flag), description)
+export const integer = (flag: string, description: string) => absent(Flag.Int(flag), description)
+export const duration = (flag: string, description: string) =>
+  quantityOption(flag, seconds, description).pipe(Flag.optional, Flag.map(Option.getOrUndefined))
+export const choice = <const A extends ReadonlyArray<string>>(flag: string, choices: A, description: string) =>
+  absent(Flag.Literals(flag, choices), description)
+export const texts = (flag: string, description: string) => Flags.repeatedText(flag, description)
+
+export const jobOptions = {
+  start: text(
+    "start",
+    "where to start in a stored topic: earliest, latest, an offset, or a time such as 2026-01-31T09:00Z or 2h (ago); default: latest, or earliest for Parquet"
+  ),
+  user: text("user", "act with this user's rights; default: all rights in the tenant"),
+  deadLetterTopic: text(
+    "dead-letter",
+    "topic for messages that cannot be processed; default: none for a rule, connector.NAME.dead for a connector"
+  ),
+  replace: Flags.flag("replace", "replace an existing one with that name"),
+  ...adminOptions
+}
+
+export const startOf = (given: string | undefined): Effect.Effect<StartAt | undefined, CliFailure> => {
+  if (given === undefined || given === "earliest" || given === "latest") return Effect.succeed(given)
+  if (/^\d+$/.test(given)) return Effect.succeed({ offset: Number(given) })
+  const timeMs = time.parse(given)
+  return timeMs !== undefined
+    ? Effect.succeed({ timeMs })
+    : Effect.fail(usage(`--start ${given}: expected earliest, latest, an offset, or ${time.expected}`))
+}
+
+export const headersOf = (
+  given: ReadonlyArray<string>,
+  flag = "--header"
+): Effect.Effect<Record<string, string> | undefined, CliFailure> => {
+  if (given.some((header) => header.indexOf("=") < 1)) return Effect.fail(usage(`${flag}: expected NAME=VALUE`))
+  const pairs = given.map((header) => [header.slice(0, header.indexOf("=")), header.slice(header.indexOf("=") + 1)])
+  return Effect.succeed(given.length === 0 ? undefined : Object.fromEntries(pairs))
+}
+
+export const stateOf = (isPaused: boolean | undefined, { problem, waitsForMirror }: JobStatus): string => {
+  if (isPaused === true) return "paused"
+  if (problem !== undefined) return "retrying"
+  return waitsForMirror === undefined ? "running" : `waiting for mirror ${waitsForMirror}`
+}
+
+export const lagOf = ({ isLagPartial, lag }: JobStatus) => (isLagPartial ? `${lag} or more` : lag)
+
+export const statusFields = (status: JobStatus): ReadonlyArray<readonly [string, Cell]> => [
+  ["problem", status.problem],
+  ["received", status.received],
+  ["sent", status.sent],
+  ["failed", status.failed],
+  ["dead letters", status.deadLetters],
+  ["lag", lagOf(status)],
+  ["skipped", status.skipped],
+  ...status.errors.map(
+    ({ atMs, count, message }) => ["error", `${date(atMs)}  ${message}${count > 1 ? ` (${count} times)` : ""}`] as const
+  )
+]
+
+const Definitions = Schema.Record(Schema.String, Schema.Record(Schema.String, Schema.Unknown))
+
+const definitionsIn = (path: string) =>
+  Effect.gen(function* () {
+    const { readDocument } = yield* Effect.promise(() => import("@effectmq/server/ConfigFile"))
+    const parsed = yield* Effect.mapError(readDocument(path), ({ message }) => failed(message))
+    return Schema.is(Definitions)(parsed)
+      ? Object.entries(parsed)
+      : yield* Effect.fail(failed(`${path} must map names to definitions`))
+  })
+
+/** Applying a file again changes nothing: `start` is sent only for a new one, and a paused one stays paused unless the file says otherwise. */
+const apply = (noun: "rule" | "connector") =>
+  Command.make(
+    "apply",
+    {
+      files: Flags.argument("file", "YAML or JSON: each name with its definition").pipe(Argument.atLeast(1)),
+      ...adminOptions
+    },
+    (options) =>
+      Effect.gen(function* () {
+        const definitions = (yield* Effect.forEach(options.files, definitionsIn)).flat()
+        const paused = { isPaused: Schema.optional(Schema.Boolean) }
+        const Existing = Schema.Struct({ name: Schema.String, ...paused, options: Schema.optional(Schema.Struct(paused)) })
+        const existing = yield* callAs(options, `GET /${noun}s`, {}, Schema.Array(Existing))
+        for (const [name, definition] of definitions) {
+          const before = existing.find((one) => one.name === name)
+          const body =
+            before === undefined ? definition : { isPaused: (before.options ?? before).isPaused, ...definition, start: undefined }
+          // The list may be outdated by now, so the broker is asked to keep the state that it has.
+          const prefer = "isPaused" in definition ? undefined : "keep-paused"
+          yield* Effect.tapError(
+            callAs(options, `PUT /${noun}s/:name`, { params: { name }, body: unchecked(body), prefer }, Schema.Unknown),
+            () => Effect.sync(() => process.stderr.write(`effectmq: the ${noun} ${name} and those after it were not applied\n`))
+          )
+        }
+        const names = definitions.map(([name]) => name)
+        yield* done(options.json, `Applied ${names.join(", ") || "nothing"}.`, names)
+      })
+  ).pipe(Command.withDescription(`create or replace the ${noun}s that files define`))
+
+/** `apply`, `pause`, `resume` and `delete`. */
+export const controls = (noun: "rule" | "connector") => {
+  const control = (verb: "pause" | "resume" | "delete") =>
+    Command.make(verb, { name, ...adminOptions }, (options) => {
+      const route = verb === "delete" ? (`DELETE /${noun}s/:name` as const) : (`POST /${noun}s/:name/${verb}` as const)
+      return perform(options, route, { params: { name: options.name } }, `The ${noun} ${options.name} is ${verb}d.`)
+    }).pipe(Command.withDescription(`${verb} a ${noun}`))
+  return [apply(noun), control("pause"), control("resume"), control("delete")] as const
+}

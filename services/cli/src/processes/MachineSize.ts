@@ -1,0 +1,8 @@
+/**
+ * The cores and the memory that this process may use, for `--processes auto`. Both obey the limits of a container.
+ */
+import { availableParallelism } from "node:os"
+import type { MachineSize } from "@effectmq/server/processes/ProcessPart"
+import { availableMemoryBytes } from "../launcher/heapFlag.js"
+
+export const machineSize = (): MachineSize => ({ cores: availableParallelism(), memoryBytes: availableMemoryBytes() })
