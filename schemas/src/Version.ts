@@ -1,17 +1,13 @@
 /**
  * Version of this software, as in package.json.
- *
- * Nodes tell each other's abilities apart by their versions, so the development builds of a release report the patch version after the previous
- * release. The checks for features of 0.7.0 on other nodes therefore compare with 0.6.1, and those for features of 0.8.0 with 0.7.1.
  */
-export const version = "0.10.0"
+export const version = "0.11.0"
 
 const releasesByDevelopmentVersion = new Map([
   ["0.6.1", "0.7.0"],
   ["0.7.1", "0.8.0"]
 ])
 
-/** The release that an operator installs to pass a check for `since`. Messages use it, because development builds were never published. */
 export const releasedVersionOf = (since: string): string => releasesByDevelopmentVersion.get(since) ?? since
 
 const numbersOf = (release: string): ReadonlyArray<number> => (release.match(/\d+/g) ?? []).slice(0, 3).map(Number)

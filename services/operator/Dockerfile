@@ -1,4 +1,4 @@
-# From the root of a clone: docker build -f services/operator/Dockerfile -t effectmq:0.10.0 .
+# From the root of a clone: docker build -f services/operator/Dockerfile -t effectmq:0.11.0 .
 ARG BASE=node:26.15-slim
 
 FROM $BASE AS build

@@ -2,7 +2,7 @@
 name: effectmq
 
 x-node: &node
-  image: effectmq:0.10.0
+  image: effectmq:0.11.0
   pull_policy: never
   restart: unless-stopped
   mem_limit: ${NODE_MEMORY:-0}

@@ -8,7 +8,6 @@ import { type Answer, frameOf, locatorOf, RemotingClient } from "../clients/rock
 import { BrokerProcess, freePort } from "../support/BrokerProcess.js"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
 import { isFull, sized } from "../support/Full.js"
-import { buildRelease, hasRelease } from "../support/Releases.js"
 import { SmallDisk } from "../support/SmallDisk.js"
 import { until } from "../support/Until.js"
 
@@ -196,48 +195,6 @@ describe("RocketMQ", () => {
       await cluster.remove()
     }
   })
-
-  it.runIf(isFull && hasRelease("2d22d7e"))(
-    "reads every queue through every node while a cluster of 0.6.0 is upgraded",
-    { timeout: 900_000 },
-    async () => {
-      const cluster = await ClusterProcesses.start({
-        nodes: 3,
-        settings: on,
-        hasAllProtocols: true,
-        bin: await buildRelease("2d22d7e")
-      })
-      try {
-        const sent: Array<string> = []
-        for (const upgraded of cluster.nodeIds) {
-          const node = cluster.node(upgraded)
-          await node.stop()
-          node.bin = undefined
-          await node.start()
-          const clients = await Promise.all(
-            cluster.nodeIds.map(async (id) => RemotingClient.open(await portOf(cluster.node(id))))
-          )
-          const [sender] = clients as [RemotingClient]
-          await served(() => sender.call(105, { topic: "t" }))
-          for (const e of queues) {
-            expect(await served(() => sender.send("t", `${upgraded}-${e}`, {}, { e }))).toMatchObject({ code: 0 })
-            sent.push(`${upgraded}-${e}`)
-          }
-          for (const client of clients) {
-            // A send whose outcome was unknown is repeated, and may be stored twice.
-            expect(new Set(await readAll(client, "t"))).toEqual(new Set(sent))
-            for (const queueId of queues) {
-              const found = await served(() => client.call(29, { topic: "t", queueId, timestamp: 1 }))
-              expect(found.extFields["offset"]).toBe("0")
-            }
-            client.socket.destroy()
-          }
-        }
-      } finally {
-        await cluster.remove()
-      }
-    }
-  )
 
   it("holds a slow reader back", async () => {
     const broker = await BrokerProcess.start({ settings: on })

@@ -1,15 +1,15 @@
 /**
- * A replicated cluster of an earlier release is upgraded node by node under the load of all protocols. After each step another node is
+ * A replicated cluster of the previous release is upgraded node by node under the load of all protocols. After each step another node is
  * killed, so that groups fail over while both releases run. Nothing that was acknowledged is lost, and the compatibility level stays.
  * The cluster then goes back to the previous release in the same way. That release also has to recover what a crash of this one has left.
  */
-import { newestLevel } from "@effectmq/schemas/config/Compatibility"
+import { newestLevel, previousLevel, previousRelease } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { version as ownVersion } from "@effectmq/schemas/Version"
 import { expect, it, onTestFinished } from "vitest"
+import { thaw } from "../conformance/frozen/FrozenData.js"
 import { BrokerProcess } from "../support/BrokerProcess.js"
-import { isFull } from "../support/Full.js"
 import { Broker } from "../support/MirrorSites.js"
-import { buildRelease, bundleRelease, hasRelease, lastOnEffect3 } from "../support/Releases.js"
+import { buildRelease, hasRelease, lastOnEffect3 } from "../support/Releases.js"
 import { RetainedLoad } from "./RetainedLoad.js"
 import { type LoadedClusterOptions, underLoad } from "./underLoad.js"
 
@@ -22,11 +22,7 @@ const definitions = {
   "rules/later": { sql: 'SELECT topic FROM "later"', actions: [{ to: "topic", topic: "later" }] }
 }
 
-interface Options extends Pick<LoadedClusterOptions, "bin" | "settings"> {
-  readonly goesBack?: boolean
-}
-
-const upgrade = async (version: string, level: number, { goesBack = false, ...options }: Options) => {
+const upgradeAndGoBack = async (options: Pick<LoadedClusterOptions, "bin" | "settings">) => {
   const { cluster, load, settled, well, without } = await underLoad({ nodes: 3, ...options })
   const retained = new RetainedLoad(() => Array.from(well, (nodeId) => cluster.node(nodeId)))
   const compatibility = (nodeId: number, method: string, body?: object) =>
@@ -43,7 +39,7 @@ const upgrade = async (version: string, level: number, { goesBack = false, ...op
       () => node.start()
     )
     await settled()
-    expect((await compatibility(nodeId, "GET")).body).toMatchObject({ level })
+    expect((await compatibility(nodeId, "GET")).body).toMatchObject({ level: previousLevel })
   }
   const killNext = (nodeId: number) => {
     const other = (nodeId % 3) + 1
@@ -54,22 +50,20 @@ const upgrade = async (version: string, level: number, { goesBack = false, ...op
     )
   }
   for (const nodeId of cluster.nodeIds) {
-    await replace(nodeId, version, undefined)
-    if (nodeId < 3 && level < newestLevel)
-      expect((await compatibility(nodeId, "PUT", { level: level + 1 })).body).toMatchObject({ error: "UpgradeNeeded" })
+    await replace(nodeId, previousRelease, undefined)
+    if (nodeId < 3)
+      expect((await compatibility(nodeId, "PUT", { level: newestLevel })).body).toMatchObject({ error: "UpgradeNeeded" })
     await killNext(nodeId)
   }
-  if (goesBack) {
-    await settled()
-    for (const [path, body] of Object.entries(definitions))
-      expect((await cluster.call(1, "PUT", path, body)).status, path).toBeLessThan(300)
-    for (const nodeId of cluster.nodeIds) {
-      await replace(nodeId, ownVersion, options.bin, nodeId === 2)
-      await killNext(nodeId)
-    }
-    await settled()
-    for (const path of Object.keys(definitions)) expect((await cluster.call(1, "GET", path)).status, path).toBe(200)
+  await settled()
+  for (const [path, body] of Object.entries(definitions))
+    expect((await cluster.call(1, "PUT", path, body)).status, path).toBeLessThan(300)
+  for (const nodeId of cluster.nodeIds) {
+    await replace(nodeId, ownVersion, options.bin, nodeId === 2)
+    await killNext(nodeId)
   }
+  await settled()
+  for (const path of Object.keys(definitions)) expect((await cluster.call(1, "GET", path)).status, path).toBe(200)
   await settled()
   await retained.verify()
   await load.verify()
@@ -80,7 +74,7 @@ const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": 
 it.runIf(hasRelease(lastOnEffect3))(
   "a cluster of 0.10.0 is upgraded and goes back, with failovers while both releases run",
   { timeout: 900_000 },
-  async () => upgrade("0.10.0", 11, { bin: await buildRelease(lastOnEffect3), settings, goesBack: true })
+  async () => upgradeAndGoBack({ bin: await buildRelease(lastOnEffect3), settings })
 )
 
 it.runIf(hasRelease(lastOnEffect3))("a single node goes back to 0.10.0 after a crash", async () => {
@@ -126,28 +120,20 @@ it.runIf(hasRelease(lastOnEffect3))("a single node goes back to 0.10.0 after a c
   }
 })
 
-it.runIf(isFull && hasRelease("b65476e9"))("a cluster of 0.9.0 is upgraded, with failovers while both releases run", async () =>
-  upgrade("0.9.0", 10, { bin: await bundleRelease("b65476e9"), settings })
-)
-
-it.runIf(isFull && hasRelease("1604d468"))("a cluster of 0.8.9 is upgraded, with failovers while both releases run", async () =>
-  upgrade("0.8.9", 9, { bin: await bundleRelease("1604d468"), settings })
-)
-
-it.runIf(isFull && hasRelease("67a3c791"))("a cluster of 0.8.1 is upgraded, with failovers while both releases run", async () =>
-  upgrade("0.8.1", 6, { bin: await bundleRelease("67a3c791"), settings })
-)
-
-it.runIf(isFull && hasRelease("cf2f98f6"))("a cluster of 0.8.0 is upgraded, with failovers while both releases run", async () =>
-  upgrade("0.8.0", 6, { bin: await bundleRelease("cf2f98f6"), settings })
-)
-
-it.runIf(isFull && hasRelease("e605bd8f"))("a cluster of 0.7.0 is upgraded, with failovers while both releases run", async () =>
-  upgrade("0.7.0", 2, { bin: await bundleRelease("e605bd8f"), settings })
-)
-
-it.runIf(isFull && hasRelease("2d22d7e"))(
-  "a cluster of 0.6.0 is upgraded, with failovers while both releases run",
-  { timeout: 900_000 },
-  async () => upgrade("0.6.0", 1, { bin: await buildRelease("2d22d7e") })
-)
+it.runIf(hasRelease(lastOnEffect3))("0.10.0 opens migrated data until the level is raised", async () => {
+  const node = await BrokerProcess.prepare({ hasAllProtocols: true, settings })
+  onTestFinished(() => node.remove())
+  thaw("0.7.0", node.dataDir)
+  const earlier = await buildRelease(lastOnEffect3)
+  const restart = async (bin: string | undefined) => {
+    await node.stop()
+    node.bin = bin
+    await node.start()
+  }
+  await node.start()
+  await restart(earlier)
+  expect((await node.command("connector", "show", "rows")).stdout).toContain("paused")
+  await restart(undefined)
+  expect((await node.command("cluster", "compatibility", "raise", "--yes")).code).toBe(0)
+  await expect(restart(earlier)).rejects.toThrow(`compatibility level ${newestLevel}`)
+})

@@ -69,8 +69,8 @@ it.runIf(isFull && hasRelease("8e6e543"))(
     await Promise.all(nodes.map((node) => node.stop()))
     const [first, ...others] = nodes as [BrokerProcess, ...Array<BrokerProcess>]
     first.bin = undefined
-    const starting = Promise.all(nodes.map((node) => node.start()))
-    await until(() => /node \d runs 0\.5\.0 .* stop all nodes/.test(first.output), "the refusal", 60_000)
+    const starting = Promise.allSettled(nodes.map((node) => node.start()))
+    await until(() => /node \d still runs release 0\.5\.0.* stop all nodes/.test(first.output), "the refusal", 60_000)
     await starting
     await Promise.all(nodes.map((node) => node.stop()))
     for (const node of others) node.bin = undefined

@@ -1,15 +1,79 @@
 /**
- * A cluster of an earlier release, built from the history of this repository, is upgraded one node after the other. Its nodes shared no
- * messages: each has sessions, retained messages and records of its own. At full size only.
+ * Clusters that are too old for a rolling upgrade, built from the history of this repository, are migrated after a full stop.
  */
-import { buildRelease, hasRelease } from "../support/Releases.js"
+import { buildRelease, bundleRelease, hasRelease } from "../support/Releases.js"
 import type { TopicRecords } from "@effectmq/schemas/admin/Topics"
-import { connect, type IClientOptions } from "mqtt"
+import { connect, connectAsync, type IClientOptions } from "mqtt"
 import { expect, it, onTestFailed, onTestFinished } from "vitest"
 import { ClusterProcesses } from "../support/ClusterProcesses.js"
 import { isFull } from "../support/Full.js"
 import { until } from "../support/Until.js"
 
+it.runIf(hasRelease("b65476e9"))(
+  "a running cluster of 0.9.0 refuses a new node, and keeps a shared backlog once it is migrated",
+  async () => {
+    const settings = { "registry.http.port": 0, "amqp.http.port": 0, "node.warmUp": false }
+    const earlier = await bundleRelease("b65476e9")
+    const cluster = await ClusterProcesses.start({ nodes: 3, bin: earlier, settings, hasAllProtocols: true })
+    onTestFinished(() => cluster.remove())
+    const nodes = cluster.nodeIds.map((nodeId) => cluster.node(nodeId))
+    const areReady = async () =>
+      (await Promise.all(nodes.map(({ adminUrl }) => fetch(`${adminUrl}/health/ready`)))).every(({ ok }) => ok)
+    const levelAt = async (nodeId: number) => (await cluster.call(nodeId, "GET", "cluster/compatibility")).body
+    await until(areReady, "the old cluster serves", 60_000)
+
+    const first = cluster.node(1)
+    await first.stop()
+    first.bin = undefined
+    // The start fails, unless the test sees the node while it still waits for the cluster.
+    await first.start().catch(() => undefined)
+    await until(() => !first.isRunning, "the new node gives up", 60_000)
+    expect(first.output).toMatch(/node \d still runs release 0\.9\.0.*stop all nodes.*cluster compatibility raise/)
+    first.bin = earlier
+    await first.start()
+    await until(areReady, "the old cluster is whole again", 60_000)
+    expect(await levelAt(1)).toMatchObject({ level: 10 })
+
+    await Promise.all(nodes.map((node) => node.stop()))
+    for (const node of nodes) node.bin = undefined
+    await Promise.all(nodes.map((node) => node.start()))
+    await until(areReady, "the migrated cluster serves", 60_000)
+    expect(await levelAt(2)).toMatchObject({ level: 11 })
+
+    // The worker on the third node acknowledges nothing, and then leaves for good.
+    const done = new Set<string>()
+    const workers = await Promise.all(
+      nodes.map(async ({ port }, index) => {
+        const properties = { sessionExpiryInterval: 3600, receiveMaximum: 20 }
+        const worker = await connectAsync(`mqtt://127.0.0.1:${port}`, {
+          protocolVersion: 5,
+          clientId: `worker-${index}`,
+          properties,
+          reconnectPeriod: 0
+        })
+        onTestFinished(() => void worker.end(true))
+        await worker.subscribeAsync("$share/workers/jobs", { qos: 1 })
+        worker.handleMessage = ({ payload }, finish) => {
+          if (index === 2) return
+          done.add(String(payload))
+          finish()
+        }
+        return worker
+      })
+    )
+    const publisher = await connectAsync(`mqtt://127.0.0.1:${first.port}`)
+    onTestFinished(() => void publisher.end(true))
+    await Promise.all(Array.from({ length: 300 }, (_, count) => publisher.publishAsync("jobs", String(count), { qos: 1 })))
+    workers[2]?.stream.destroy()
+    await until(
+      () => done.size === 300,
+      () => `the other workers get all jobs, and not ${done.size}`,
+      60_000
+    )
+  }
+)
+
+/** The nodes of these releases shared no messages: each has sessions, retained messages and records of its own. */
 const releases = ["0cdc67d", "fef38f9"]
 
 it.runIf(isFull && releases.every(hasRelease)).each(releases)(
@@ -39,14 +103,10 @@ it.runIf(isFull && releases.every(hasRelease)).each(releases)(
       await client.endAsync()
     }
 
-    for (const nodeId of cluster.nodeIds) {
-      const node = cluster.node(nodeId)
-      expect(await node.stop()).toBe(0)
-      node.bin = undefined
-      await node.start({ "kafka.tcp.port": 0, "amqp.tcp.port": 0 })
-      // Old and new nodes go on together.
-      expect((await cluster.call(nodeId, "PUT", `topics/during-${nodeId}`, {})).status).toBe(201)
-    }
+    const nodes = cluster.nodeIds.map((nodeId) => cluster.node(nodeId))
+    await Promise.all(nodes.map((node) => node.stop()))
+    for (const node of nodes) node.bin = undefined
+    await Promise.all(nodes.map((node) => node.start({ "kafka.tcp.port": 0, "amqp.tcp.port": 0 })))
 
     for (const nodeId of cluster.nodeIds) {
       const other = (nodeId % 3) + 1

@@ -85,20 +85,6 @@ export const dynamicAmqp = ({ shows, api, set, unset, metric, logs }: DynamicWor
       expect(await nackAll(5)).toBe(2)
     })
 
-    shows("amqp.joinDataSections", "the next message of AMQP 1.0 reaches 0.9.1 joined, or encoded", async () => {
-      const { channel, queue } = await publisher(await connect())
-      const wire = await Wire.open(await portOf())
-      const link = await wire.sender(`/queues/${encodeURIComponent(queue)}`)
-      const sections = Buffer.from("005375a00161005375a00162", "hex")
-      for (const isJoined of [false, true]) {
-        await set("amqp.joinDataSections", isJoined)
-        expect(await wire.publish(link, sections)).toBe("accepted")
-      }
-      await wire.close()
-      expect(await channel.get(queue)).toMatchObject({ content: sections, properties: { type: "amqp-1.0" } })
-      expect(await channel.get(queue)).toMatchObject({ content: Buffer.from("ab"), properties: { type: undefined } })
-    })
-
     shows(["amqp.product", "amqp.version"], "the next client is told", async () => {
       const told = async () => {
         const { product, version } = (await connect()).connection.serverProperties

@@ -394,16 +394,6 @@ export const dynamicKafka = ({ shows, api, logs, set, unset }: DynamicWorld): vo
       expect(await send(1024)).toBeNull()
     })
 
-    shows("limits.countMemoryOverhead", "a new cluster counts more than the content of a delayed record", async () => {
-      const send = await delaying()
-      await set("kafka.delayed.bytesMax", 20_000)
-      let count = 0
-      while (count < 1000 && (await send(1)) === null) count++
-      expect(count).toBeLessThan(1000)
-      await set("limits.countMemoryOverhead", false)
-      expect(await send(1)).toBeNull()
-    })
-
     shows("kafka.groups.offsetRetentionSeconds", "offsets that are older go at once", async () => {
       const client = await open()
       const [groupId, name] = [unique(), unique()]

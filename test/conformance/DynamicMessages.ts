@@ -207,16 +207,6 @@ export const dynamicMessages = ({ api, shows, set, unset, metric, connect, publi
       }
     )
 
-    shows("mqtt.countMemoryOverhead", "a new cluster counts more than the content", async () => {
-      const [client, topic] = [await connect(), unique()]
-      for (const { id } of (await api("GET", "delayed")).messages) await api("DELETE", `delayed/${encodeURIComponent(id)}`)
-      await set("mqtt.delayed.bytesMax", 300)
-      const delay = () => published(client, `$delayed/100/${topic}`)
-      expect([(await delay()) < 0x80, await delay()]).toEqual([true, 0x97])
-      await set("mqtt.countMemoryOverhead", false)
-      expect(await delay()).toBeLessThan(0x80)
-    })
-
     shows(["mqtt.session.queueMax", "mqtt.session.queueDrop"], "what a slow client loses", async () => {
       const topic = unique()
       const [slow, publisher] = [await connect({ properties: { receiveMaximum: 1 } }), await connect()]

@@ -100,19 +100,5 @@ export const dynamicRocketMq = ({ shows, api, logs, set }: DynamicWorld): void =
       puller.socket.destroy()
       expect(answer).toMatchObject(refusedBy("rocketmq.connection.pullsMax"))
     })
-
-    shows("rocketmq.held.countMemoryOverhead", "leaves room for fewer small messages", async () => {
-      await api("PUT", "topics/rocket-counted", {})
-      await set("rocketmq.held.bytesMax", 20_000)
-      const send = async () => (await client.send("rocket-counted", "x", { DELAY: 18 })).code
-      let count = 0
-      while (count < 1000 && (await send()) === 0) count++
-      expect(count).toBeLessThan(1000)
-      await set("limits.countMemoryOverhead", false)
-      await set("rocketmq.held.countMemoryOverhead", true)
-      expect(await send()).toBe(2)
-      await set("rocketmq.held.countMemoryOverhead", false)
-      expect(await send()).toBe(0)
-    })
   })
 }

@@ -135,7 +135,7 @@ export const dynamicStorage = ({ shows, api, folder, set, unset, metric, connect
     for (const name of [before, after, named]) await api("DELETE", `topics/${name}`)
   })
 
-  shows(["storage.memory.bytesMax", "storage.memory.fairShares"], "topics in memory take more or less", async () => {
+  shows("storage.memory.bytesMax", "topics in memory take more or less", async () => {
     const [name, topic] = [unique(), unique()]
     await api("PUT", `topics/${name}`, { engine: "memory", mqttFilter: topic })
     const publisher = await connect()
@@ -144,8 +144,6 @@ export const dynamicStorage = ({ shows, api, folder, set, unset, metric, connect
     await set("storage.memory.bytesMax", 1024 * 1024)
     expect(await published(publisher, topic, payload)).toBe(0x97)
     expect(await published(publisher, topic, Buffer.alloc(300_000))).toBe(0x97)
-    await set("storage.memory.fairShares", false)
-    expect(await published(publisher, topic, Buffer.alloc(300_000))).toBe(0)
     await unset("storage.memory.bytesMax")
     expect(await published(publisher, topic, payload)).toBe(0)
     await api("DELETE", `topics/${name}`)

@@ -45,10 +45,8 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
       "mqtt.advertised.host",
       "mqtt.serverReference"
     ]
-    // These keys need a connector: see sinks.test.ts and test/chaos/connectorHistories.test.ts.
-    const ofConnectors = ["connectors.shovelsKeepOrder", "connectors.timestampsAsText", "connectors.undecidedRecords"]
-    // This key needs very many partitions: see sharedTails.test.ts.
-    const ofLargeNodes = ["storage.sharedTails"]
+    // This key needs a connector: see test/chaos/connectorHistories.test.ts.
+    const ofConnectors = ["connectors.undecidedRecords"]
     // These keys need very many objects or another server: see the metadata package's configuredLimits.test.ts.
     const ofLimits = [
       "limits.amqpParametersMax",
@@ -80,7 +78,6 @@ describe.skipIf(isStandIn)("dynamic configuration", () => {
         ...ofBuffers,
         ...ofClusters,
         ...ofConnectors,
-        ...ofLargeNodes,
         ...ofLimits,
         ...ofPackages,
         ...ofCapacities,

@@ -144,12 +144,7 @@ it("an Elasticsearch connector uses index until the server demands create, whate
   expect(taken[0].url).toContain("items.*.error")
 })
 
-const setDuringTest = async (key: string, value: unknown) => {
-  await sender.admin.put(`config/${key}`, { value })
-  onTestFinished(() => sender.admin.call("DELETE", `config/${key}`))
-}
-
-it("a timestamp-millis is text in a new cluster, and a number on request", async () => {
+it("a timestamp-millis is text, and a number with int()", async () => {
   const { host, taken } = await webhookServer()
   const schema = JSON.stringify({ type: "long", logicalType: "timestamp-millis" })
   const { id } = await sender.admin.call("POST", "schemas/times-value/versions", { type: "AVRO", schema })
@@ -158,10 +153,7 @@ it("a timestamp-millis is text in a new cluster, and a number on request", async
     sender.connect(name, { type: "webhook", url: `http://${host}`, body }, [{ value: framed(id, Buffer.of(10)) }])
   await send("as-text")
   await reaches(taken, 1)
-  await setDuringTest("connectors.timestampsAsText", false)
-  await send("as-number")
-  await reaches(taken, 2)
-  expect(taken.map(({ body }) => body)).toEqual(['["1970-01-01T00:00:00.005Z",5]', "[5,5]"])
+  expect(taken.map(({ body }) => body)).toEqual(['["1970-01-01T00:00:00.005Z",5]'])
 })
 
 describe("a webhook with a tombstone", () => {
@@ -221,11 +213,9 @@ describe("a shovel", () => {
     expect(await sender.admin.records("connector.poison.dead")).toEqual(["PRIVATE"])
   })
 
-  it.each(["prefetch", "setting"])("sends many records at once if its %s allows that", async (cause) => {
-    if (cause === "setting") await setDuringTest("connectors.shovelsKeepOrder", false)
-    const options = { type: "shovel", to: remoteQueue(cause), prefetch: cause === "prefetch" ? 10 : undefined }
-    await sender.connect(cause, options, recordsOf("PRIVATE", "b"))
-    await sender.admin.countersReach(`connectors/${cause}`, { sent: 1, lag: 2 })
+  it("sends many records at once with a prefetch", async () => {
+    await sender.connect("prefetch", { type: "shovel", to: remoteQueue("prefetch"), prefetch: 10 }, recordsOf("PRIVATE", "b"))
+    await sender.admin.countersReach("connectors/prefetch", { sent: 1, lag: 2 })
   })
 
   it("keeps the properties of a remote message in its dead letter", async () => {

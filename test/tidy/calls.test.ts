@@ -154,10 +154,13 @@ describe("calls", () => {
     expect(callsOf(sources, /\bvi\.setConfig\(/g, "give the timeout to describe, it or the hook")).toEqual([])
   })
 
-  it("versions are compared only through the table of features, or with the version that a stored value needs", () => {
-    const allowed = /\/legacy\/|\/(Features|core\/(Image|compatibility|decide|releaseNeededToJoin)|ConnectorsResource)\.ts$/
+  it("versions and levels select no behaviour: only the gate and the migration read them", () => {
+    const allowed =
+      /^packages\/metadata\/src\/(core\/cluster\/(compatibility|unrecordedLevel)\.ts|migration\/|membership\/Registration\.ts)|\/CompatibilityResource\.ts$/
     const among = product.filter(({ path }) => !allowed.test(path))
-    expect(callsOf(among, /\bis(EveryNode)?AtLeast\(/g, "use clusterHas or versionHas of schemas/Features")).toEqual([])
+    const instead = "hold a new format back with isFinalized of metadata"
+    const readers = among.filter(({ imports }) => imports.some(({ specifier }) => /\/compatibility(\.js)?$/.test(specifier)))
+    expect([...callsOf(among, /\bisAtLeast\(/g, instead), ...callsOf(readers, /\blevelOf\(/g, instead)]).toEqual([])
   })
 
   it("console only in the command line", () => {

@@ -4,15 +4,14 @@
  * They are here before there is any metadata; `ClusterSettings` brings in what that says. A part that can follow a change is given
  * `live`; what only the start reads takes `atStart`.
  */
-import { initialLevel } from "@effectmq/schemas/config/Compatibility"
 import { contradictions } from "@effectmq/schemas/config/Contradictions"
-import type { ConfigProblem } from "@effectmq/schemas/config/ConfigError"
+import { type ConfigProblem, problemToString } from "@effectmq/schemas/config/ConfigError"
 import type { Overlaid } from "@effectmq/schemas/config/DynamicSettings"
 import { type Live, LiveCell } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
-import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
 import { invalidRewriteRule } from "@effectmq/messaging/topics/core/TopicRewrite"
 import * as Context from "effect/Context"
+import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 
 export interface ServerSettingsService {
@@ -28,7 +27,7 @@ export interface ServerSettingsService {
 export class ServerSettings extends Context.Service<ServerSettings, ServerSettingsService>()("@effectmq/server/ServerSettings") {}
 
 export const make = (atStart: Resolved): ServerSettingsService => {
-  const overlaid = new LiveCell<Overlaid>({ resolved: withDefaultsAt(atStart, initialLevel), ignored: [] })
+  const overlaid = new LiveCell<Overlaid>({ resolved: atStart, ignored: [] })
   return {
     atStart,
     overlaid,
@@ -40,7 +39,14 @@ export const make = (atStart: Resolved): ServerSettingsService => {
 /** As file, environment and flags say now. */
 export const configuredNow = ({ atStart, configured }: ServerSettingsService): Resolved => configured?.current ?? atStart
 
-export const layer = (atStart: Resolved): Layer.Layer<ServerSettings> => Layer.sync(ServerSettings, () => make(atStart))
+export const warnOfRetiredKeys = ({ retired = [] }: Resolved): Effect.Effect<void> =>
+  Effect.forEach(retired, (problem) => Effect.logWarning(`a setting is ignored: ${problemToString(problem)}`), { discard: true })
+
+export const layer = (atStart: Resolved): Layer.Layer<ServerSettings> =>
+  Layer.effect(
+    ServerSettings,
+    Effect.map(warnOfRetiredKeys(atStart), () => make(atStart))
+  )
 
 /** What does not fit together, and what a key's own schema cannot tell. */
 export const clashes = (resolved: Resolved): ReadonlyArray<ConfigProblem> => {

@@ -268,6 +268,7 @@ export const make = (
     const registration = {
       metadata,
       controller,
+      peers,
       node,
       clusterId: options.clusterId,
       makesCluster: true,

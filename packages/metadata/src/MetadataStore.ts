@@ -12,6 +12,7 @@ import type { Meters } from "@effectmq/metrics/Meters"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import type { Node } from "@effectmq/schemas/metadata/Node"
+import { version } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
@@ -74,7 +75,7 @@ export const layer = (
 }
 
 const nodeInMemory: MetadataStoreOptions = {
-  node: { nodeId: 1, name: "node-1", version: "0.10.0", addresses: [], roles: ["meta", "broker"] }
+  node: { nodeId: 1, name: "node-1", version, addresses: [], roles: ["meta", "broker"] }
 }
 
 /** Keeps the metadata in memory for the lifetime of the Layer. It can fail only if you pass your own options. */

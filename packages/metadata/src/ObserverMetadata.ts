@@ -8,6 +8,7 @@ import type { Node } from "@effectmq/schemas/metadata/Node"
 import type { Member } from "@effectmq/schemas/raft/Membership"
 import { FollowRefused } from "@effectmq/schemas/rpc/MetadataRpcs"
 import { nodeClock } from "@effectmq/runtime/clock/NodeClock"
+import { version } from "@effectmq/schemas/Version"
 import * as Context from "effect/Context"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -165,7 +166,7 @@ export const make = (
     const waitMsMax = options.syncMsMax ?? syncMsMax
     const barrier = Effect.flatMap(
       askAny((peer) => peer.readBarrier),
-      ({ version }) => view.whenShown(version)
+      (reached) => view.whenShown(reached.version)
     ).pipe(Effect.timeoutOrElse({ duration: waitMsMax, orElse: () => Effect.fail(noMajority) }))
     const liveness = { ...Liveness.defaultOptions, ...options.liveness }
     const lease = new HeartbeatLease(liveness.silentMsMax)
@@ -194,6 +195,7 @@ export const make = (
         const { leaderId, term, index } = following.leader
         return {
           nodeId,
+          release: version,
           role: "observer",
           term,
           leaderId,
@@ -248,7 +250,9 @@ export const make = (
 
     const registered = yield* Deferred.make<void, MetadataError>()
     const waitsFor = (what: string | undefined) => options.waits?.set("registration", what)
-    yield* Effect.forkScoped(register({ metadata, controller, node: options.node, makesCluster: false, waitsFor }, registered))
+    yield* Effect.forkScoped(
+      register({ metadata, controller, peers, node: options.node, makesCluster: false, waitsFor }, registered)
+    )
 
     const control = Control.make({
       nodeId,

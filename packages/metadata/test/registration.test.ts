@@ -5,6 +5,9 @@ import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
 import { emptyImage } from "../src/core/image/Image.js"
+import { newestLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"
+import { recordLevel } from "../src/core/cluster/compatibility.js"
+import { apply } from "../src/core/image/apply.js"
 import type { ControllerService } from "../src/Controller.js"
 import { register, usable } from "../src/membership/Registration.js"
 import type { MetadataService } from "../src/Metadata.js"
@@ -12,7 +15,12 @@ import type { MetadataService } from "../src/Metadata.js"
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] }))
 afterEach(() => void vi.useRealTimers())
 
-const image = { ...emptyImage, cluster: { clusterId: "a" }, nodesById: new Map(), tenantsById: new Map([[defaultTenant, {}]]) }
+const image = {
+  ...apply(emptyImage, recordLevel(newestLevel, 1), 1),
+  cluster: { clusterId: "a" },
+  nodesById: new Map(),
+  tenantsById: new Map([[defaultTenant, {}]])
+}
 
 /** The numbers of the commands with which it was tried, the same number for the same command, where the tries fail for these reasons. */
 const tried = async (reasons: ReadonlyArray<MetadataUnavailable["reason"]>, isOutAt?: number) => {
@@ -27,7 +35,8 @@ const tried = async (reasons: ReadonlyArray<MetadataUnavailable["reason"]>, isOu
   } as unknown as ControllerService
   const metadata = { sync: Effect.succeed(image) } as unknown as MetadataService
   const node = { nodeId: 2, name: "n", version: "1", addresses: [], roles: ["meta"] as const }
-  const parts = { metadata, controller, node, makesCluster: false, mayReturn: () => ids.length - 1 === isOutAt }
+  const peers = { at: () => expect.unreachable("only a migration asks other nodes") }
+  const parts = { metadata, controller, peers, node, makesCluster: false, mayReturn: () => ids.length - 1 === isOutAt }
   const registering = Effect.runPromise(
     Effect.flatMap(Deferred.make<void, MetadataError>(), (registered) => register(parts, registered))
   )

@@ -2,6 +2,7 @@
  * What a server may decide within the protocol, as plain data. The configuration keys `mqtt.*` and `limits.*` map to it.
  */
 import type { AutomaticSubscription } from "@effectmq/schemas/config/MqttFeatureKeys"
+import { version } from "@effectmq/schemas/Version"
 import type { QoS } from "@effectmq/messaging/messages/Message"
 import type { RewriteRule } from "@effectmq/messaging/topics/core/TopicRewrite"
 import { defaultPacketLimits } from "./codec/PacketLimits.js"
@@ -93,7 +94,7 @@ export interface MqttOptions {
 
 export const defaultMqttOptions: MqttOptions = {
   nodeName: "effectmq",
-  softwareVersion: "0.10.0",
+  softwareVersion: version,
   tenant: "default",
   packetSizeMax: 1024 * 1024,
   userPropertiesMax: defaultPacketLimits.userPropertiesMax,

@@ -36,6 +36,8 @@ export const NodeReport = Schema.Struct({
   chainHash: Schema.String,
   /** The hash of the image at `imageVersion`, as 64 hex digits. It is empty if the image has more than 100,000 objects. */
   imageHash: Schema.String,
+  /** The release that the node runs. A node before 0.11.0 leaves it out, and is recognised by that. */
+  release: Schema.optional(Schema.String),
   /** Absent where its release does not say it. */
   standing: Schema.optional(NodeStanding),
   /** Where it is not alive: why. */

@@ -3,34 +3,34 @@
  */
 import * as Schema from "effect/Schema"
 
-export const ChangedDefault = Schema.Struct({
-  key: Schema.String,
-  before: Schema.optionalKey(Schema.Unknown),
-  after: Schema.optionalKey(Schema.Unknown),
-  /** The key is configured on the node that answers, or for the whole cluster, so its default is not used there. */
-  isConfigured: Schema.Boolean,
-  /** A node uses the new default from its next start. */
-  needsRestart: Schema.Boolean
-})
-export type ChangedDefault = typeof ChangedDefault.Type
-
 export const PendingChange = Schema.Struct({
   /** A stable name for scripts. */
   name: Schema.String,
   /** The first level with this change. */
   level: Schema.Int,
   description: Schema.String,
-  /** Empty if no setting controls the behaviour. */
-  defaults: Schema.Array(ChangedDefault)
+  /** Always empty. The command of the previous release requires the field during a rolling upgrade. */
+  defaults: Schema.Array(Schema.Unknown)
 })
 export type PendingChange = typeof PendingChange.Type
+
+/** Something that needs a look after the migration of older data. */
+export const MigrationNote = Schema.Struct({
+  tenant: Schema.String,
+  text: Schema.String,
+  /** The connector that the migration has paused, if the note is about one. */
+  pausedConnector: Schema.optional(Schema.String)
+})
+export type MigrationNote = typeof MigrationNote.Type
 
 export const CompatibilityStatus = Schema.Struct({
   level: Schema.Int,
   /** The highest level that the node which answers knows. */
   newestLevel: Schema.Int,
-  /** The changes of all levels above `level`, in the order of their levels. */
-  pending: Schema.Array(PendingChange)
+  /** What raising the level would change. */
+  pending: Schema.Array(PendingChange),
+  /** A node of the previous release leaves this out. */
+  migrationNotes: Schema.optional(Schema.Array(MigrationNote))
 })
 export type CompatibilityStatus = typeof CompatibilityStatus.Type
 

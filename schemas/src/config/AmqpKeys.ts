@@ -116,10 +116,6 @@ export const amqpKeys = {
     fallback: rabbitProfile.countsEveryReturn,
     doc: "Whether `basic.nack` with `requeue`, and every other return of a message by its consumer, counts towards the delivery limit of a quorum queue, as in RabbitMQ 4.2. If false, only failures count."
   }),
-  "amqp.joinDataSections": flag({
-    fallback: true,
-    doc: "Whether an AMQP 1.0 body in several data sections reaches other protocols as the joined bytes. Otherwise they get the encoded sections, with the type `amqp-1.0`. The value at the time of the publish applies."
-  }),
   "amqp.consumersPerConnectionMax": integer({
     fallback: 20_000,
     min: 1,

@@ -5,57 +5,26 @@
  * add a level and an entry to `changes`. Never add an entry to a level that clusters already have. Corrections of wrong results, of data
  * loss and of security holes need no entry, because they apply at once.
  */
-import type { Settings } from "./Settings.js"
-
-export const oldestLevel = 1
-
-/** Each later level, with the first release that knows its changes. */
-export const laterLevels: ReadonlyArray<{ readonly level: number; readonly release: string }> = [
-  { level: 2, release: "0.7.0" },
-  { level: 3, release: "0.7.1" },
-  { level: 4, release: "0.7.1" },
-  { level: 5, release: "0.7.1" },
-  { level: 6, release: "0.7.1" },
-  { level: 7, release: "0.8.2" },
-  { level: 8, release: "0.8.4" },
-  { level: 9, release: "0.8.8" },
-  { level: 10, release: "0.9.0" },
-  { level: 11, release: "0.10.0" }
-]
-
-export const newestLevel = oldestLevel + laterLevels.length
-
-/**
- * The level whose defaults apply until the metadata give one, and for good in a composition that does not follow the metadata.
- * Such compositions had these defaults before there were levels, so this number never changes.
- */
-export const initialLevel = 3
-
 export interface Change {
   /** The first level with the new behaviour. */
   readonly level: number
   /** The new behaviour, in sentences for the operator. */
   readonly description: string
-  /** The defaults below that level. If there are none, the code that changed calls `hasChange` of the metadata. */
-  readonly defaultsBefore?: Partial<Settings>
 }
 
 const changesByName = {
   "nack-counts": {
     level: 2,
     description:
-      "basic.nack, a release and an orderly close count towards the delivery limit of a quorum queue. A message that a consumer requeues more often than the limit is dead-lettered or dropped.",
-    defaultsBefore: { "amqp.queues.nackCountsAsFailure": false }
+      "basic.nack, a release and an orderly close count towards the delivery limit of a quorum queue. A message that a consumer requeues more often than the limit is dead-lettered or dropped."
   },
   "rabbitmq-version": {
     level: 2,
-    description: "AMQP clients are told a newer version of RabbitMQ. Some clients, such as Celery, choose their behaviour by it.",
-    defaultsBefore: { "amqp.version": "3.13.7", "amqp.version10": "4.2.0" }
+    description: "AMQP clients are told a newer version of RabbitMQ. Some clients, such as Celery, choose their behaviour by it."
   },
   "kafka-process-ports": {
     level: 2,
-    description: "With --processes, each process is a Kafka broker with its own port, which clients must be able to reach.",
-    defaultsBefore: { "kafka.processPortStep": 0 }
+    description: "With --processes, each process is a Kafka broker with its own port, which clients must be able to reach."
   },
   "json-templates": {
     level: 2,
@@ -69,18 +38,15 @@ const changesByName = {
   },
   "memory-shares": {
     level: 2,
-    description: "One tenant can fill at most seven eighths of the engine memory.",
-    defaultsBefore: { "storage.memory.fairShares": false }
+    description: "One tenant can fill at most seven eighths of the engine memory."
   },
   "connection-balancing": {
     level: 2,
-    description: "Balancing a cluster also disconnects some MQTT clients without a persistent session, to spread them.",
-    defaultsBefore: { "cluster.balance.connectionsPerSecond": 0 }
+    description: "Balancing a cluster also disconnects some MQTT clients without a persistent session, to spread them."
   },
   "disk-reserve": {
     level: 3,
-    description: "Publishers are stopped shortly before a disk is full, so that consumers and administration can continue.",
-    defaultsBefore: { "storage.reserveBytes": 0 }
+    description: "Publishers are stopped shortly before a disk is full, so that consumers and administration can continue."
   },
   "anonymous-management": {
     level: 3,
@@ -90,20 +56,17 @@ const changesByName = {
   "memory-overhead": {
     level: 4,
     description:
-      "The limits of retained, delayed and unacknowledged messages count all memory of a message, so fewer small messages fit. The limit of delayed messages is higher.",
-    defaultsBefore: { "mqtt.countMemoryOverhead": false, "mqtt.delayed.bytesMax": 256 * 1024 * 1024 }
+      "The limits of retained, delayed and unacknowledged messages count all memory of a message, so fewer small messages fit. The limit of delayed messages is higher."
   },
   "timestamps-as-text": {
     level: 5,
     description:
-      "SQL rules and connectors write the dates and times of schemas, and a computed time such as d.at + 1000, as ISO 8601 text, and not as a number or a Protobuf message. This also changes keys, topics and headers that contain such a time. Use int() to keep the number.",
-    defaultsBefore: { "connectors.timestampsAsText": false }
+      "SQL rules and connectors write the dates and times of schemas, and a computed time such as d.at + 1000, as ISO 8601 text, and not as a number or a Protobuf message. This also changes keys, topics and headers that contain such a time. Use int() to keep the number."
   },
   "ordered-shovels": {
     level: 5,
     description:
-      "A shovel from a topic without --prefetch sends the records of a partition one at a time. A full queue then cannot reorder them, but the shovel is slower.",
-    defaultsBefore: { "connectors.shovelsKeepOrder": false }
+      "A shovel from a topic without --prefetch sends the records of a partition one at a time. A full queue then cannot reorder them, but the shovel is slower."
   },
   tombstones: {
     level: 5,
@@ -113,8 +76,7 @@ const changesByName = {
   "shared-tails": {
     level: 6,
     description:
-      "A node that writes a little to more than 1,024 partitions and queues keeps their latest records in one file, which makes checkpoints much faster. Releases before 0.8.0 refuse a data directory with that file.",
-    defaultsBefore: { "storage.sharedTails": false }
+      "A node that writes a little to more than 1,024 partitions and queues keeps their latest records in one file, which makes checkpoints much faster. Releases before 0.8.0 refuse a data directory with that file."
   },
   "shared-objects": {
     level: 6,
@@ -149,8 +111,7 @@ const changesByName = {
   "joined-data-sections": {
     level: 6,
     description:
-      "An AMQP 1.0 body in several data sections reaches other protocols as the joined bytes, and not as encoded sections with the type amqp-1.0. Stored messages keep their form.",
-    defaultsBefore: { "amqp.joinDataSections": false }
+      "An AMQP 1.0 body in several data sections reaches other protocols as the joined bytes, and not as encoded sections with the type amqp-1.0. Stored messages keep their form."
   },
   "logical-types": {
     level: 6,
@@ -160,8 +121,7 @@ const changesByName = {
   "storage-overhead": {
     level: 7,
     description:
-      "The limits of the engine memory, of delayed Kafka records and of held RocketMQ messages count all memory of a batch or message, so fewer small ones fit.",
-    defaultsBefore: { "limits.countMemoryOverhead": false }
+      "The limits of the engine memory, of delayed Kafka records and of held RocketMQ messages count all memory of a batch or message, so fewer small ones fit."
   },
   "share-overhead": {
     level: 8,
@@ -232,9 +192,3 @@ export type ChangeName = keyof typeof changesByName
 
 /** In the order of their levels. The names are part of the admin API. */
 export const changes: Readonly<Record<ChangeName, Change>> = changesByName
-
-/** The defaults at that level which differ from those of the newest level. */
-export const olderDefaultsAt = (level: number): Partial<Settings> =>
-  Object.values(changes)
-    .filter((change) => change.level > level)
-    .reduceRight<Partial<Settings>>((defaults, { defaultsBefore }) => Object.assign(defaults, defaultsBefore), {})

@@ -4,10 +4,7 @@
 import * as Data from "effect/Data"
 import { redactText, redactValue } from "./Redaction.js"
 
-/**
- * Where a value came from. `name` is the file's path, the variable's name or the flag as written; `dynamic` is the metadata.
- * A default has a name only if it is that of an earlier compatibility level.
- */
+/** Where a value came from. `name` is the file's path, the variable's name or the flag as written; `dynamic` is the metadata. */
 export interface Source {
   readonly kind: "default" | "file" | "environment" | "flag" | "dynamic"
   readonly name: string
@@ -15,7 +12,7 @@ export interface Source {
 
 export const sourceToString = (source: Source): string =>
   source.kind === "default" || source.kind === "dynamic"
-    ? `${source.kind}${source.name === "" ? "" : ` of ${source.name}`}`
+    ? source.kind
     : source.kind === "environment"
       ? `environment variable ${source.name}`
       : source.kind === "file"

@@ -1,7 +1,7 @@
 /**
  * Keys that say where connectors may read their secrets, and how they send records.
  */
-import { flag, oneOf, optionalText, textList } from "./Key.js"
+import { oneOf, optionalText, textList } from "./Key.js"
 
 export const connectorKeys = {
   "connectors.secrets.folder": optionalText({
@@ -10,14 +10,6 @@ export const connectorKeys = {
   "connectors.secrets.variables": textList({
     fallback: [],
     doc: "Environment variables that connectors may use as `${env:NAME}`."
-  }),
-  "connectors.shovelsKeepOrder": flag({
-    fallback: true,
-    doc: "Whether a shovel without `--prefetch` sends the records of a partition one at a time, so that a full queue cannot reorder them."
-  }),
-  "connectors.timestampsAsText": flag({
-    fallback: true,
-    doc: "Whether SQL rules and connectors write an Avro `timestamp-millis` and a computed time as ISO 8601 text, like all other times. Otherwise it is a number, which a reader can take for another unit. Below compatibility level 6, this setting decides for all dates and times."
   }),
   "connectors.undecidedRecords": oneOf(["stop", "repeat", "skip"], {
     fallback: "stop",

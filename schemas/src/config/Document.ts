@@ -2,9 +2,8 @@
  * The page docs/reference/configuration.md, made from the table of keys.
  */
 import { atStartReason } from "./AtStart.js"
-import { changes } from "./Compatibility.js"
 import { protocolTitles } from "./ListenerKeys.js"
-import { environmentNameOf, keyNames, type KeyName, keyNamed, reservedEnvironmentNames } from "./Settings.js"
+import { environmentNameOf, keyNames, keyNamed, reservedEnvironmentNames } from "./Settings.js"
 
 const cell = (text: string): string => text.replace(/\|/g, "\\|").replace(/\n/g, " ")
 
@@ -28,13 +27,6 @@ const sections: ReadonlyArray<readonly [prefix: string, title: string]> = [
   ["log.", "Logs"]
 ]
 
-const olderDefaults = (name: string): ReadonlyArray<string> =>
-  Object.values(changes)
-    .flatMap(({ defaultsBefore = {}, level }) =>
-      Object.hasOwn(defaultsBefore, name) ? [`\`${JSON.stringify(defaultsBefore[name as KeyName])}\` below level ${level}`] : []
-    )
-    .reverse()
-
 /** The error messages spell the expected values out. In a table, that would repeat the same words on every row. */
 const valuesOf = (expected: string, unit: string): string =>
   `${expected} ${unit}`
@@ -49,7 +41,7 @@ const row = (name: string): string => {
   if (key === undefined) throw new Error(`no key ${name}`)
   const fallback = key.fallback === undefined ? "unset" : `\`${JSON.stringify(key.fallback)}\``
   const when = atStartReason(name) === undefined ? "dynamic" : "at start"
-  return `| \`${name}\` | ${cell([fallback, ...olderDefaults(name)].join("; "))} | ${cell(valuesOf(key.expected, key.unit))} | ${when} | ${cell(key.doc)} |`
+  return `| \`${name}\` | ${cell(fallback)} | ${cell(valuesOf(key.expected, key.unit))} | ${when} | ${cell(key.doc)} |`
 }
 
 export const documentation = (): string => {
@@ -74,15 +66,14 @@ export const documentation = (): string => {
     "       - { action: publish, source: x/#, regex: ^x/(.+)$, dest: y/$1 }",
     "   ```",
     "",
-    "5. The key's default. An upgraded cluster keeps its earlier defaults until you raise its [compatibility level](../how-to/upgrading.md#the-compatibility-level).",
-    '   The tables give those defaults as "below level N".',
+    "5. The key's default.",
     "",
     "The file must be encoded in UTF-8, and a JSON file can contain comments. In flags and environment variables, write lists and objects as JSON.",
     "A size or a duration can have [a unit](cli.md#durations-sizes-and-times), as in `1GiB` or `7d`. A number without a unit has the unit that the tables state.",
     "If a key is unknown or a value is invalid, the broker does not start. The error names the key, the value, its source and the expected values.",
     "In the file, a key without a value has its default. A security setting that is empty is an error in every source: this applies to the keys of authentication, the admin API, auditing, encryption, TLS, proxies, flapping, tenants and credentials, and to the address and the switch of each listener. The file may name such a key without a value only if the environment or a flag sets it.",
     "",
-    "- `effectmq config show` prints every key with its value and the source of that value. It assumes the newest compatibility level, unless you add `--running`.",
+    "- `effectmq config show` prints every key with its value and the source of that value. With `--running`, it asks a running node.",
     "- `effectmq config validate` checks the configuration without starting the broker. It also finds unreadable files, unusable certificates, addresses that do not belong to this machine, and two listeners on one port.",
     "",
     "In the tables, a range means whole numbers, a text must not be empty, and a list of strings can also be one string with commas. A name in square brackets is the equivalent setting of Apache Kafka, RabbitMQ or RocketMQ.",

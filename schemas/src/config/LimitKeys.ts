@@ -1,7 +1,7 @@
 /**
  * Keys of limits on clients. 0 is no limit wherever it is allowed.
  */
-import { flag, integer } from "./Key.js"
+import { integer } from "./Key.js"
 
 const rate = (doc: string, unit: string, fallback = 0) =>
   integer({ fallback, min: 0, max: 1_000_000_000, unit, doc: `${doc}. 0 means no limit.` })
@@ -36,10 +36,6 @@ export const limitKeys = {
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes",
     doc: "Maximum memory for incomplete requests, decompression and unsent responses, over all protocols. 0 means 256 MiB, or more if a protocol's own limits require it."
-  }),
-  "limits.countMemoryOverhead": flag({
-    fallback: true,
-    doc: "Whether `storage.memory.bytesMax`, `kafka.delayed.bytesMax` and `rocketmq.held.bytesMax` count all the memory that is used. That is 120 bytes more than the size of a batch, and several hundred bytes more than the content of a waiting message."
   }),
   "limits.tenantsMax": metadataCount("Maximum number of tenants in the cluster", 10_000, 100_000),
   "limits.partitionsPerTopicMax": raisable("Maximum number of partitions of a topic", 1024, partitionsPerTopicCeiling),

@@ -1,7 +1,7 @@
 /**
  * Keys of how MQTT messages are kept: the log behind persistent sessions, retained messages, and the buffers for broadcasts and forwarding.
  */
-import { flag, integer, oneOf } from "./Key.js"
+import { integer, oneOf } from "./Key.js"
 
 export const mqttLogKeys = {
   "mqtt.log.engine": oneOf(["file", "memory"], {
@@ -44,10 +44,6 @@ export const mqttLogKeys = {
     max: Number.MAX_SAFE_INTEGER,
     unit: "bytes per tenant",
     doc: "Maximum memory for retained messages, including their topics and properties. At this limit, messages for new topics are not retained. Updates of existing topics can exceed the limit by one eighth."
-  }),
-  "mqtt.countMemoryOverhead": flag({
-    fallback: true,
-    doc: "Whether `mqtt.retained.bytesMax`, `mqtt.delayed.bytesMax` and `mqtt.unacknowledged.bytesMax` count all the memory of a message, which is 300 to 800 bytes more than its payload, topic and properties."
   }),
   "mqtt.retained.payloadBytesMax": integer({
     fallback: 1024 * 1024,

@@ -59,10 +59,6 @@ export const nodeKeys = {
     unit: "bytes",
     doc: "Size at which a shard's segment file is rolled."
   }),
-  "storage.sharedTails": flag({
-    fallback: true,
-    doc: "Whether a node that writes a little to more than 1,024 partitions and queues keeps their latest records in one file, which makes checkpoints much faster."
-  }),
   "storage.reserveBytes": integer({
     fallback: 256 * 1024 * 1024,
     min: 0,
@@ -103,11 +99,7 @@ export const nodeKeys = {
     min: 1024 * 1024,
     max: 1024 * oneGibibyte,
     unit: "bytes",
-    doc: "Maximum total size of all topics with the engine `memory`. Each record batch takes about 120 bytes more than its size, which count only with `limits.countMemoryOverhead`."
-  }),
-  "storage.memory.fairShares": flag({
-    fallback: true,
-    doc: "Whether a tenant must leave a part of the engine `memory` to the others. One tenant can then fill seven eighths of it."
+    doc: "Maximum total size of all topics with the engine `memory`. Each record batch counts about 120 bytes more than its size."
   }),
 
   "log.level": oneOf(["trace", "debug", "info", "warn", "error"], {
@@ -142,6 +134,10 @@ export const nodeKeys = {
   "auth.allowAnonymous": flag({
     fallback: false,
     doc: "Accepts anonymous clients, and lets the broker listen beyond this machine while no user is configured."
+  }),
+  "auth.anonymousManagement": flag({
+    fallback: true,
+    doc: "With `auth.allowAnonymous` and no users, whether Kafka and RocketMQ clients can change and delete the topics and groups that the ACL does not restrict."
   }),
   "auth.required": flag({
     fallback: false,

@@ -111,9 +111,5 @@ export const rocketMqKeys = {
     max: 2 ** 40,
     unit: "bytes",
     doc: "Maximum size of delayed messages, retries and open transactions, for each tenant and shard group. They are also kept in memory. Above this limit, further ones are refused."
-  }),
-  "rocketmq.held.countMemoryOverhead": flag({
-    fallback: false,
-    doc: "Whether `rocketmq.held.bytesMax` counts all the memory of a message even without `limits.countMemoryOverhead`."
   })
 }

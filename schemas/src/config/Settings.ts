@@ -13,6 +13,7 @@ import { judge, valueOfText } from "./Key.js"
 import type { Key, KeyType } from "./Key.js"
 import { keys } from "./Keys.js"
 import { nearest } from "./Nearest.js"
+import { retiredKeys } from "./retiredKeys.js"
 import { isSecurityKey } from "./SecurityKeys.js"
 import { contradictions } from "./Contradictions.js"
 import { otelSettings } from "./TracingKeys.js"
@@ -59,6 +60,8 @@ export interface SettingsInput {
 export interface Resolved {
   readonly settings: Settings
   readonly sources: Readonly<Record<KeyName, Source>>
+  /** The given keys that no longer exist. They are ignored. */
+  readonly retired?: ReadonlyArray<ConfigProblem>
 }
 
 interface Given {
@@ -82,6 +85,9 @@ const isMisplacedSecret = (name: KeyName, value: unknown): boolean =>
   typeof value === "string" && (containsSecret(value) || (name.endsWith("File") && masterKey.test(value)))
 
 export const unknownKey = (name: string, source: Source, value: unknown): ConfigProblem => {
+  const behaviour = retiredKeys.get(name)
+  if (behaviour !== undefined)
+    return { key: name, source, value, expected: `no value, because the key is retired: ${behaviour}`, suggestion: undefined }
   const suggestion = nearest(name, keyNames)
   // The value of a mistyped secret is a secret as well.
   const secret = namesSecret(name) || (suggestion !== undefined && definitions[suggestion]?.secret === true)
@@ -124,8 +130,11 @@ const fromEnvironment = (
       continue
     const source: Source = { kind: "environment", name: variable }
     const name = keyByEnvironmentName.get(variable)
+    const retired = retiredKeys.keys().find((key) => environmentNameOf(key) === variable)
     if (name !== undefined) {
       given.set(name, { value: valueOfText(keys[name] as Key<unknown>, value), source })
+    } else if (retired !== undefined) {
+      problems.push(unknownKey(retired, source, value))
     } else {
       const suggestion = nearest(variable, keyByEnvironmentName.keys())
       const meant = suggestion === undefined ? undefined : keyByEnvironmentName.get(suggestion)
@@ -207,8 +216,13 @@ export const resolve = (input: SettingsInput): Result.Result<Resolved, ConfigErr
       }
     }
   }
-  if (problems.length > 0) return Result.fail(new ConfigError({ problems }))
-  const resolved: Resolved = { settings: settings as Settings, sources: sources as Record<KeyName, Source> }
+  const { retired, wrong } = Object.groupBy(problems, ({ key }) => (retiredKeys.has(key) ? "retired" : "wrong"))
+  if (wrong !== undefined) return Result.fail(new ConfigError({ problems: wrong }))
+  const resolved: Resolved = {
+    settings: settings as Settings,
+    sources: sources as Record<KeyName, Source>,
+    ...(retired && { retired })
+  }
   const clashes = contradictions(resolved)
   return clashes.length > 0 ? Result.fail(new ConfigError({ problems: clashes })) : Result.succeed(resolved)
 }
@@ -218,3 +232,7 @@ export const defaults: Settings = Object.fromEntries(keyNames.map((name) => [nam
 
 /** Defaults with some keys set: for tests and for composing in code. */
 export const settingsWith = (overrides: Partial<Settings>): Settings => ({ ...defaults, ...overrides })
+
+/** The keys that the file, the environment or a flag gives. */
+export const configuredKeysOf = ({ retired = [], sources }: Resolved): ReadonlySet<string> =>
+  new Set([...keyNames.filter((name) => sources[name].kind !== "default"), ...retired.map(({ key }) => key)])

@@ -236,7 +236,7 @@ describe("exit codes", { timeout }, () => {
   })
 
   it("0 for help and version", async () => {
-    expect(await run(["--version"])).toMatchObject({ code: 0, stdout: expect.stringContaining("0.10.0") })
+    expect(await run(["--version"])).toMatchObject({ code: 0, stdout: expect.stringContaining("0.11.0") })
     expect(await run(["start", "--help"])).toMatchObject({ code: 0, stdout: expect.stringContaining("--data-dir") })
   })
 })

@@ -57,6 +57,8 @@ import { watchOpenFiles } from "./alarms/watchOpenFiles.js"
 import * as ClockFile from "./storage/ClockFile.js"
 import * as Machine from "./Machine.js"
 import { messagingOptions } from "./settings/MessagingSettings.js"
+import { ConfiguredKeys } from "@effectmq/metadata/migration/ConfiguredKeys"
+import { configuredKeysOf } from "@effectmq/schemas/config/Settings"
 import * as NodeState from "@effectmq/admin/NodeState"
 import * as RegistryServer from "@effectmq/registry/RegistryServer"
 import * as SchemaValidation from "@effectmq/registry/SchemaValidation"
@@ -156,6 +158,7 @@ const common = (serverSettings: ServerSettingsService) =>
     PrometheusMeters.layer({ seriesPerNameMax: serverSettings.atStart.settings["metrics.seriesPerNameMax"] }),
     NodeState.layer,
     Layer.succeed(TcpCarrier, serverSettings.atStart.settings["node.tcpCarrier"]),
+    Layer.succeed(ConfiguredKeys, configuredKeysOf(serverSettings.atStart)),
     Layer.succeed(ServerSettings, serverSettings)
   )
 

@@ -9,11 +9,9 @@ import * as NodeState from "@effectmq/admin/NodeState"
 import { SharedStores } from "@effectmq/cluster/sharedStores/SharedStores"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { implicitGroup } from "@effectmq/metadata/core/placement/Groups"
-import * as Definitions from "@effectmq/metadata/Definitions"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { liveOf } from "@effectmq/schemas/config/Live"
 import { type Settings, settingsWith } from "@effectmq/schemas/config/Settings"
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import * as Effect from "effect/Effect"
@@ -72,7 +70,7 @@ it("a node with damaged shards rebuilds its lost Raft store, although a group ma
   expect(readdirSync(join(dataDir, "shards", "damaged"))).toContain("catalog")
 })
 
-it("a single node starts without one of its many segments only from compatibility level 9 on", async () => {
+it("a single node starts without one of its many segments", async () => {
   const dataDir = mkdtempSync(join(tmpdir(), "effectmq-segments-"))
   onTestFinished(() => rmSync(dataDir, { recursive: true }))
   const settings = settingsWith({ "data.dir": dataDir })
@@ -99,9 +97,5 @@ it("a single node starts without one of its many segments only from compatibilit
     damaged.runPromise(Effect.flatMap(open(partition), (shard) => shard.read(0, { bytesMax: 1000 })))
   expect((await read(0)).batches).toHaveLength(1)
   await expect(read(499)).rejects.toThrow("500-0-0.log is missing")
-  await damaged.runPromise(
-    Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 8 })])
-  )
   await damaged.dispose()
-  await expect(startNode(settings)).rejects.toThrow("500-0-0.log is missing")
 })

@@ -207,13 +207,6 @@ const churn = async (run, count) => {
 export const amqpCases = {
   queues: { size: 100_000, objects: "durable queues", run: queues({}) },
   quorum: { size: 100_000, objects: "quorum queues", run: queues({ "x-queue-type": "quorum" }) },
-  // At the full size, the second messages fill a file of the write-ahead log, which causes a checkpoint.
-  queueFiles: {
-    size: 100_000,
-    objects: "queues with segment files",
-    run: queues({}, Buffer.alloc(400, "a")),
-    settings: { "storage.sharedTails": false }
-  },
   deep: { size: 10_000, objects: "queues of 300 KB", run: deep },
   bindings: { size: 1_000_000, objects: "bindings", run: bindings },
   backlog: { size: 20_000_000, objects: "messages in one queue", run: backlog },

@@ -264,12 +264,6 @@ const roomForTopics = { "limits.tenant.topicsMax": 101_000 }
 
 export const kafkaCases = {
   partitions: { size: 100_000, objects: "partitions", run: partitions },
-  partitionFiles: {
-    size: 100_000,
-    objects: "partitions with segment files",
-    run: partitions,
-    settings: { "storage.sharedTails": false }
-  },
   spread: { size: 5000, objects: "partitions that are written evenly", run: spread },
   members: { size: 100_000, objects: "partitions of one member, in topics of 1,000", run: members(1000) },
   topics: { size: 100_000, objects: "topics of one member, each with one partition", run: members(1), settings: roomForTopics },

@@ -67,7 +67,8 @@ it.runIf(hasRelease(commit))("an upgrade closes the unmarked copy of a connector
   target.process.bin = undefined
   await target.process.start()
   await expect(target.offset("connector.hook", 0, -1)).rejects.toThrow("error 29")
-  await endOf("connector.promoted").toBe(0)
+  await endOf("connector.promoted").toContain("error 29")
+  expect(JSON.stringify(await target.admin("GET", "cluster/compatibility"))).toContain("need an ACL rule: connector.promoted.")
   await target.admin("POST", "mirrors/undecided/failover")
   await expect(target.offset("connector.undecided", 0, -1)).rejects.toThrow("error 29")
   await source.process.start()
@@ -78,15 +79,13 @@ it.runIf(hasRelease(commit))("an upgrade closes the unmarked copy of a connector
   )
   await endOf("connector.hook").toContain("error 29")
 
-  await target.admin("PUT", "cluster/compatibility", { level: 10 })
-  await endOf("connector.promoted").toContain("error 29")
   // A connector would send and trim the topic that it takes over.
   for (const name of ["of-a-user", "promoted", "undecided"])
     expect((await target.api("PUT", `connectors/${name}`, hook)).status).toBe(409)
 })
 
 it.runIf(hasRelease("1604d468"))(
-  "the jobs of a second site change only when the level is raised",
+  "the jobs of a second site wait after its migration, unless they write only its own topics",
   { timeout: 120_000 },
   async () => {
     const source = await Broker.start()
@@ -118,20 +117,12 @@ it.runIf(hasRelease("1604d468"))(
     const statusOf = (rule: string) =>
       expect.poll(async () => (await site.admin("GET", `rules/${rule}`)).status, { timeout: 30_000, interval: 200 })
 
-    await source.produce("orders", 0, ["a"])
-    const rules = ["own", "live", "exported"]
-    for (const rule of rules) await statusOf(rule).toMatchObject({ received: 1, lag: 0 })
-
-    await site.admin("PUT", "cluster/compatibility", { level: 10 })
-    for (const rule of rules) await statusOf(rule).toMatchObject({ waitsForMirror: "first" })
-    await source.produce("orders", 0, ["b", "c"])
-    for (const rule of rules) await statusOf(rule).toMatchObject({ received: 1, lag: 2 })
-    expect((await site.process.command("doctor")).stdout).toContain("rule live of tenant default: mirror first, 2 offsets unread")
-
-    await site.admin("PUT", "cluster/compatibility", { level: 11 })
+    expect(JSON.stringify(await site.admin("GET", "cluster/compatibility"))).toContain("behind these mirrors: first.")
+    await source.produce("orders", 0, ["a", "b", "c"])
     await statusOf("own").toMatchObject({ received: 3, lag: 0 })
     // If the last rule ran, the webhook would get its outputs from both sites.
-    for (const rule of ["live", "exported"]) await statusOf(rule).toMatchObject({ received: 1, waitsForMirror: "first" })
+    for (const rule of ["live", "exported"]) await statusOf(rule).toMatchObject({ received: 0, lag: 3, waitsForMirror: "first" })
+    expect((await site.process.command("doctor")).stdout).toContain("rule live of tenant default: mirror first, 3 offsets unread")
     await source.admin("DELETE", "connectors/hook")
     await statusOf("exported").toMatchObject({ received: 3, lag: 0 })
 

@@ -124,7 +124,7 @@ describe("one node", () => {
     await stage.until(resource, (found) => /2 nodes wait for their restart/.test(conditionOf(found, "Ready").message))
     await stage.until("poddisruptionbudgets/one", ({ spec }) => spec.minAvailable === 3)
     const others = stage.kubelet.matching({ "effectmq.io/cluster": "one" })
-    await setImage("effectmq:0.10.0")
+    await setImage("effectmq:0.11.0")
     await stage.reaches(resource)
     expect(others.map(({ isReady, isStopping }) => isReady && !isStopping)).toEqual([true, true])
   })

@@ -1,14 +1,6 @@
-/**
- * How the PostgreSQL sink deals with refusals, deletions, sparse rows, and a server that is slow or locked.
- */
-import * as Definitions from "@effectmq/metadata/Definitions"
-import { newestLevel } from "@effectmq/schemas/config/Compatibility"
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
-import * as Effect from "effect/Effect"
 import pg from "pg"
 import { afterAll, beforeAll, expect, it, onTestFinished } from "vitest"
 import { freePort } from "../../support/BrokerProcess.js"
-import { producerAt } from "../../support/Pipelines.js"
 import { numbers, relayTo, type Sender, sinkSuite, startSender } from "../../support/SinkSuite.js"
 import { until } from "../../support/Until.js"
 import { type PostgresPeer, startPostgres } from "./PostgresPeer.mjs"
@@ -79,25 +71,6 @@ it("deletes the row of a tombstone, in the order of the records", async () => {
   await connect("devices", messages, { columns, upsertKeys: ["id"] })
   await sender.admin.countersReach("connectors/devices", { sent: 6, deadLetters: 1 })
   expect(await server.query("SELECT id, c0, battery FROM devices")).toEqual([{ id: "again", c0: 4, battery: null }])
-})
-
-it("keeps the row of a tombstone until compatibility level 6", async () => {
-  const setLevel = (level: number) =>
-    Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level })]).pipe(
-      Effect.provide(sender.context),
-      Effect.runPromise
-    )
-  await setLevel(5)
-  onTestFinished(async () => void (await setLevel(newestLevel)))
-  await server.query("CREATE TABLE kept (id text PRIMARY KEY, n int, at bigint)")
-  const columns = { id: "key", n: "payload.n", at: "offset" }
-  await connect("kept", [{ key: "a", value: '{"n":7}' }, { key: "a" }], { columns, upsertKeys: ["id"] })
-  await sender.admin.countersReach("connectors/kept", { sent: 2, deadLetters: 0 })
-  expect(await server.query("SELECT * FROM kept")).toEqual([{ id: "a", n: 7, at: "1" }])
-  await setLevel(6)
-  await (await producerAt(sender.kafkaPort)).send({ topic: "kept", messages: [{ key: "a", value: null }] })
-  await sender.admin.countersReach("connectors/kept", { sent: 3, deadLetters: 0 })
-  expect(await server.query("SELECT * FROM kept")).toEqual([])
 })
 
 /** Creates the table, and a login of the same name that has these privileges on it. Returns the options of its connector. */

@@ -1,42 +1,47 @@
 /**
- * `/cluster/compatibility`: shows the cluster's compatibility level with the changes that it holds back, and raises it.
+ * `/cluster/compatibility`: shows the cluster's compatibility level and the notes of a migration, and raises the level.
  */
-import { levelOf, upgradeNeededFor } from "@effectmq/metadata/core/cluster/compatibility"
+import { isFinalized, levelOf, upgradeNeededToFinalize } from "@effectmq/metadata/core/cluster/compatibility"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import type { CompatibilityStatus, PendingChange } from "@effectmq/schemas/admin/Compatibility"
+import type { CompatibilityStatus, MigrationNote, PendingChange } from "@effectmq/schemas/admin/Compatibility"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
-import { atStartReason } from "@effectmq/schemas/config/AtStart"
-import { type Change, changes, newestLevel, olderDefaultsAt, oldestLevel } from "@effectmq/schemas/config/Compatibility"
-import { defaults, type KeyName, type Resolved } from "@effectmq/schemas/config/Settings"
-import { isConfigured } from "@effectmq/schemas/config/withDefaultsAt"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
+import {
+  compatibilityLevel,
+  compatibilityLevelName,
+  migrationNotes,
+  newestLevel,
+  previousLevel,
+  previousRelease
+} from "@effectmq/schemas/metadata/CompatibilityLevel"
+import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
 import * as Effect from "effect/Effect"
 import { AdminError, audited, badRequest, ofMetadata, ok } from "../http/AdminRequest.js"
-import { ServerSettings } from "../ServerSettings.js"
 import { handle } from "../http/handle.js"
 
-const pendingChange = (name: string, { defaultsBefore = {}, description, level }: Change, running: Resolved): PendingChange => {
-  const after = { ...defaults, ...olderDefaultsAt(level) }
-  const changed = (Object.keys(defaultsBefore) as Array<KeyName>).map((key) => ({
-    key,
-    before: defaultsBefore[key],
-    after: after[key],
-    isConfigured: isConfigured(running, key),
-    needsRestart: atStartReason(key) !== undefined
-  }))
-  return { name, level, description, defaults: changed }
+const endOfDowngrades: PendingChange = {
+  name: "end-of-downgrades",
+  level: newestLevel,
+  description: `Nodes can no longer go back to release ${previousRelease}, except with a backup from before the level was raised.`,
+  defaults: []
 }
 
+/** The note on a paused connector stays until that connector is resumed or changed. The others stay until the upgrade is finished. */
+const openNotesOf = (image: Image): ReadonlyArray<MigrationNote> =>
+  Definitions.list(image, migrationNotes)
+    .filter(({ revision, tenant, value: { pausedConnector } }) =>
+      pausedConnector === undefined
+        ? !isFinalized(image)
+        : image.definitions.setOf(anyConnectors.kind, tenant).byName.get(pausedConnector)?.revision === revision
+    )
+    .map(({ tenant, value }) => ({ tenant, ...value }))
+
 const status = Effect.gen(function* () {
-  const level = levelOf((yield* Metadata).image())
-  const running = (yield* ServerSettings).overlaid.current.resolved
-  const pending = Object.entries(changes)
-    .filter(([, change]) => change.level > level)
-    .map(([name, change]) => pendingChange(name, change, running))
-  return ok({ level, newestLevel, pending } satisfies CompatibilityStatus)
+  const image = (yield* Metadata).image()
+  const pending = isFinalized(image) ? [] : [endOfDowngrades]
+  return ok({ level: levelOf(image), newestLevel, pending, migrationNotes: openNotesOf(image) } satisfies CompatibilityStatus)
 })
 
 /** The result is the level before the change. */
@@ -45,10 +50,10 @@ const decideRaise = (image: Image, level: number) =>
     const before = levelOf(image)
     if (level === before) return { steps: [], result: before }
     if (level < before) {
-      const message = `the compatibility level is ${before} and cannot be lowered: configure the earlier defaults that you need`
+      const message = `the compatibility level is ${before} and cannot be lowered`
       return yield* Effect.fail(new AdminError({ status: 409, error: "LevelIsHigher", message }))
     }
-    const tooOld = upgradeNeededFor(image, level)
+    const tooOld = upgradeNeededToFinalize(image)
     if (tooOld !== undefined) return yield* Effect.fail(tooOld)
     const revision = Definitions.get(image, compatibilityLevel, defaultTenant, compatibilityLevelName)?.revision ?? 0
     return { steps: [Definitions.put(compatibilityLevel, compatibilityLevelName, { level }, revision)], result: before }
@@ -56,9 +61,9 @@ const decideRaise = (image: Image, level: number) =>
 
 const raise = handle(coreRoutes, "PUT /cluster/compatibility", function* (request) {
   const { level } = yield* request.body()
-  if (level < oldestLevel || level > newestLevel) {
+  if (level < 1 || level > newestLevel) {
     return yield* Effect.fail(
-      badRequest(`this node knows the compatibility levels ${oldestLevel} to ${newestLevel}, not ${level}`)
+      badRequest(`this node knows the compatibility levels ${previousLevel} and ${newestLevel}, not ${level}`)
     )
   }
   const before = yield* Effect.mapError(

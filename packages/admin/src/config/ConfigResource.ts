@@ -1,13 +1,11 @@
 /**
  * `/config`: what the node runs with; and what the cluster's metadata says over what its nodes were started with.
  */
-import { levelOf } from "@effectmq/metadata/core/cluster/compatibility"
 import { sameConfig } from "@effectmq/metadata/core/deciders/preconditions"
 import { coreRoutes } from "@effectmq/schemas/admin/routes/coreRoutes"
 import { restartNote } from "@effectmq/schemas/config/AtStart"
 import { judgeChange, type StoredValue } from "@effectmq/schemas/config/DynamicSettings"
 import { environmentNameOf } from "@effectmq/schemas/config/Settings"
-import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -18,9 +16,7 @@ import { runningEntries } from "./ConfigEntries.js"
 import { clashes, configuredNow, ServerSettings } from "../ServerSettings.js"
 import { AdminError, audited, badRequest, notFound, ok, readThenWrite } from "../http/AdminRequest.js"
 
-const entries = Effect.zipWith(ServerSettings, Metadata, (settings, metadata) =>
-  runningEntries(withDefaultsAt(configuredNow(settings), levelOf(metadata.image())), settings.overlaid.current)
-)
+const entries = Effect.map(ServerSettings, (settings) => runningEntries(configuredNow(settings), settings.overlaid.current))
 
 const entryOf = (name: string) => Effect.map(entries, (all) => all.find((each) => each.key === name))
 

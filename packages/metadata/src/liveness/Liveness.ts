@@ -16,6 +16,7 @@ import { stamp } from "../Controller.js"
 import { isAbsencePlanned } from "../core/cluster/admission.js"
 import { hashToHex } from "../core/log/EntryChain.js"
 import type { Replica } from "../core/log/Replica.js"
+import { upgradeNeededToJoin } from "../core/cluster/compatibility.js"
 import { FencingPatience } from "./FencingPatience.js"
 import type { HeartbeatLease } from "./HeartbeatLease.js"
 import type { Leaders } from "../membership/Leaders.js"
@@ -164,6 +165,8 @@ const look = (
         yield* logFencing(replica, node.nodeId, `missed heartbeats for ${silentMs} ms and is fenced`)
         yield* leader.submit({ _tag: "FenceNode", ...(yield* stamp), nodeId: node.nodeId })
       } else if (isFenced && nodeLiveness.isThere(node.nodeId, now, options.heartbeatMs * 2)) {
+        // An old node that was cut off during the migration returns without registering again.
+        if (upgradeNeededToJoin(replica.image, node) !== undefined) continue
         yield* Effect.logInfo(`node ${node.nodeId} is back`)
         yield* leader.submit({ _tag: "UnfenceNode", ...(yield* stamp), nodeId: node.nodeId })
       }

@@ -1,8 +1,8 @@
 /**
- * What every node does after its start: makes the cluster where there is none, and registers. It goes on until it is done, since a
+ * What every node does after its start: creates the cluster if there is none, has older data migrated, and registers. It goes on until it is done, since a
  * node may start while no majority is there.
  */
-import { newestLevel } from "@effectmq/schemas/config/Compatibility"
+import { newestLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { type MetadataError, MetadataUnavailable } from "@effectmq/schemas/metadata/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { Node } from "@effectmq/schemas/metadata/Node"
@@ -10,9 +10,10 @@ import { version } from "@effectmq/schemas/Version"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
+import type { ClusterPeersService } from "../ClusterPeers.js"
 import { type ControllerService, randomId, stamp } from "../Controller.js"
 import { keyDemandOf } from "../core/cluster/admission.js"
-import { levelOf, UnknownLevel } from "../core/cluster/compatibility.js"
+import { levelOf, needsMigration, UnknownLevel } from "../core/cluster/compatibility.js"
 import type { Image } from "../core/image/Image.js"
 import { KeyCheck } from "./KeyCheck.js"
 import type { MetadataService } from "../Metadata.js"
@@ -21,6 +22,7 @@ import type { MembershipState } from "./MembershipState.js"
 export interface RegistrationParts {
   readonly metadata: MetadataService
   readonly controller: ControllerService
+  readonly peers: ClusterPeersService
   readonly node: Omit<Node, "registeredAtMs">
   /** Of a cluster that is made now. */
   readonly clusterId?: string | undefined
@@ -42,7 +44,7 @@ const demandKnownLevel = (image: Image, nodeId: number): Effect.Effect<void, Unk
   levelOf(image) > newestLevel ? Effect.fail(new UnknownLevel(levelOf(image), nodeId)) : Effect.void
 
 const once = (
-  { metadata, controller, node, clusterId, makesCluster }: RegistrationParts,
+  { metadata, controller, peers, node, clusterId, makesCluster }: RegistrationParts,
   stamped: Stamp
 ): Effect.Effect<void, MetadataError> =>
   Effect.gen(function* () {
@@ -50,6 +52,10 @@ const once = (
     yield* demandKnownLevel(image, node.nodeId)
     const demand = keyDemandOf(image, node.nodeId)
     if (demand !== undefined) yield* (yield* KeyCheck)(node.nodeId, demand)
+    if (needsMigration(image)) {
+      const { migrate } = yield* Effect.promise(() => import("../migration/migrate.js"))
+      yield* migrate({ metadata, controller, peers, nodeId: node.nodeId })
+    }
     if (image.cluster === undefined) {
       if (!makesCluster) return yield* Effect.fail(noCluster)
       // A composition can give its node any version, so the compatibility level follows from the version of this library.
@@ -108,6 +114,7 @@ const doubtMsMax = 10_000
 
 /**
  * `membershipState`: of a member. One that was taken out does not begin to serve, nor one that may have been, as long as that can be found out.
+ * A node never serves data that still need the migration.
  * `isReplaying`: the node has not applied all entries that it knows to be committed. Its last known state includes those, however long they take.
  */
 export const usable = (
@@ -121,8 +128,9 @@ export const usable = (
     const { cluster, tenantsById } = metadata.image()
     if (cluster === undefined || !tenantsById.has(defaultTenant)) return Deferred.await(registered)
     const isHeldBack = (waitedMs: number) =>
-      membershipState !== undefined &&
-      (membershipState.reason !== undefined || (membershipState.mayBeOut && waitedMs < doubtMsMax))
+      needsMigration(metadata.image()) ||
+      (membershipState !== undefined &&
+        (membershipState.reason !== undefined || (membershipState.mayBeOut && waitedMs < doubtMsMax)))
     const grace = Effect.gen(function* () {
       for (let waitedMs = 0; waitedMs < graceMs || isHeldBack(waitedMs); waitedMs = isReplaying() ? 0 : waitedMs + againMs)
         yield* Effect.sleep(againMs)

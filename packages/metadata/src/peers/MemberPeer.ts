@@ -9,6 +9,7 @@ import { InvalidField, InvalidMembership, MetadataUnavailable } from "@effectmq/
 import { metadataCommandCodec } from "@effectmq/schemas/metadata/MetadataCodec"
 import type { Member, Membership } from "@effectmq/schemas/raft/Membership"
 import type { ChangeOfMembership, SubmitOutcome, SubmittedCommand } from "@effectmq/schemas/rpc/MetadataRpcs"
+import { version } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import type { ClusterPeersService, MetadataPeer } from "../ClusterPeers.js"
@@ -138,6 +139,7 @@ export const report = (
       const status = raft.status()
       return {
         nodeId: status.nodeId,
+        release: version,
         role: roleOf(status),
         term: status.term,
         leaderId: status.leaderId,

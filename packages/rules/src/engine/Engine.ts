@@ -174,12 +174,12 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
             isExact: true,
             hasLogicalValues: hasBaseTypes !== true,
             keepsBaseForms: !hasChange(metadata.image(), "logical-types"),
-            hasTextTimestamps: parts.currentSettings()["connectors.timestampsAsText"]
+            hasTextTimestamps: true
           }),
         encode: (value, use) => codecs.encode(tenant, value, use),
         schemaSteps: () => codecs.stepsTaken,
         quotesAllText: () => !hasChange(metadata.image(), "json-templates"),
-        writesTimesAsText: () => parts.currentSettings()["connectors.timestampsAsText"],
+        writesTimesAsText: () => true,
         ignoresTombstones: () => !hasChange(metadata.image(), "tombstones")
       })
     }

@@ -161,7 +161,7 @@ export const examplesByCommand: Readonly<Record<string, ReadonlyArray<string>>> 
   "cluster replace": ["2 4 mq-4:9645"],
   "cluster transfer": ["3"],
   "cluster compatibility show": [""],
-  "cluster compatibility raise": ["", "--to 2"],
+  "cluster compatibility raise": ["", "--yes"],
   "cluster snapshot": [""],
   "cluster export": ["--file metadata.snapshot"],
   "cluster restore": ["--file metadata.snapshot --data-dir /var/lib/effectmq"],

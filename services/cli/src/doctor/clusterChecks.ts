@@ -3,7 +3,7 @@
  */
 import type { NodeDiagnostics } from "@effectmq/schemas/admin/Diagnostics"
 import type { GroupStatus } from "@effectmq/schemas/admin/ShardGroups"
-import { changeText, levelText } from "../output/compatibilityText.js"
+import { changeText, levelText, noteText } from "../output/compatibilityText.js"
 import { type Check, error, type Facts, type Finding, namesText, roughly, warning } from "./Finding.js"
 
 const uncheckedNodes = ({ cluster, nodes, processes }: Facts): ReadonlyArray<Finding> => {
@@ -198,10 +198,20 @@ export const backups: Check = {
   }
 }
 
-/** An earlier level is no finding, because `--strict` would then begin to fail with an upgrade. */
+/** An unfinished upgrade is no finding, because `--strict` would then begin to fail with an upgrade. */
 export const compatibility: Check = {
   passed: ({ compatibility: status }) =>
     status === undefined ? "The node runs a release without compatibility levels." : levelText(status),
   notes: ({ compatibility: status }) => status?.pending.map(changeText) ?? [],
-  findings: () => []
+  findings: ({ compatibility: status }) =>
+    (status?.migrationNotes ?? []).map((note) =>
+      note.pausedConnector === undefined
+        ? warning("migration-note", undefined, noteText(note), "This note ends with effectmq cluster compatibility raise.")
+        : warning(
+            "migration-paused-connector",
+            undefined,
+            noteText(note),
+            `Check its target, and run effectmq connector resume ${note.pausedConnector} --tenant ${note.tenant} before retention deletes its backlog.`
+          )
+    )
 }

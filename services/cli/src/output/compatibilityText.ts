@@ -1,18 +1,15 @@
 /**
- * Describes a compatibility level and its pending changes, for `cluster compatibility` and `doctor`.
+ * Describes a compatibility level, for `cluster compatibility` and `doctor`.
  */
-import type { ChangedDefault, CompatibilityStatus, PendingChange } from "@effectmq/schemas/admin/Compatibility"
+import type { CompatibilityStatus, MigrationNote, PendingChange } from "@effectmq/schemas/admin/Compatibility"
+import { defaultTenant } from "@effectmq/schemas/Ids"
 
 export const levelText = ({ level, newestLevel }: CompatibilityStatus): string =>
   level >= newestLevel
     ? `The compatibility level is ${level}, and no change is pending.`
     : `The compatibility level is ${level} of ${newestLevel}. effectmq cluster compatibility raise would make these changes:`
 
-const defaultText = ({ after, before, isConfigured, key, needsRestart }: ChangedDefault): string => {
-  const change = `The default of ${key} changes from ${JSON.stringify(before)} to ${JSON.stringify(after)}`
-  if (isConfigured) return `${change}, but this node keeps its configured value.`
-  return needsRestart ? `${change} at the next start of each node.` : `${change}.`
-}
+export const changeText = ({ description, level }: PendingChange): string => `Level ${level}: ${description}`
 
-export const changeText = ({ defaults, description, level }: PendingChange): string =>
-  [`Level ${level}: ${description}`, ...defaults.map(defaultText)].join(" ")
+export const noteText = ({ tenant, text }: MigrationNote): string =>
+  tenant === defaultTenant ? text : `In the tenant ${tenant}: ${text}`

@@ -8,11 +8,9 @@ import type { NodeState } from "@effectmq/admin/NodeState"
 import type { SharedStores } from "@effectmq/cluster/sharedStores/SharedStores"
 import type { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import type { Controller } from "@effectmq/metadata/Controller"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { soleReplicasOf } from "@effectmq/metadata/core/placement/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
-import { changes } from "@effectmq/schemas/config/Compatibility"
 import type { Live } from "@effectmq/schemas/config/Live"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -59,32 +57,6 @@ const hasShards = (storage: Context.Context<ShardEngines>): Effect.Effect<boolea
 /** Looking at a segment's file takes about 30 µs, or a read of the disk after a reboot. */
 const segmentsCheckedAtStartMax = 1000
 
-/**
- * Below the level of `deferred-segment-check`, a missing segment stops the start of a node that has the only copy of some data. The storage
- * cannot decide that itself, because it opens before the level is known.
- */
-const finishStartChecks = (settings: Settings, context: Context.Context<ShardEngines | Metadata>) => {
-  const image = Context.get(context, Metadata).image()
-  const isSingle = settings["cluster.nodes"].length === 0
-  const groupIds = soleReplicasOf(image, settings["node.id"])
-  if (hasChange(image, "deferred-segment-check") || (!isSingle && groupIds.length === 0)) return Effect.void
-  const checks = Context.get(context, ShardEngines).all.map((engine) => engine.finishStartChecks ?? Effect.void)
-  return Effect.catchIf(
-    Effect.all(checks, { discard: true }),
-    ({ reason }) => reason === "corrupt" && !isSingle,
-    ({ message }) => refuseFor(groupIds, `${message}. No other node has a replica`)
-  )
-}
-
-/** The engines use their object store only for open shards, and no shard of a topic opens before this check. */
-const requireLevelOfStore = (settings: Settings, context: Context.Context<Metadata>): Effect.Effect<void, StorageError> => {
-  if (settings["storage.azure.container"] === undefined || hasChange(Context.get(context, Metadata).image(), "azure-storage"))
-    return Effect.void
-  const problem = `storage.azure.container needs compatibility level ${changes["azure-storage"].level}, because release 0.9.0 cannot read data in Azure`
-  const remedy = 'Start without that setting, run "effectmq cluster compatibility raise", and then set it again'
-  return Effect.fail(definiteError({ reason: "unsupported", message: `${problem}. ${remedy}` }))
-}
-
 /** Why the metadata or the connections between nodes do not start. */
 export type ClusterStartError = Layer.Error<ReturnType<typeof Cluster.layer>>
 
@@ -108,7 +80,7 @@ export const layer = (
     Layer.provideMerge(
       Layer.unwrap(Effect.map(hasShards(storage), (keepsShards) => Cluster.layer(settings, { keepsShards }))),
       Layer.succeedContext(storage)
-    ).pipe(Layer.tap((context) => finishStartChecks(settings, context)))
+    )
   // Only damage that is found while the engines open is repaired here.
   return Layer.fromBuildMemo((memoMap, scope) => {
     const build = Layer.buildWithMemoMap(memoMap, scope)
@@ -117,5 +89,5 @@ export const layer = (
       onFailure: (error) =>
         error.reason === "corrupt" && settings["cluster.nodes"].length > 0 ? build(afterDamage(error)) : Effect.fail(error)
     })
-  }).pipe(Layer.tap((context) => requireLevelOfStore(settings, context)))
+  })
 }

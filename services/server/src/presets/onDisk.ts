@@ -2,13 +2,13 @@
  * The preset that stores a node's data in files. A broker in memory does not load it.
  */
 import { join } from "node:path"
-import { levelOf } from "@effectmq/metadata/core/cluster/compatibility"
+import { clashes } from "@effectmq/admin/ServerSettings"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { RaftNode } from "@effectmq/raft/RaftNode"
 import * as SqliteRaftStore from "@effectmq/raft/SqliteRaftStore"
 import type { ConfigError } from "@effectmq/schemas/config/ConfigError"
-import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
+import { overlay } from "@effectmq/schemas/config/DynamicSettings"
 import { version } from "@effectmq/schemas/Version"
 import * as DirectoryLock from "@effectmq/storage/disk/DirectoryLock"
 import * as NodeDisk from "@effectmq/storage/disk/NodeDisk"
@@ -19,6 +19,8 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import type { BaseServices } from "../ServerTypes.js"
 import { base, memoryOptions, type ProtocolSettings, withSettings } from "./protocolPresets.js"
+
+const keptKeys = ["amqp.queues.nackCountsAsFailure"]
 
 export const oldestDiskCallIn = (directory: string) => () => NodeDisk.make.oldestCall?.(directory)
 
@@ -33,17 +35,18 @@ export const onDisk = (
       directory: join(directory, "shards"),
       syncIntervalMs: now["storage.wal.syncIntervalMs"],
       segmentBytes: now["storage.segmentBytes"],
-      carriesTails: now["storage.sharedTails"]
+      carriesTails: true
     }))
     return Layer.merge(
       ShardEngines.layer({ memory: live.map(memoryOptions), file }),
       MetadataStore.layer({ node: { nodeId, name, version, addresses: [], roles } })
     ).pipe(
-      // The level cannot change while the directory is open, because these presets have no admin API.
+      // A migration may have stored settings. They cannot change while the directory is open, because these presets have no admin API.
       Layer.tap((context) =>
         Effect.sync(() => {
-          const level = levelOf(Context.get(context, Metadata).image())
-          overlaid.set({ resolved: withDefaultsAt(atStart, level), ignored: [] })
+          const stored = [...Context.get(context, Metadata).image().configByKey.inOrder()]
+          const kept = stored.filter(([key]) => keptKeys.includes(key) && !Object.hasOwn(settings, key))
+          overlaid.set(overlay(atStart, kept, clashes))
         })
       ),
       Layer.provide(SqliteRaftStore.layer({ filename: join(directory, "raft.sqlite") })),

@@ -16,7 +16,6 @@ import type { MetricsExporter } from "@effectmq/metrics/MetricsExporter"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as Network from "@effectmq/network/Network"
-import { changes } from "@effectmq/schemas/config/Compatibility"
 import type { ConfigError } from "@effectmq/schemas/config/ConfigError"
 import { resolve, type Settings } from "@effectmq/schemas/config/Settings"
 import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
@@ -79,20 +78,17 @@ export const listeners = Effect.map(NodeState.NodeState, (state) => [...state.li
 /** The settings that have an effect with `protocols`. Any other is a compile error. */
 export type ProtocolSettings = Partial<Pick<Settings, ProtocolKey>>
 
-/** These presets have always had these defaults, also in a new directory, and a program must not change with an upgrade of the library. */
-const presetDefaults = { ...changes["memory-overhead"].defaultsBefore, ...changes["storage-overhead"].defaultsBefore }
-
 export const base = (settings: Partial<Settings>) =>
   Layer.mergeAll(
     PrometheusMeters.layer(),
     NodeState.layer,
-    Layer.unwrap(Effect.map(Effect.fromResult(resolveGiven({ ...presetDefaults, ...settings })), ServerSettings.layer))
+    Layer.unwrap(Effect.map(Effect.fromResult(resolveGiven(settings)), ServerSettings.layer))
   )
 
 export const memoryOptions = (settings: Settings) => ({
   bytesMax: settings["storage.memory.bytesMax"],
-  countsOverhead: settings["limits.countMemoryOverhead"],
-  hasFairShares: settings["storage.memory.fairShares"]
+  countsOverhead: true,
+  hasFairShares: true
 })
 
 /** Messages, sessions, queues and metadata in memory. */
@@ -105,8 +101,6 @@ export const inMemory = (settings: ProtocolSettings = {}): Layer.Layer<BaseServi
         "storage.engine": "memory",
         "mqtt.log.engine": "memory",
         "kafka.topic.engine": "memory",
-        // The node is always new, but its settings do not follow the compatibility level.
-        "amqp.joinDataSections": true,
         ...settings
       })
     )

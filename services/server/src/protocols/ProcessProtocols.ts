@@ -60,7 +60,6 @@ const kafkaOf = (index: number): typeof Kafka.registration => ({
       // A process that has served Kafka may lead partitions, so it must continue.
       const hasServed = node !== undefined && servesKafka(node)
       const { atStart } = yield* ServerSettings
-      // The listeners were chosen without the compatibility level, whose default for the step may be 0.
       const isTurnedOff = live.current["kafka.processPortStep"] === 0
       const isLeftOut = index > 1 && !hasServed && (isTurnedOff || mayBeUnreachable(atStart, live.current))
       if (isLeftOut && index === 2 && listeners.length > 0) {

@@ -42,6 +42,7 @@ export type SecurityParts =
 const authenticator = (live: Live<Settings>) => {
   const options = live.map((settings) => ({
     allowAnonymous: settings["auth.allowAnonymous"],
+    anonymousManagement: settings["auth.anonymousManagement"],
     isRequired: settings["auth.required"],
     useCertificateCommonName: settings["auth.certificateUsers"]
   }))

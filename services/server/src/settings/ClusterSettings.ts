@@ -1,21 +1,15 @@
 /**
  * Brings what the cluster's metadata says into the settings of this node: once as it starts, and with every change from then on.
- * The metadata hold dynamic settings, and the compatibility level that selects the defaults.
  *
  * What does not hold here (a key of a newer version, a value that does not fit what this node was started with) is left aside and
  * told in the log; see `schemas/config/DynamicSettings`.
  */
-import { levelOf } from "@effectmq/metadata/core/cluster/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
-import { atStartReason } from "@effectmq/schemas/config/AtStart"
 import { problemToString } from "@effectmq/schemas/config/ConfigError"
 import { overlay } from "@effectmq/schemas/config/DynamicSettings"
-import { withDefaultsAt } from "@effectmq/schemas/config/withDefaultsAt"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { clashes, configuredNow, ServerSettings } from "@effectmq/admin/ServerSettings"
-
-const isDynamic = (key: string): boolean => atStartReason(key) === undefined
+import { clashes, configuredNow, ServerSettings, warnOfRetiredKeys } from "@effectmq/admin/ServerSettings"
 
 export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer.effectDiscard(
   Effect.gen(function* () {
@@ -23,12 +17,10 @@ export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer
     const serverSettings = yield* ServerSettings
     const { configured, overlaid } = serverSettings
     const runFork = Effect.runForkWith(yield* Effect.context<never>())
-    const levelAtStart = levelOf(metadata.image())
+    yield* warnOfRetiredKeys(serverSettings.atStart)
     let told = new Set<string>()
     const follow = () => {
-      const image = metadata.image()
-      const started = withDefaultsAt(configuredNow(serverSettings), levelAtStart, (key) => !isDynamic(key))
-      const now = overlay(withDefaultsAt(started, levelOf(image), isDynamic), image.configByKey.inOrder(), clashes)
+      const now = overlay(configuredNow(serverSettings), metadata.image().configByKey.inOrder(), clashes)
       overlaid.set(now)
       const problems = new Set(now.ignored.map(problemToString))
       for (const problem of problems) {
@@ -38,7 +30,7 @@ export const layer: Layer.Layer<never, never, Metadata | ServerSettings> = Layer
       told = problems
     }
     const stop = metadata.onChange(({ after, before }) => {
-      if (before.configByKey !== after.configByKey || levelOf(before) !== levelOf(after)) follow()
+      if (before.configByKey !== after.configByKey) follow()
     })
     const stopFollowing = configured?.onChange(follow)
     yield* Effect.addFinalizer(() =>

@@ -9,7 +9,7 @@ const unlessZero = (value: number): number | undefined => (value === 0 ? undefin
 
 export const messagingOptions = (settings: Settings): MessagingOptions => {
   const retentionSeconds = unlessZero(settings["mqtt.log.retentionSeconds"])
-  const countsOverhead = settings["mqtt.countMemoryOverhead"]
+  const countsOverhead = true
   return {
     ...defaultMessagingOptions,
     engine: settings["mqtt.log.engine"],

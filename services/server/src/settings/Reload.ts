@@ -6,10 +6,8 @@
  */
 import { problemToString } from "@effectmq/schemas/config/ConfigError"
 import { atStartReason } from "@effectmq/schemas/config/AtStart"
-import { olderDefaultsAt, oldestLevel } from "@effectmq/schemas/config/Compatibility"
 import { sameData } from "@effectmq/schemas/config/Live"
 import { type KeyName, keyNames, type Resolved } from "@effectmq/schemas/config/Settings"
-import { isConfigured } from "@effectmq/schemas/config/withDefaultsAt"
 import { AuditTrail } from "@effectmq/security/audit/AuditTrail"
 import * as NodeFileSystem from "@effect/platform-node/NodeFileSystem"
 import * as FileSystem from "effect/FileSystem"
@@ -37,11 +35,8 @@ export const changesOf = (now: Resolved, read: Resolved): Changes => {
   const sources = { ...now.sources }
   const changed: Array<KeyName> = []
   const needRestart: Array<KeyName> = []
-  const dependOnLevel = olderDefaultsAt(oldestLevel)
   for (const name of keyNames) {
-    // At an earlier compatibility level, configuring the newest default changes the value, and so does removing it.
-    const isLevelOverridden = Object.hasOwn(dependOnLevel, name) && isConfigured(now, name) !== isConfigured(read, name)
-    const isSame = sameData(now.settings[name], read.settings[name]) && !isLevelOverridden
+    const isSame = sameData(now.settings[name], read.settings[name])
     if (atStartReason(name) !== undefined) {
       if (!isSame) needRestart.push(name)
       continue

@@ -9,12 +9,9 @@ const serverPrefixes = ["mqtt.flapping.", "mqtt.tenantInUsername", "amqp.http", 
 const otherKeys = [
   "limits.connectionsMax",
   "limits.connectionsPerAddressMax",
-  "limits.countMemoryOverhead",
   "limits.memoryBytesMax",
   "storage.memory.bytesMax",
-  "storage.memory.fairShares",
   "storage.segmentBytes",
-  "storage.sharedTails",
   "storage.wal.syncIntervalMs"
 ] as const
 

@@ -109,7 +109,7 @@ const file = (live: Live<Settings>, { isReplicated, segmentsCheckedAtStartMax }:
       scrubIntervalMs: now["storage.scrub.intervalSeconds"] * 1000,
       syncIntervalMs: now["storage.wal.syncIntervalMs"],
       segmentBytes: now["storage.segmentBytes"],
-      carriesTails: now["storage.sharedTails"]
+      carriesTails: true
     }))
   ).pipe(Layer.provide(Machine.disk))
 
@@ -161,8 +161,8 @@ export const layer = (
       ShardEngines.layer({
         memory: live.map((now) => ({
           bytesMax: now["storage.memory.bytesMax"],
-          countsOverhead: now["limits.countMemoryOverhead"],
-          hasFairShares: now["storage.memory.fairShares"]
+          countsOverhead: true,
+          hasFairShares: true
         })),
         others: [
           withSharedTier(Encryption.engine(live.current, fileWithTier(live, options)), live),

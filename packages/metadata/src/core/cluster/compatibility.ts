@@ -1,54 +1,58 @@
 /**
- * The cluster's compatibility level, which selects its defaults and some other behaviour (`schemas/config/Compatibility`).
+ * The cluster's compatibility level (`schemas/metadata/CompatibilityLevel`), and the releases that may run at it.
  *
- * Invariant: only the operator changes the level. An upgrade, a change of the nodes, a restore and a recovery keep it.
+ * Invariant: only the operator ends the way back to the previous release. An upgrade, a migration, a restore and a recovery never do.
  */
-import { type ChangeName, changes, laterLevels, newestLevel, oldestLevel } from "@effectmq/schemas/config/Compatibility"
-import { UpgradeNeeded } from "@effectmq/schemas/metadata/MetadataError"
+import { type ChangeName, changes } from "@effectmq/schemas/config/Compatibility"
 import { defaultTenant } from "@effectmq/schemas/Ids"
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
-import { isAtLeast, releaseOf } from "@effectmq/schemas/metadata/Forms"
+import {
+  compatibilityLevel,
+  compatibilityLevelName,
+  newestLevel,
+  newestRelease,
+  previousLevel,
+  previousRelease
+} from "@effectmq/schemas/metadata/CompatibilityLevel"
+import { UpgradeNeeded } from "@effectmq/schemas/metadata/MetadataError"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
-import { version as ownVersion, releasedVersionOf } from "@effectmq/schemas/Version"
-import { unrecordedLevel } from "../../legacy/unrecordedLevel.js"
+import type { Node } from "@effectmq/schemas/metadata/Node"
+import { isAtLeast, version as ownVersion } from "@effectmq/schemas/Version"
 import type { Image } from "../image/Image.js"
-
-export const recordedLevelOf = ({ definitions }: Image): number | undefined => {
-  const record = definitions.setOf(compatibilityLevel.kind, defaultTenant).byName.get(compatibilityLevelName)
-  return record && JSON.parse(record.value).level
-}
-
-const readLevel = (image: Image): number =>
-  recordedLevelOf(image) ?? (image.cluster === undefined ? newestLevel : unrecordedLevel(image))
-
-/** Rules ask for the level while they process messages. */
-const levelsByImage = new WeakMap<Image, number>()
+import { unrecordedLevel } from "./unrecordedLevel.js"
 
 /** It is above `newestLevel` if a later release has raised it. */
 export const levelOf = (image: Image): number => {
-  let level = levelsByImage.get(image)
-  if (level === undefined) {
-    level = readLevel(image)
-    levelsByImage.set(image, level)
-  }
-  return level
+  const record = image.definitions.setOf(compatibilityLevel.kind, defaultTenant).byName.get(compatibilityLevelName)
+  if (record !== undefined) return JSON.parse(record.value).level
+  return image.cluster === undefined ? newestLevel : unrecordedLevel(image)
 }
 
 export const hasChange = (image: Image, name: ChangeName): boolean => levelOf(image) >= changes[name].level
 
+/** The one gate: a format or a message that the previous release cannot read is used only once the operator has finished the upgrade. */
+export const isFinalized = (image: Image): boolean => levelOf(image) >= newestLevel
+
+export const needsMigration = (image: Image): boolean => levelOf(image) < previousLevel
+
 /** The level of a cluster that a node of this version creates. */
-export const newestLevelOf = (version: string): number =>
-  laterLevels.findLast(({ release }) => isAtLeast(version, release))?.level ?? oldestLevel
+export const levelOfRelease = (version: string): number => (isAtLeast(version, newestRelease) ? newestLevel : previousLevel)
 
-/** The first release that knows the level. It is undefined for the oldest level, and for one that this release does not know. */
-export const releaseOfLevel = (level: number): string | undefined => laterLevels.find((later) => later.level === level)?.release
+/** Names a registered node that keeps the operator from finishing the upgrade, if there is one. A single node runs this release. */
+export const upgradeNeededToFinalize = ({ nodesById }: Image): UpgradeNeeded | undefined => {
+  const old = nodesById.size < 2 ? undefined : [...nodesById.values()].find(({ version }) => !isAtLeast(version, newestRelease))
+  return old && new UpgradeNeeded({ release: newestRelease, nodeId: old.nodeId, version: old.version })
+}
 
-/** Names a registered node whose release does not know the level, if there is one. A single node knows every level that it accepts. */
-export const upgradeNeededFor = ({ nodesById }: Image, level: number): UpgradeNeeded | undefined => {
-  const release = releaseOfLevel(level)
-  if (release === undefined || nodesById.size < 2) return undefined
-  const old = [...nodesById.values()].find(({ version }) => !isAtLeast(version, release))
-  return old && new UpgradeNeeded({ release: releasedVersionOf(release), nodeId: old.nodeId, version: old.version })
+/** Refuses a node whose release cannot read the cluster's formats. */
+export const upgradeNeededToJoin = (
+  image: Image,
+  { nodeId, version }: Pick<Node, "nodeId" | "version">
+): UpgradeNeeded | undefined => {
+  const release = isFinalized(image) ? newestRelease : previousRelease
+  if (isAtLeast(version, release)) return undefined
+  // A composition may give its nodes any version, so a node is old only beside a newer one.
+  const isOld = [...image.nodesById.values()].some((other) => other.nodeId !== nodeId && isAtLeast(other.version, release))
+  return isOld ? new UpgradeNeeded({ release, nodeId, version }) : undefined
 }
 
 /** A later release has raised the level, so the data may be in formats that this release would misread. */
@@ -75,17 +79,6 @@ export const recordLevel = (level: number, revision: number): MetadataEvent => (
   value: JSON.stringify({ level })
 })
 
-/**
- * The event that records the level of `before`, if that level is not recorded yet and would be different with the nodes of `after`.
- * In a rolling upgrade this is due when the last old node registers again. By then the leader runs the new release, and all nodes can read the event.
- *
- * A fenced node that cannot read the event does not hold it back, because there is no later chance. If that node returns, it stops until it is upgraded.
- */
-export const keepLevel = (before: Image, after: Image, revision: number): ReadonlyArray<MetadataEvent> => {
-  if (levelOf(after) === levelOf(before)) return []
-  const event = recordLevel(levelOf(before), revision)
-  const release = releaseOf(event)
-  const running = [...after.nodesById.values()].filter(({ fencedAtMs }) => fencedAtMs === undefined)
-  const isReadable = release === undefined || running.every(({ version }) => isAtLeast(version, release))
-  return isReadable ? [event] : []
-}
+/** The event that records the level of `before`, if that level has no record and would be different with the nodes of `after`. */
+export const keepLevel = (before: Image, after: Image, revision: number): ReadonlyArray<MetadataEvent> =>
+  levelOf(after) === levelOf(before) ? [] : [recordLevel(levelOf(before), revision)]

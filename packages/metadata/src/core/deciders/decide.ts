@@ -6,15 +6,11 @@
  */
 import { changeGroups } from "./decideGroups.js"
 import type { Decision } from "@effectmq/eventsource/events/Decider"
-import { CommandIdReused, type MetadataRefusal, UpgradeNeeded } from "@effectmq/schemas/metadata/MetadataError"
-import { isAtLeast, releaseOf } from "@effectmq/schemas/metadata/Forms"
+import { CommandIdReused, type MetadataRefusal } from "@effectmq/schemas/metadata/MetadataError"
 import type { MetadataCommand, MetadataCommandTag } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { MetadataReply } from "@effectmq/schemas/metadata/MetadataReply"
-import { releasedVersionOf } from "@effectmq/schemas/Version"
 import * as Result from "effect/Result"
-import { apply } from "../image/apply.js"
-import { keepLevel } from "../cluster/compatibility.js"
 import { deleteAcl, deleteBan, deleteUser, putAcl, putBan, putUser, setAclDefault } from "./decideAccess.js"
 import { changeAccounts } from "./decideAccounts.js"
 import { changeAmqp } from "./decideAmqp.js"
@@ -64,26 +60,6 @@ const decideByTag: { readonly [Tag in MetadataCommandTag]: DecideOne<Tag> } = {
   UnsetConfig: unsetConfig
 }
 
-/** What a registered node could not read is not written: it would stop. A node alone reads what it writes. */
-const upgradeNeeded = (image: Image, events: ReadonlyArray<MetadataEvent>): UpgradeNeeded | undefined => {
-  if (image.nodesById.size < 2) return undefined
-  for (const release of new Set(events.map((event) => releaseOf(event)))) {
-    if (release === undefined) continue
-    for (const { nodeId, version } of image.nodesById.values()) {
-      if (!isAtLeast(version, release)) return new UpgradeNeeded({ release: releasedVersionOf(release), nodeId, version })
-    }
-  }
-  return undefined
-}
-
-/** The compatibility level of an old cluster depends on its nodes until it is recorded, so the record goes with the change of the nodes. */
-const withLevelKept = (image: Image, events: ReadonlyArray<MetadataEvent>): ReadonlyArray<MetadataEvent> => {
-  const ofNodes = events.filter(({ _tag }) => _tag === "NodeRegistered" || _tag === "NodeUnregistered")
-  if (ofNodes.length === 0) return events
-  const after = ofNodes.reduce((changed, event) => apply(changed, event, image.version), image)
-  return [...events, ...keepLevel(image, after, image.version + events.length + 1)]
-}
-
 export const decide = (
   image: Image,
   command: MetadataCommand,
@@ -105,10 +81,7 @@ export const decide = (
   // The table pairs every tag with its own function; the compiler cannot follow that through a union.
   const decideOne = decideByTag[_tag] as unknown as DecideOne<MetadataCommandTag>
   return Result.flatMap(decideOne(image, command, passedMs, configured), (outcome) => {
-    const decided = recordDeletedTopics(image, outcome.events, configured)
-    const tooOld = upgradeNeeded(image, decided)
-    if (tooOld !== undefined) return Result.fail(tooOld)
-    const events = withLevelKept(image, decided)
+    const events = recordDeletedTopics(image, outcome.events, configured)
     const reply = { ...outcome.reply, version: image.version + events.length + 1 } as MetadataReply
     return Result.succeed({ events: [...events, { _tag: "CommandApplied", commandId, command: _tag, reply }], reply })
   })

@@ -2,7 +2,7 @@
  * Commands on the cluster itself and its dynamic configuration.
  */
 import { ClusterExists, LimitReached, UnknownConfig } from "@effectmq/schemas/metadata/MetadataError"
-import { newestLevelOf, recordLevel } from "../cluster/compatibility.js"
+import { levelOfRelease, recordLevel } from "../cluster/compatibility.js"
 import type { Image } from "../image/Image.js"
 import { limits } from "../limits.js"
 import { type DecideOne, done, put, refuse } from "./Outcome.js"
@@ -17,7 +17,7 @@ export const createCluster: DecideOne<"CreateCluster"> = (image, command) => {
   const { atMs, clusterId, release } = command
   const created = { _tag: "ClusterCreated", clusterId, createdAtMs: atMs } as const
   if (release === undefined) return done(created)
-  return done(created, recordLevel(newestLevelOf(release), image.version + 2))
+  return done(created, recordLevel(levelOfRelease(release), image.version + 2))
 }
 
 const checkKey = (key: string) =>

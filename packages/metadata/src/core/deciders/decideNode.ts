@@ -6,16 +6,15 @@ import { forgetDamage, forgetEncryption, forgetLoss, forgetStop, recordReplacedS
 import { groupsReducedWithout } from "./decideGroups.js"
 import { recordReduction } from "../cluster/histories.js"
 import { groupsOf } from "../placement/Groups.js"
-import { InvalidMembership, UpgradeNeeded } from "@effectmq/schemas/metadata/MetadataError"
+import { InvalidMembership } from "@effectmq/schemas/metadata/MetadataError"
 import { LimitReached, NodeIdTaken, UnknownNode } from "@effectmq/schemas/metadata/MetadataError"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { Node } from "@effectmq/schemas/metadata/Node"
 import { stableJson } from "@effectmq/schemas/json/StableJson"
-import { releasedVersionOf } from "@effectmq/schemas/Version"
 import { limits } from "../limits.js"
 import { type DecideOne, done, fieldsOf, put, refuse } from "./Outcome.js"
-import { releaseNeededToJoin } from "../cluster/releaseNeededToJoin.js"
+import { upgradeNeededToJoin } from "../cluster/compatibility.js"
 import { checkInt, checkText, invalid } from "./validate.js"
 
 const checkRpcAddress = (address: string) =>
@@ -61,10 +60,8 @@ export const registerNode: DecideOne<"RegisterNode"> = (image, command) => {
   if (known?.storeId !== undefined && known.storeId !== (replacesStoreId ?? command.storeId)) {
     return refuse(new NodeIdTaken({ nodeId, storeId: known.storeId }))
   }
-  const needed = releaseNeededToJoin(image, command)
-  if (needed !== undefined) {
-    return refuse(new UpgradeNeeded({ release: releasedVersionOf(needed), nodeId, version: command.version }))
-  }
+  const tooOld = upgradeNeededToJoin(image, command)
+  if (tooOld !== undefined) return refuse(tooOld)
   if (command.isStoreless === true && groupsOf(image).some(({ replicas }) => replicas.includes(nodeId))) {
     const reason = "it stores data, so it needs the role journal: drain it first, or start an empty node with a new id"
     return refuse(new InvalidMembership({ nodeId, reason }))

@@ -174,7 +174,7 @@ export const shovel = (job: Job, options: OptionsOf<"shovel">) =>
         bytesMax: 4 * 1024 * 1024,
         attemptsMax,
         // AMQP cannot make a publish depend on the one before it. A consumer can make room between the two, so that only the first is nacked.
-        sendsSingly: () => options.prefetch === undefined && job.host.currentSettings()["connectors.shovelsKeepOrder"],
+        sendsSingly: () => options.prefetch === undefined && true,
         inTurn: inTurnsAfter(job, "shovel-requests", requestsMax),
         send: ({ records }, outcomes) => attempt(() => send(records, (record) => parcelOfRecord(record, isKeyed), outcomes))
       },

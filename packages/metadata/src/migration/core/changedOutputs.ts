@@ -1,0 +1,68 @@
+/**
+ * Finds the rules and connectors of older data that now write something else. Each reason completes the sentence "With this release, ...".
+ *
+ * The checks read the text of a definition. They may name a job whose data never meet the change, but they miss none.
+ */
+import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
+import type { Rule } from "@effectmq/schemas/metadata/Rule"
+
+/** What the data had before the migration. */
+export interface Earlier {
+  readonly level: number
+  /** Times may have been written as numbers, by the level or by the setting `connectors.timestampsAsText`. */
+  readonly mayWriteTimesAsNumbers: boolean
+  /** The tenant has registered schemas. */
+  readonly hasSchemas: boolean
+}
+
+const quotedJson = "text that is one JSON value is inserted into a JSON template as it is, unless its placeholder is in quotes"
+const textTimes = "the dates and times of schemas are written as ISO 8601 text, unless they are wrapped in int()"
+const logicalTypes = "a Protobuf wrapper or Struct is written as its content, and a date or time as text"
+const passedTombstones = "a tombstone is passed on as a tombstone, and not as a record with empty fields"
+const deadTombstones = "a tombstone becomes a dead letter, unless the connector has --tombstones"
+const deletedRows = "a tombstone deletes its row in PostgreSQL"
+
+const hasPlaceholderOutsideQuotes = (template: string | undefined): boolean =>
+  template !== undefined && /^\s*[[{]/.test(template) && template.replace(/"(\$\{[^}]*\}|[^"\\]|\\.)*"/gs, "").includes("${")
+
+const ofDecoding = (definition: unknown, earlier: Earlier): ReadonlyArray<string | false> =>
+  /schema_decode/i.test(JSON.stringify(definition))
+    ? [earlier.mayWriteTimesAsNumbers && textTimes, earlier.level < 6 && logicalTypes]
+    : []
+
+export const changesOfRule = ({ actions, sql }: Rule, earlier: Earlier): ReadonlyArray<string> =>
+  [
+    earlier.level < 2 && actions.some(({ payload }) => hasPlaceholderOutsideQuotes(payload)) && quotedJson,
+    // Only a stored topic has tombstones.
+    earlier.level < 5 && sql.includes("$topics/") && /payload/i.test(JSON.stringify([sql, actions])) && passedTombstones,
+    ...ofDecoding([sql, actions], earlier)
+  ].filter((reason) => reason !== false)
+
+const ofType = (options: AnyConnectorOptions, { hasSchemas, level }: Earlier): ReadonlyArray<string | false> => {
+  switch (options.type) {
+    case "webhook":
+      return [
+        level < 2 && hasPlaceholderOutsideQuotes(options.body) && quotedJson,
+        level < 5 &&
+          (options.tombstones ?? options.documentId) === undefined &&
+          /payload/i.test(options.body ?? "") &&
+          deadTombstones
+      ]
+    case "postgres":
+      return [level < 6 && options.upsertKeys !== undefined && deletedRows]
+    case "parquet":
+      return [level < 6 && hasSchemas && logicalTypes]
+    default:
+      return []
+  }
+}
+
+/** `feeders` are the rules that write to the connector. */
+export const changesOfConnector = (
+  options: AnyConnectorOptions,
+  feeders: ReadonlyArray<Rule>,
+  earlier: Earlier
+): ReadonlyArray<string> => {
+  const own = [...ofType(options, earlier), ...ofDecoding(options, earlier)].filter((reason) => reason !== false)
+  return [...new Set([...own, ...feeders.flatMap((rule) => changesOfRule(rule, earlier))])]
+}
