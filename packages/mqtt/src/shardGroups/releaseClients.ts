@@ -186,7 +186,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     // Each of the two waits leaves half of the remaining time to the steps after it.
     const limited = (msMax: number) => Math.min(msMax + extraMs, (departure.deadlineMs - performance.now()) / 2)
     yield* lookUntil(context, limited(acknowledgeMsMax), releaseIdle)
-    let roomBytes = departure.nextOwnerHas?.("carried-deliveries") === true ? carriedBytesMax.group : -1
+    let roomBytes = carriedBytesMax.group
     yield* visitInSteps("mqtt.release-clients", busy, (client) => {
       const bytes = client.session === undefined ? 0 : heldBytesOf(client.session)
       if (bytes > Math.min(roomBytes, carriedBytesMax.client) || !client.isMoving || !mayStay(client) || !canPark(client)) return
