@@ -1,10 +1,7 @@
 /**
  * `compression.type` applies to the records of every protocol.
  */
-import { emptyImage } from "@effectmq/metadata/core/image/Image"
 import { batchCompression } from "@effectmq/schemas/record/RecordBatch"
-import { compressionOf } from "@effectmq/storage/topics/TopicCompression"
-import { ownCompressionOf } from "@effectmq/topics/ownCompressionOf"
 import { afterAll, beforeAll, expect, it } from "vitest"
 import { until } from "../support/Until.js"
 import { allProtocols } from "./AllProtocols.js"
@@ -57,11 +54,4 @@ it.each(["gzip", "snappy", "lz4", "zstd"])("stores messages of MQTT, AMQP and ru
   await channel.consume(codec, (message) => read.push(String(message?.content)), { arguments: { "x-stream-offset": "first" } })
   await until(() => read.length === 4, "the records of the stream")
   expect(read).toEqual([telemetry, telemetry, "too short", expect.stringContaining("temperature")])
-})
-
-it("leaves them uncompressed below compatibility level 11", () => {
-  const topic = { settings: [{ key: "compression.type", value: "gzip" }] }
-  // A cluster without a recorded level is from an earlier release.
-  const older = { ...emptyImage, cluster: { clusterId: "older", createdAtMs: 0 } }
-  expect([compressionOf(topic)?.codec, ownCompressionOf(older, topic)]).toEqual(["gzip", undefined])
 })

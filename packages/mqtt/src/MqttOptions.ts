@@ -8,8 +8,6 @@ import type { RewriteRule } from "@effectmq/messaging/topics/core/TopicRewrite"
 import { defaultPacketLimits } from "./codec/PacketLimits.js"
 import type { QueueDrop } from "./sessions/core/SessionPorts.js"
 
-export type { RewriteRule } from "@effectmq/messaging/topics/core/TopicRewrite"
-
 export type { AutomaticSubscription }
 
 /** A rate per second; 0 is no limit. */
@@ -46,14 +44,12 @@ export interface MqttOptions {
   readonly persistentSessionsMax: number
   readonly keepAliveSecondsMax: number
   readonly inflightMax: number
-  /** Payload bytes in flight to one client past which nothing more is sent to it. */
+  /** Bytes in flight to one client past which nothing more is sent to it. This limit, `waitingBytesMax` and `queueBytesMax` include the memory that keeps each message. */
   readonly inflightBytesMax: number
   /** Bytes that all connected clients together may leave unacknowledged before each is held to 64 KiB. */
   readonly waitingBytesMax: number
-  /** Whether the limits in bytes of unacknowledged messages also count the memory that it takes to keep each. Default false. */
-  readonly countsOverhead?: boolean | undefined
   readonly queueMax: number
-  /** Payload bytes that wait in memory for one session. */
+  /** Bytes that wait in memory for one session. */
   readonly queueBytesMax: number
   readonly queueDrop: QueueDrop
   readonly topicLevelsMax: number

@@ -1,7 +1,7 @@
 /**
  * MQTT's registration with a node: listeners, settings, sessions and admin resources.
  */
-import { define, withFallbacks } from "@effectmq/admin/Protocol"
+import { define } from "@effectmq/admin/Protocol"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -43,14 +43,11 @@ export const registration = define({
       const server = Context.get(context, MqttServer.MqttServer)
       const balancer = (yield* ClusterContext).groups?.balancer
       if (balancer !== undefined && server.listeners.length > 0)
-        yield* balancer.registerClients(redirectableClients(server.listeners, () => server.allRegistries?.() ?? [], live))
+        yield* balancer.registerClients(redirectableClients(server.listeners, () => server.allRegistries(), live))
       const sessions: SessionsService = {
-        ofTenant: (tenant) => mergedSessions(server.registries?.(tenant) ?? []),
+        ofTenant: (tenant) => mergedSessions(server.registries(tenant)),
         slowSubscribers: (tenant) => server.slowSubscribers(tenant)
       }
       return { context: Context.add(context, Sessions, sessions), listeners: server.listeners, admin: mqttAdmin(sessions) }
     })
 })
-
-/** @deprecated Use `registration`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms` or `RecentErrors`. */
-export const protocol = withFallbacks(registration)

@@ -25,12 +25,8 @@ import type { AnyFurtherListenOptions, FurtherListenOptions } from "@effectmq/ne
 import { LineBudget } from "@effectmq/network/budgets/core/LineBudget"
 import { Network } from "@effectmq/network/Network"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
-import type { Authenticator } from "@effectmq/security/Authenticator"
-import type { Authorizer } from "@effectmq/security/Authorizer"
-import type { Bans } from "@effectmq/security/Bans"
 import { FlappingDetector } from "@effectmq/security/FlappingDetector"
 import { type LoginNeeds, loginPorts } from "@effectmq/security/login/Login"
-import * as OptionalParts from "@effectmq/security/OptionalParts"
 import { RecentErrors, type RecentErrorsService } from "@effectmq/security/RecentErrors"
 import { rightsOf } from "@effectmq/security/login/Rights"
 import type { StorageError } from "@effectmq/storage/StorageError"
@@ -72,9 +68,9 @@ export interface MqttServerService {
   /** Sessions of a tenant; undefined where none of its clients was ever here. */
   registry(tenant: string): SessionRegistry | undefined
   /** The same of each shard group on this node; `registry` is the first of them. */
-  registries?(tenant: string): ReadonlyArray<SessionRegistry>
+  registries(tenant: string): ReadonlyArray<SessionRegistry>
   /** Those of all tenants. */
-  allRegistries?(): ReadonlyArray<SessionRegistry>
+  allRegistries(): ReadonlyArray<SessionRegistry>
   /** Slowest first. */
   slowSubscribers(tenant: string): ReadonlyArray<SlowSubscriber>
 }
@@ -97,15 +93,6 @@ export const layerStrict = (
   ListenError | StorageError | InvalidRewriteRule,
   Messaging | SessionStore | LoginNeeds | FlappingDetector | RecentErrors | Alarms | Network | Meters
 > => Layer.effect(MqttServer, make(options))
-
-/** @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms` or `RecentErrors`. */
-export const layer = (
-  options: MqttServerOptions
-): Layer.Layer<
-  MqttServer,
-  ListenError | StorageError | InvalidRewriteRule,
-  Messaging | SessionStore | Authenticator | Authorizer | Bans | FlappingDetector | Network | Meters
-> => Layer.provide(layerStrict(options), OptionalParts.layerFallback())
 
 /** Does the task at once, and again and again at the interval that it was given last; 0: not at all. */
 const repeater = (task: () => void) =>

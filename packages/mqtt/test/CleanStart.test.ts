@@ -117,7 +117,14 @@ it.each([
           keeperOf: () => targets[0],
           onChange: () => () => {}
         }
-        return ClientClaims.make({ nodes, time, registries: () => [], registry: () => registry, log: () => {} })
+        return ClientClaims.make({
+          nodes,
+          time,
+          registries: () => [],
+          registry: () => registry,
+          mayBeBehind: () => false,
+          log: () => {}
+        })
       })
     const old = yield* Effect.promise(withOldSession)
     yield* group(2, old)

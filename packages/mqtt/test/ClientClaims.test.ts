@@ -31,7 +31,7 @@ const startClaims = (
       ...view
     }
     const registry = (tenant: string) => registries.get(tenant)
-    return yield* ClientClaims.make({ nodes, time, registries: () => registries, registry, log })
+    return yield* ClientClaims.make({ nodes, time, registries: () => registries, registry, mayBeBehind: () => false, log })
   })
 
 it.each([

@@ -3,7 +3,7 @@ import type { NodeLink } from "@effectmq/network/nodes/NodeTransport"
 import type { DirectoryRequest } from "@effectmq/schemas/rpc/ClientDirectory"
 import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it, vi } from "vitest"
-import type { Granted } from "@effectmq/schemas/rpc/ClientClaims"
+import type { Granted } from "../src/cluster/ClientIdKeeper.js"
 import { ClientDirectory } from "../src/cluster/ClientDirectory.js"
 import { DirectoryCaller } from "../src/cluster/DirectoryCaller.js"
 

@@ -1,10 +1,10 @@
 /** Who gets a client id when several want it, and other nodes answer or do not. */
 import { ManualTime } from "@effectmq/testing/fakes/ManualTime"
 import { expect, it } from "vitest"
-import type { Claim, ClaimWord, Granted } from "@effectmq/schemas/rpc/ClientClaims"
-import { ClientIdKeeper, silentMsMax } from "../src/cluster/ClientIdKeeper.js"
+import type { ClaimWord } from "@effectmq/schemas/rpc/ClientClaims"
+import { type Claim, ClientIdKeeper, silentMsMax, type Granted } from "../src/cluster/ClientIdKeeper.js"
 
-const claim: Claim = { is: "claim", tenant: "default", clientId: "c", isClean: false }
+const claim: Claim = { tenant: "default", clientId: "c", isClean: false }
 
 /** Three nodes; each has, or had last, a session at the given time. */
 const keeping = () => {

@@ -20,7 +20,7 @@ const twice =
     })
   }
 
-const login = (admitted: (user: string) => LoginAnswer): Login => ({
+const login = (admitted: (user: string) => LoginAnswer): Pick<Login, "login" | "exchange" | "reauthenticate"> => ({
   login: (_credentials, done) => done(admitted("plain")),
   exchange: twice(admitted),
   reauthenticate: twice(admitted)
@@ -105,7 +105,7 @@ describe("enhanced authentication", () => {
         tenants.push(`${which} ${credentials.tenant}`)
         inner[which](method, credentials, done)
       }
-    const watched: Login = { ...inner, exchange: watching("exchange"), reauthenticate: watching("reauthenticate") }
+    const watched = { ...inner, exchange: watching("exchange"), reauthenticate: watching("reauthenticate") }
     world = await MqttWorld.make({ mqtt: { tenant: "of-the-listener" }, login: watched })
     const client = world.client(5)
     client.ask(connect())

@@ -37,7 +37,7 @@ const withClients = async () => {
 it("a group that leaves serves no further packet, and disconnects its clients in steps", async () => {
   const { closedCount, last, world } = await withClients()
   world.tenants.close()
-  const willsAtEnd = Effect.runPromise(Effect.map(world.tenants.disconnected, () => world.tenant.registry.willsPublished))
+  const willsAtEnd = Effect.runPromise(Effect.map(world.tenants.disconnected, () => world.tenant.registry.wills.publishedCount))
   expect(last.closed).toBe(false)
   expect(last.publish("a", "x", { qos: 1, messageId: 1 })).toMatchObject([{ cmd: "disconnect", reasonCode: 0x8b }])
   expect(await mostInOneTurn(closedCount, total)).toBeLessThan(50)
@@ -48,13 +48,13 @@ it("after an outage, clients are disconnected in steps, and no will is published
   const { closedCount, last, world } = await withClients()
   const { registry } = world.tenant
   const done = vi.fn()
-  registry.endMissed(world.time.nowMs(), (clientId) => clientId !== "device-100")
-  registry.whenWillsPublished(done)
+  registry.wills.endMissed(world.time.nowMs(), (clientId) => clientId !== "device-100")
+  registry.wills.whenPublished(done)
   expect([last.closed, done.mock.calls.length]).toEqual([false, 0])
   last.machine.onIdle()
   expect(await mostInOneTurn(closedCount, total)).toBeLessThan(50)
   await expect.poll(() => done.mock.calls.length).toBe(1)
-  expect(registry.willsPublished).toBe(1)
+  expect(registry.wills.publishedCount).toBe(1)
 })
 
 it("after an outage, a client that waits for its step gets no newer message and publishes none", async () => {
@@ -62,7 +62,7 @@ it("after an outage, a client that waits for its step gets no newer message and 
   last.subscribe("news", { qos: 1 })
   const kept = world.connect("kept", { clean: false, properties: { sessionExpiryInterval: 60 } })
   kept.subscribe("news")
-  world.tenant.registry.endMissed(world.time.nowMs(), (clientId) => clientId !== "kept")
+  world.tenant.registry.wills.endMissed(world.time.nowMs(), (clientId) => clientId !== "kept")
   kept.send({ cmd: "publish", topic: "news", payload: "after the gap", qos: 0, retain: false, dup: false })
   expect(last.closed).toBe(false)
   expect(last.publish("news", "after the will")).toMatchObject([{ cmd: "disconnect", reasonCode: 0x83 }])
@@ -116,7 +116,7 @@ it("a takeover publishes no will if the old connection's DISCONNECT still waits 
   const old = world.connect("device", { will: { topic: "wills", payload: Buffer.from("gone") } })
   old.machine.connection.handleWaitingInput = () => old.send({ cmd: "disconnect" })
   world.connect("device")
-  expect([old.closed, world.tenant.registry.willsPublished]).toEqual([true, 0])
+  expect([old.closed, world.tenant.registry.wills.publishedCount]).toEqual([true, 0])
 })
 
 it("messages that one slow write commits are acknowledged in steps, which keep up with new messages", async () => {

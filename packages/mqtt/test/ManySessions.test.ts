@@ -191,15 +191,42 @@ it("after a restart, a returning client reads only the part of the log that the 
   expect(reads.mock.calls[0]?.[1]).toBe(2)
 })
 
-it.each([
-  [false, 200],
-  [true, 136]
-])("the limit of unacknowledged bytes counts the memory of small messages: %s", async (countsOverhead, inflight) => {
-  const world = await MqttWorld.make({ mqtt: { countsOverhead, inflightMax: 1000, waitingBytesMax: 10_000 } })
+it("the limit of unacknowledged bytes counts the memory of small messages", async () => {
+  const world = await MqttWorld.make({ mqtt: { inflightMax: 1000, waitingBytesMax: 10_000 } })
   world.connect("reader", { properties: { receiveMaximum: 1000 } }).subscribe("a", { qos: 1 })
   const publisher = world.connect("publisher")
   for (let at = 0; at < 200; at++) publisher.publish("a", "x", { qos: 1, messageId: 1 })
-  expect(world.tenant.counters.totals.inflight).toBe(inflight)
+  expect(world.tenant.counters.totals.inflight).toBe(136)
+})
+
+it("a session that has stored more messages in flight than the limit allows gets all of them after a restart", async () => {
+  const mqtt = { inflightMax: 1000, inflightBytesMax: 1_000_000 }
+  const world = await MqttWorld.make({ mqtt })
+  const reading = { clean: false, properties: { ...persistent.properties, receiveMaximum: 1000 } }
+  const reader = world.connect("reader", reading)
+  reader.subscribe("a", { qos: 1 })
+  const publisher = world.connect("publisher")
+  const payloads = Array.from({ length: 250 }, (_, at) => String(at))
+  for (const [at, payload] of payloads.entries()) {
+    if (at === 200) reader.cut()
+    publisher.publish("a", payload, { qos: 1, messageId: 1 })
+  }
+  world.save()
+  world.settle()
+
+  // The payloads fit into this limit, but not with the memory that keeps them.
+  mqtt.inflightBytesMax = 10_000
+  const restarted = await world.crash()
+  expect(restarted.tenant.registry.get("reader")?.outbound.inflightCount).toBe(200)
+  const back = restarted.connect("reader", reading)
+  const received: Array<string> = []
+  for (const packets = back.take(); packets.length > 0;) {
+    const packet = packets.shift()
+    if (packet?.cmd !== "publish") continue
+    received.push(String(packet.payload))
+    packets.push(...back.ask({ cmd: "puback", messageId: packet.messageId ?? 0 }))
+  }
+  expect(received).toEqual(payloads)
 })
 
 it("a save that is refused in its first round leaves all its sessions to the next one", async () => {

@@ -1,7 +1,7 @@
 import { RateLimiter } from "@effectmq/security/rates/core/RateLimiter"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import { describe, expect, it } from "vitest"
-import { pauseFor } from "../src/connections/core/ConnectionMachine.js"
+import { pauseFor } from "../src/connections/core/pauseFor.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const rate = (messagesPerSecond: number, bytesPerSecond = 0) => ({ messagesPerSecond, bytesPerSecond })

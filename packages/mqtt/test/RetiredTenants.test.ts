@@ -7,7 +7,7 @@ import type { SessionStoreService } from "../src/SessionStore.js"
 import { TenantTable } from "../src/shardGroups/TenantTable.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
-const isIdleWith = async (members: Pick<SessionStoreService, "remove">) => {
+it("a tenant without sessions is idle, so that its space can be retired", async () => {
   const { options, tenant, time } = await MqttWorld.make()
   const { space, store } = tenant
   const holders: Array<SpaceHolder | undefined> = []
@@ -19,13 +19,9 @@ const isIdleWith = async (members: Pick<SessionStoreService, "remove">) => {
   const sessions: SessionStoreService = {
     open: () => Effect.succeed({ store, sessionsByClientId: new Map(), willsByOrigin: new Map() }),
     tenants: Effect.succeed([]),
-    ...members
+    remove: () => Effect.void
   }
   const clocks = { nowMs: () => time.nowMs(), uptimeMs: () => time.uptimeMs() }
   await Effect.runPromise(Effect.flatMap(TenantTable.make(messaging, sessions, options, clocks), (table) => table.open("shop")))
-  return holders[0]?.isIdle("shop")
-}
-
-it("keeps the tenant if the session store has no `remove`, because such a store expects one `open` for each tenant", async () => {
-  expect([await isIdleWith({ remove: () => Effect.void }), await isIdleWith({})]).toEqual([true, false])
+  expect(holders[0]?.isIdle("shop")).toBe(true)
 })

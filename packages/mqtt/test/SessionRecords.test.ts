@@ -14,19 +14,16 @@ import {
   encodeSubscription,
   encodeWill,
   headerKey,
-  originOf,
   progressKey,
-  readOrigin,
   readSessionKey,
-  readWillOrigin,
   type StoredDelivery,
   type StoredHeader,
   type StoredProgress,
   type StoredSubscription,
   subscriptionKey,
-  UnknownSessionRecord,
-  willOriginOf
+  UnknownSessionRecord
 } from "../src/sessions/core/SessionRecords.js"
+import { originOf, readOrigin, readWillOrigin, willOriginOf } from "../src/sessions/core/Origins.js"
 
 const golden = (name: string): Buffer => readFileSync(new URL(`../../../schemas/golden/session-${name}.bin`, import.meta.url))
 

@@ -117,7 +117,7 @@ describe("wills", () => {
     again.settle()
     const third = await again.crash()
     third.advance(10_000)
-    expect(third.tenant.registry.willsPublished).toBe(0)
+    expect(third.tenant.registry.wills.publishedCount).toBe(0)
   })
 
   it("may not be published where their client may not", async () => {

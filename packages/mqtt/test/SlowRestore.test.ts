@@ -57,9 +57,9 @@ it.each([false, true])("the delay of its will begins at the same time (another c
   // The crash takes a second.
   if (crashesAgain) world = await world.crash()
   world.advance(crashesAgain ? 58_000 : 59_000)
-  expect(world.tenant.registry.willsPublished).toBe(0)
+  expect(world.tenant.registry.wills.publishedCount).toBe(0)
   world.advance(1000)
-  expect(world.tenant.registry.willsPublished).toBe(1)
+  expect(world.tenant.registry.wills.publishedCount).toBe(1)
 })
 
 it("a will whose delay has passed is published if its client returns before the walk has reached its session", async () => {
@@ -72,7 +72,7 @@ it("a will whose delay has passed is published if its client returns before the 
   world.serve()
   world.advance(10_000)
   world.connect("device", persistent(1000))
-  expect(world.tenant.registry.willsPublished).toBe(1)
+  expect(world.tenant.registry.wills.publishedCount).toBe(1)
 })
 
 it("the sessions of different tenants are visited in different turns, with the time at which the restore ended", () => {
@@ -82,7 +82,12 @@ it("the sessions of different tenants are visited in different turns, with the t
   const visits: Array<number> = []
   restore.begin()
   for (let tenant = 0; tenant < 3; tenant++) {
-    const context = { journal: {}, nowMs: () => 200, slices: makeSlices(time), space: { time } }
+    const context = {
+      journal: { whenCaughtUp: (done: () => void) => done() },
+      nowMs: () => 200,
+      slices: makeSlices(time),
+      space: { time }
+    }
     const sessions = new SessionTable<Session>()
     sessions.add({ clientId: "a" } as Session)
     restore.visitWhenOver(context as unknown as SessionContext<Session>, sessions, (_, atMs) => visits.push(atMs))

@@ -8,13 +8,13 @@ const run = (test: Effect.Effect<void>) => Effect.runPromise(Effect.provide(test
 
 it("waits for wills as long as some are finished, and for no more than ten seconds after the last one", async () => {
   const { tenant, tenants } = await MqttWorld.make()
-  tenant.registry.publishingCount = 100
+  tenant.registry.wills.publishingCount = 100
   await run(
     Effect.gen(function* () {
       const waiting = yield* Effect.forkChild(tenants.willsPublished)
       for (let round = 0; round < 5; round++) {
         yield* TestClock.adjust("4 seconds")
-        tenant.registry.publishingCount--
+        tenant.registry.wills.publishingCount--
       }
       expect(waiting.pollUnsafe()).toBeUndefined()
       yield* TestClock.adjust("10 seconds")

@@ -13,7 +13,7 @@ it("the keeper's copy and the published will name the same connection, and a rep
   const properties = { sessionExpiryInterval: 60 }
   world.connect("client", { clean: false, properties, will })
   const second = world.connect("client", { clean: false, properties, will })
-  registry.endMissed(world.time.nowMs(), (_, connection) => connection === kept[0])
+  registry.wills.endMissed(world.time.nowMs(), (_, connection) => connection === kept[0])
   expect(second.closed).toBe(false)
   second.machine.onIdle()
 

@@ -1,7 +1,7 @@
 /**
  * RocketMQ's registration with a node. The server is loaded only where it is turned on.
  */
-import { define, withFallbacks } from "@effectmq/admin/Protocol"
+import { define } from "@effectmq/admin/Protocol"
 import { type ProtocolListener, protocolLimits, protocolListeners } from "@effectmq/admin/protocols/ProtocolListeners"
 import type { BoundListener } from "@effectmq/network/listeners/Listener"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -35,6 +35,3 @@ export const registration = define({
       return { ...started, context: Context.make(RocketMqServer, { listeners: started.listeners }) }
     })
 })
-
-/** @deprecated Use `registration`. This falls back to `layerNone` for a missing `Tenancy` or `TenantQuotas`. */
-export const protocol = withFallbacks(registration)

@@ -15,7 +15,12 @@ const makeOwner = (life: number) => {
   const builder = new RecordBatchBuilder()
   for (let count = 0; count < 4; count++) builder.append(1, undefined, Buffer.from("x"))
   const read = { batches: [builder.finish()], nextOffset: 4, startOffset: 0, endOffset: 4, sizeBytes: 1 }
-  const rules = { policyOf: () => ({ isOrdered: false, deliveryCountMax: 5 }), filterOf: () => () => true, firstOffset: () => 0 }
+  const rules = {
+    policyOf: () => ({ isOrdered: false, deliveryCountMax: 5 }),
+    filterOf: () => () => true,
+    firstOffset: () => 0,
+    unacknowledgedMax: () => 10_000
+  }
   const cursors = Object.assign(Effect.runSync(Cursors.open(new ManualShard())), { save: () => Effect.void })
   const reader = new SharedReader(topic as never, "billing", cursors, { rules, Read: () => Effect.succeed(read) } as never, life)
   const receive = (holder: string, countMax: number) =>

@@ -23,6 +23,7 @@ const groupsOf = (count: number, recordBytes: number, partitions = 1) => {
     policyOf: () => ({ isOrdered: false, deliveryCountMax: 5 }),
     filterOf: () => () => true,
     firstOffset: () => 0,
+    unacknowledgedMax: () => 10_000,
     onTooManyUnacknowledged: (_: string, lacksMemory: boolean) => warnings.add(lacksMemory)
   }
   const cursors = Effect.runSync(Cursors.open(new ManualShard()))

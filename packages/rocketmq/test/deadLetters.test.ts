@@ -23,6 +23,7 @@ it("a record that a group gives up again has the same source id after a crash, a
       policyOf: () => ({ isOrdered: false, deliveryCountMax: 5 }),
       filterOf: () => () => true,
       firstOffset: () => 0,
+      unacknowledgedMax: () => 10_000,
       deadLetter: (_: unknown, __: string, ___: unknown, sourceId?: string) => Effect.sync(() => sourceIds.push(sourceId))
     }
   }

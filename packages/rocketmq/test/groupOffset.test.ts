@@ -2,7 +2,7 @@ import { expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as TestClock from "effect/testing/TestClock"
-import { refused } from "../src/consumers/ConsumerPorts.js"
+import { refused } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { groupOffset } from "../src/remoting/consume.js"
 
 const askWith = (Position: () => Effect.Effect<number, unknown>) => {

@@ -12,13 +12,12 @@ import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBui
 import type { Shard } from "@effectmq/storage/Shard"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type { TopicCompression } from "@effectmq/storage/topics/TopicCompression"
+import { compressionOf } from "@effectmq/storage/topics/TopicCompression"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import { withinReserve } from "@effectmq/storage/shards/withinReserve"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import { ownCompressionOf } from "./ownCompressionOf.js"
-import { latestOf, optionalMetadata } from "./latestOf.js"
+import { latestOf } from "./latestOf.js"
 import { ShardWriter } from "./ShardWriter.js"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { byTopicId, LargeWeakMap } from "@effectmq/runtime/collections/LargeWeakMap"
@@ -79,8 +78,7 @@ export class PartitionWriters {
       partition: number,
       isUnawaited: () => boolean
     ) => Effect.Effect<Shard, StorageError>,
-    private readonly run: (effect: Effect.Effect<void>) => void,
-    private readonly compressionOf?: (topic: Topic) => TopicCompression | undefined
+    private readonly run: (effect: Effect.Effect<void>) => void
   ) {}
 
   /** There must be at least one record, and exactly one with `sourceId`. Such a record is stored once, and its offset is not reported. */
@@ -168,7 +166,7 @@ export class PartitionWriters {
             undefined,
             ({ sourceId }) => sourceId
           )
-          writer.compression = () => this.compressionOf?.(topic)
+          writer.compression = () => compressionOf(topic)
           lane.target = writer
           for (const append of waiting.splice(0)) write(lane, writer, append)
         }
@@ -190,14 +188,7 @@ export const makePartitionWriters = Effect.gen(function* () {
           )
         )
       : Effect.sync(() =>
-          partitions.appender(
-            topic,
-            partition,
-            undefined,
-            () => isUnawaited() && partitions.isOffline?.(topic, partition) !== true
-          )
+          partitions.appender(topic, partition, undefined, () => isUnawaited() && !partitions.isOffline(topic, partition))
         )
-  const metadata = yield* optionalMetadata
-  const compressionOf = metadata && ((topic: Topic) => ownCompressionOf(metadata.image(), topic))
-  return new PartitionWriters(open, yield* FiberSet.makeRuntime<never>(), compressionOf)
+  return new PartitionWriters(open, yield* FiberSet.makeRuntime<never>())
 })

@@ -114,8 +114,7 @@ export const shardFinder = (
     const service = yield* topicPartitions
     const latest = yield* latestOf(topic)
     const remote = partitions.filter((partition) => !service.has(latest, partition))
-    const found =
-      remote.length > singleLooksMax && service.lookAtMany !== undefined ? yield* service.lookAtMany(latest, remote) : undefined
+    const found = remote.length > singleLooksMax ? yield* service.lookAtMany(latest, remote) : undefined
     return (partition: number): Effect.Effect<Shard | undefined, StorageError, ShardEngines> => {
       const shard = found?.(partition)
       return shard === undefined ? shardOf(topic, partition) : Effect.succeed(shard)

@@ -8,7 +8,7 @@ import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
 
 /** A composition without metadata has fixed topics. */
-export const optionalMetadata = Effect.map(Effect.serviceOption(Metadata), Option.getOrUndefined)
+const optionalMetadata = Effect.map(Effect.serviceOption(Metadata), Option.getOrUndefined)
 
 export const latestOf = (topic: Topic): Effect.Effect<Topic> =>
   Effect.map(optionalMetadata, (metadata) => (metadata === undefined ? topic : new TopicHandle(metadata, topic).latest))

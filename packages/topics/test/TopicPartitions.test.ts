@@ -34,20 +34,17 @@ const oneGroup = Layer.succeed(ShardGroups, {
   progress: () => []
 })
 
-const servicesOf = (version: string) =>
-  TopicPartitions.layer.pipe(
-    Layer.provideMerge(
-      Layer.mergeAll(
-        MetadataStore.layerMemory({
-          node: { nodeId: 1, name: "node-1", version, addresses: [], roles: ["meta", "broker"] }
-        }),
-        ShardEngines.layer({}),
-        oneGroup
-      )
+const services = TopicPartitions.layer.pipe(
+  Layer.provideMerge(
+    Layer.mergeAll(
+      MetadataStore.layerMemory({
+        node: { nodeId: 1, name: "node-1", version: "0.11.0", addresses: [], roles: ["meta", "broker"] }
+      }),
+      ShardEngines.layer({}),
+      oneGroup
     )
   )
-
-const services = servicesOf("0.7.0")
+)
 
 it.live.each([
   [false, "unknown"],
@@ -247,41 +244,34 @@ it.live("the ends of many partitions come in their order, with a reason for each
   }).pipe(Effect.scoped, Effect.provide(services))
 )
 
-it.live.each([
-  { version: "0.8.0", looks: 1 },
-  { version: "0.7.0", looks: 301 }
-])(
-  "with a node of $version, a shard finder makes $looks single looks for 300 partitions and a missing one",
-  ({ looks, version }) =>
-    Effect.gen(function* () {
-      const create = { tenant: "default", name: "t", engine: "memory", partitions: 300 }
-      yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), ...create })
-      const topic = topicOf((yield* Metadata).image(), "default", "t") as Topic
-      const writers = yield* makePartitionWriters
-      yield* writers.appendOne(topic, 299, { timestampMs: 1, key: undefined, value: Buffer.from("v"), headers: [] })
-      const partitions = yield* TopicPartitions.TopicPartitions
-      const other = { nodeId: 2, name: "node-2", version, addresses: [], roles: ["meta" as const] }
-      yield* (yield* Controller).submit({ _tag: "RegisterNode", ...(yield* stamp), ...other })
-      const looked: Array<number> = []
-      const elsewhere: TopicPartitions.TopicPartitionsService = {
-        ...partitions,
-        has: () => false,
-        look: (...wanted) => {
-          looked.push(wanted[1])
-          return partitions.look(...wanted)
-        }
+it.live("a shard finder asks about 300 partitions together, and looks singly only for a missing one", () =>
+  Effect.gen(function* () {
+    const create = { tenant: "default", name: "t", engine: "memory", partitions: 300 }
+    yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), ...create })
+    const topic = topicOf((yield* Metadata).image(), "default", "t") as Topic
+    const writers = yield* makePartitionWriters
+    yield* writers.appendOne(topic, 299, { timestampMs: 1, key: undefined, value: Buffer.from("v"), headers: [] })
+    const partitions = yield* TopicPartitions.TopicPartitions
+    const looked: Array<number> = []
+    const elsewhere: TopicPartitions.TopicPartitionsService = {
+      ...partitions,
+      has: () => false,
+      look: (...wanted) => {
+        looked.push(wanted[1])
+        return partitions.look(...wanted)
       }
-      const all = Array.from({ length: 301 }, (_, partition) => partition)
-      const found = yield* Effect.flatMap(shardFinder(topic, all), (find) =>
-        Effect.forEach(all, (partition) => Effect.orElseSucceed(find(partition), () => undefined))
-      ).pipe(Effect.provideService(TopicPartitions.TopicPartitions, elsewhere))
-      expect(looked).toEqual(all.slice(-looks))
-      expect(found.slice(298).map((shard) => shard?.committedOffset())).toEqual([0, 1, undefined])
-      // Only a single look creates a partition that was never written.
-      expect(yield* StoredShards.list(yield* ShardEngines.ShardEngines, topic)).toHaveLength(Math.min(looks, 300))
-      const alone = yield* partitions.look(topic, 299)
-      expect(alone.sizeBytes()).toBeGreaterThan(0)
-      expect(found[299]?.sizeBytes()).toBe(alone.sizeBytes())
-      expect((yield* new TopicReader(topic, 299, found[299]).read(0)).records).toHaveLength(1)
-    }).pipe(Effect.scoped, Effect.provide(servicesOf(version)))
+    }
+    const all = Array.from({ length: 301 }, (_, partition) => partition)
+    const found = yield* Effect.flatMap(shardFinder(topic, all), (find) =>
+      Effect.forEach(all, (partition) => Effect.orElseSucceed(find(partition), () => undefined))
+    ).pipe(Effect.provideService(TopicPartitions.TopicPartitions, elsewhere))
+    expect(looked).toEqual([300])
+    expect(found.slice(298).map((shard) => shard?.committedOffset())).toEqual([0, 1, undefined])
+    // Only a single look creates a partition that was never written.
+    expect(yield* StoredShards.list(yield* ShardEngines.ShardEngines, topic)).toHaveLength(1)
+    const alone = yield* partitions.look(topic, 299)
+    expect(alone.sizeBytes()).toBeGreaterThan(0)
+    expect(found[299]?.sizeBytes()).toBe(alone.sizeBytes())
+    expect((yield* new TopicReader(topic, 299, found[299]).read(0)).records).toHaveLength(1)
+  }).pipe(Effect.scoped, Effect.provide(services))
 )

@@ -1,5 +1,5 @@
 /**
- * What shard groups ask each other about MQTT client ids. Each payload names its call in `is`.
+ * What shard groups ask each other about MQTT client ids. Each payload names its call in `is`. The claims themselves are in `ClientDirectory`.
  */
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
@@ -7,29 +7,8 @@ import * as Schema from "effect/Schema"
 import { quicklyChecked } from "../json/CheckedJson.js"
 
 export const claimsChannel = "clients/2"
-/** @deprecated The channel of release 0.5, which nodes no longer speak. */
-export const clientsChannel = "clients/1"
 
 const named = { tenant: Schema.String, clientId: Schema.String }
-
-/** From the group that the client came to, to the keeper of its id. Answered when nobody else has a claim any more. */
-const Claim = Rpc.make("claim", {
-  payload: { is: Schema.Literal("claim"), ...named, /** The client wants nothing of what was. */ isClean: Schema.Boolean },
-  success: Schema.Struct({
-    /** For `Settled`. */
-    number: Schema.Int,
-    /** The group that has the client's session, or shall have it. */
-    home: Schema.Int,
-    /** A group that may have a session was not heard, so no new session may take its place, and sessions are compared later. */
-    isUncertain: Schema.Boolean
-  })
-})
-export type Claim = typeof Claim.payloadSchema.Type
-export type Granted = typeof Claim.successSchema.Type
-
-/** The client is in, or has gone: the next claim may be looked at. */
-const Settled = Rpc.make("settled", { payload: { is: Schema.Literal("settled"), number: Schema.Int }, success: Schema.Boolean })
-export type Settled = typeof Settled.payloadSchema.Type
 
 /** When somebody was last connected to the session that is left; 0: there is none. `isEnding`: the end of a session is not durable yet. */
 const Found = Schema.Struct({ seenAtMs: Schema.Number, isEnding: Schema.optional(Schema.Boolean) })
@@ -63,6 +42,6 @@ const Compare = Rpc.make("compare", {
 export type Compare = typeof Compare.payloadSchema.Type
 export type Compared = typeof Compare.successSchema.Type
 
-export type ClaimWord = Claim | Settled | Find | Look | Drop | Compare
+export type ClaimWord = Find | Look | Drop | Compare
 
-export class ClaimRpcs extends RpcGroup.make(Claim, Settled, Find, Look, Drop, Compare) {}
+export class ClaimRpcs extends RpcGroup.make(Find, Look, Drop, Compare) {}

@@ -17,9 +17,9 @@ const Text = Schema.String
 export class ConsumerRefused extends Schema.TaggedError<ConsumerRefused>()("ConsumerRefused", {
   reason: Schema.Literals(["elsewhere", "unavailable", "full", "inUse"]),
   message: Text,
-  /** A write of the call may turn out to be stored. Version 0.6.0 does not send this. */
+  /** A write of the call may turn out to be stored. */
   isOutcomeUnknown: Schema.optional(Schema.Boolean),
-  /** The record of a `Hold` exceeds the storage engine's limit, so a retry cannot succeed. Version 0.6.0 does not send this. */
+  /** The record of a `Hold` exceeds the storage engine's limit, so a retry cannot succeed. */
   isTooLarge: Schema.optional(Schema.Boolean)
 }) {}
 
@@ -43,7 +43,7 @@ const group = { group: Text }
 /** A batch of one record. */
 const PackedRecord = Schema.Uint8Array
 
-/** As `Fetch` of `PartitionRpcs`. Nodes send this and `OffsetAt` to each other only while one of them runs 0.6.0. */
+/** As `Fetch` of `PartitionRpcs`. This call and `OffsetAt` are not in `ConsumerRpcs`, because they reach another node as calls of `PartitionRpcs`. */
 export const Read = call("Read", { ...place, from: Int, bytesMax: Int, waitMs: Int }, Fetch.successSchema)
 
 export const OffsetAt = call("OffsetAt", { ...place, timeMs: Int }, Int)
@@ -93,7 +93,7 @@ export { RecordOwner }
 
 /**
  * Keeps a record out of its partition. With a `producer` it waits for `Resolve`, and is dropped at `dueMs`; else it is appended then.
- * Only its `user` may resolve it. With an `owner`, it is appended only if that user may still write the topic; release 0.6 ignores that field.
+ * Only its `user` may resolve it. With an `owner`, it is appended only if that user may still write the topic.
  */
 export const Hold = call(
   "Hold",
@@ -105,7 +105,7 @@ export const Hold = call(
     user: Text,
     producer: Schema.optional(Text),
     owner: Schema.optional(RecordOwner),
-    /** It comes from a producer, and is refused at the disk reserve, unlike the retry of a consumer. Release 0.7.0 ignores this. */
+    /** It comes from a producer, and is refused at the disk reserve, unlike the retry of a consumer. */
     isNew: Schema.optional(Schema.Boolean)
   },
   Schema.Void
@@ -127,7 +127,7 @@ export const Describe = call(
   group,
   Schema.Struct({
     members: Schema.Array(Member),
-    /** `pass` is as in `CursorState`. Releases before 0.7.1 do not send it. */
+    /** `pass` is as in `CursorState`. */
     cursors: Schema.Array(Schema.Struct({ ...place, offset: Int, pending: Int, pass: Schema.optional(Int) }))
   })
 )
@@ -142,8 +142,6 @@ export const Reset = call(
 export const consumerChannel = "consumers/1"
 
 export class ConsumerRpcs extends RpcGroup.make(
-  Read,
-  OffsetAt,
   Report,
   Commit,
   Position,
@@ -157,7 +155,7 @@ export class ConsumerRpcs extends RpcGroup.make(
   Reset
 ) {}
 
-type AnyCall = RpcGroup.Rpcs<typeof ConsumerRpcs>
+type AnyCall = RpcGroup.Rpcs<typeof ConsumerRpcs> | typeof Read | typeof OffsetAt
 export type ConsumerCall = AnyCall["_tag"]
 export type CallOf<Tag extends ConsumerCall> = Rpc.Payload<Rpc.ExtractTag<AnyCall, Tag>>
 export type AnswerOf<Tag extends ConsumerCall> = Rpc.Success<Rpc.ExtractTag<AnyCall, Tag>>

@@ -1,23 +1,22 @@
 /**
  * What nodes call on each other for the partitions of stored topics: a node appends to those that others have, and looks into them.
  *
- * Frozen as version 1, as `MetadataRpcs` is. A newer call is sent only once every registered node knows it.
+ * Frozen as version 1, as `MetadataRpcs` is.
  */
-import { versionOf } from "../Features.js"
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
 
 const place = { tenant: Schema.String, topic: Schema.String, partition: Schema.Int }
 
-/** The call is refused if another topic has the name by now. Version 0.6.0 ignores this. */
+/** The call is refused if another topic has the name by now. */
 const topicId = Schema.optional(Schema.Int)
 
 /** `elsewhere`: the node that is asked does not have the partition (yet, or any more). `trimmed`: the offset is not there. Else as a `StorageError` says. */
 export class PartitionRefused extends Schema.TaggedError<PartitionRefused>()("PartitionRefused", {
   reason: Schema.String,
   message: Schema.String,
-  /** Some batches of an `Append` may be stored. Version 0.6.0 does not send this. */
+  /** Some batches of an `Append` may be stored. */
   isOutcomeUnknown: Schema.optional(Schema.Boolean)
 }) {}
 
@@ -27,11 +26,11 @@ export const Append = Rpc.make("Append", {
     ...place,
     topicId,
     batches: Schema.Array(Schema.Uint8Array),
-    /** Rises with each call of the sender, whom the producer id of the batches names. Since 0.6. */
+    /** Rises with each call of the sender, whom the producer id of the batches names. */
     attempt: Schema.optional(Schema.Int),
     /** An earlier call may have appended the batches, at or after this offset. */
     repeatedFrom: Schema.optional(Schema.Int),
-    /** For each batch, the source id of each record, or "" if it has none. Repeats are left out. Releases before 0.7.1 ignore this. */
+    /** For each batch, the source id of each record, or "" if it has none. Repeats are left out. */
     sourceIds: Schema.optional(Schema.Array(Schema.Array(Schema.String)))
   },
   /** The base offset is -1 for a batch from which a repeat was left out. */
@@ -50,9 +49,6 @@ export const Ends = Rpc.make("Ends", {
   }),
   error: PartitionRefused
 })
-
-/** The first release that answers `EndsOfMany`. */
-export const endsOfManySince = versionOf("ends-of-many")
 
 /** The offsets are in the order of the partitions in the request. A partition that is among `refusals` has the offsets 0. */
 export const EndsOfMany = Rpc.make("EndsOfMany", {
@@ -96,9 +92,6 @@ export const OffsetForTimestamp = Rpc.make("OffsetForTimestamp", {
   success: Schema.Struct({ offset: Schema.Int }),
   error: PartitionRefused
 })
-
-/** The first release that answers `Fetch`. */
-export const fetchSince = versionOf("partition-fetch")
 
 /**
  * Reads as a `read_committed` consumer, and waits up to `waitMs` at the end of the partition. Outside of the partition, or with a `bytesMax`

@@ -104,8 +104,6 @@ const samplesByCall: Readonly<
     results: ["pending", "unknown", { status: 200, sizeBytes: 2, bytes: Buffer.from("[]") }]
   },
   PollTrace: { payloads: [{ watchId: "w", clientId: "c", isLast: false }], results: [null, { packets: [], missed: 3 }] },
-  claim: { payloads: [{ is: "claim", ...client, isClean: true }], results: [{ number: 1, home: 2, isUncertain: false }] },
-  settled: { payloads: [{ is: "settled", number: 1 }], results: [true] },
   find: { payloads: [{ is: "find", ...client, isClean: false }], results: [{ seenAtMs: 1_700_000_000_000 }] },
   look: { payloads: [{ is: "look", ...client }], results: [{ seenAtMs: 0 }] },
   drop: { payloads: [{ is: "drop", ...client }], results: [true] },

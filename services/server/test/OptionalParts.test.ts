@@ -52,8 +52,8 @@ it("the strict names require the optional parts", () => {
 })
 
 it("the deprecated names require none", () => {
-  needs(Layer.mergeAll(MqttServer.layer(options), KafkaServer.layer(options), AmqpServer.layer(options))).toBeNever()
-  needs(Protocols.layer([Mqtt.protocol, Kafka.protocol, Amqp.protocol, RocketMq.protocol])).toBeNever()
+  needs(Layer.mergeAll(KafkaServer.layer(options), AmqpServer.layer(options))).toBeNever()
+  needs(Protocols.layer([Kafka.protocol, Amqp.protocol])).toBeNever()
 })
 
 it("one forgotten part does not compile", () => {

@@ -77,7 +77,8 @@ const sessionsLayer = Layer.sync(Sessions, () => {
             values: () => byClientId.values(),
             kick: (clientId: string) => byClientId.get(clientId)?.client !== undefined,
             clear: (clientId: string) => byClientId.get(clientId)?.outbound.queuedCount,
-            delete: (clientId: string) => byClientId.delete(clientId)
+            delete: (clientId: string) => byClientId.delete(clientId),
+            deleteAll: () => byClientId.clear()
           }
         : undefined
   }

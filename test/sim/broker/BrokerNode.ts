@@ -18,6 +18,7 @@ import type { Member } from "@effectmq/schemas/raft/Membership"
 import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import * as Bans from "@effectmq/security/Bans"
 import * as FlappingDetector from "@effectmq/security/FlappingDetector"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -113,8 +114,9 @@ export class BrokerNode {
       Layer.provide(Layer.succeed(Disk, disk))
     )
     const listener = { kind: "tcp", host: "127.0.0.1", port: 1883 } as const
-    return MqttServer.layer({ listeners: [listener], mqtt: { sysIntervalMs: 0 } }).pipe(
+    return MqttServer.layerStrict({ listeners: [listener], mqtt: { sysIntervalMs: 0 } }).pipe(
       Layer.provide(Layer.mergeAll(anybody, AclAuthorizer.layerAllowAll, Bans.layerNone, FlappingDetector.layerOff)),
+      Layer.provide(OptionalParts.layerNone),
       Layer.provide(Layer.mergeAll(Messaging.layer(messaging), SessionStore.layer({}))),
       Layer.provideMerge(MemoryNetwork.layer()),
       Layer.provide(Layer.mergeAll(ShardEngines.layerOf([engine]), ConnectionLimits.layer())),

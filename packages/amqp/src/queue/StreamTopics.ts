@@ -22,11 +22,10 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
-import type { TopicCompression } from "@effectmq/storage/topics/TopicCompression"
+import { compressionOf, type TopicCompression } from "@effectmq/storage/topics/TopicCompression"
 import { openPartition } from "@effectmq/storage/topics/TopicShard"
 import * as TopicShards from "@effectmq/storage/topics/TopicShards"
 import { checkText } from "@effectmq/metadata/core/deciders/validate"
-import { ownCompressionOf } from "@effectmq/topics/ownCompressionOf"
 import { type TopicPartitionsService, topicPartitions } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -205,7 +204,7 @@ export class StreamTopics {
         foreignTopic: isMadeFor(topic, queue) ? undefined : topic.name,
         ownTopic: isMadeFor(topic, queue) ? topic.name : undefined,
         mqttFilter: () => handle.latest.mqttFilter,
-        compression: () => ownCompressionOf(this.metadata.image(), handle.latest),
+        compression: () => compressionOf(handle.latest),
         configure: (now) => {
           const change = retentionChange(last, now)
           last = now

@@ -112,7 +112,7 @@ export class BatchForwarder {
 export const makeBatchForwarder = Effect.gen(function* () {
   const partitions = yield* topicPartitions
   if (partitions === allLocal || (yield* ClusterContext).isStandalone) return undefined
-  const reaches = (topic: Topic, index: number): boolean => partitions.isOffline?.(topic, index) !== true
+  const reaches = (topic: Topic, index: number): boolean => !partitions.isOffline(topic, index)
   // Waiting batches hold their connection back, so they wait longer only for a partition that can get a leader.
   const appenderOf = (topic: Topic, index: number) => partitions.appender(topic, index, undefined, () => reaches(topic, index))
   const forwarder = new BatchForwarder(appenderOf, reaches)

@@ -45,7 +45,7 @@ export interface SessionFacts {
     readonly inflightCount: number
     readonly queuedCount: number
     /** In the order in which their identifiers were given. */
-    inOrder?(): ReadonlyArray<InflightFacts>
+    inOrder(): ReadonlyArray<InflightFacts>
   }
   /** Messages that did not reach the client. */
   readonly droppedCount?: number
@@ -67,11 +67,11 @@ export interface TenantSessions {
   /** Ends the connection; answers whether there was one. */
   kick(clientId: string): boolean
   /** Drops what waits for the client; answers how many messages that were, undefined where there is no session. */
-  clear?(clientId: string): number | undefined
+  clear(clientId: string): number | undefined
   /** Ends the session and its connection; answers whether there was one. */
   delete(clientId: string): boolean
   /** Ends all sessions, in steps. */
-  deleteAll?(): void
+  deleteAll(): void
 }
 
 export interface SessionsService {
@@ -83,11 +83,6 @@ export interface SessionsService {
 
 export class Sessions extends Context.Service<Sessions, SessionsService>()("@effectmq/server/Sessions") {}
 
-export const deleteAllOf = (sessions: TenantSessions): void => {
-  if (sessions.deleteAll !== undefined) sessions.deleteAll()
-  else for (const { clientId } of [...sessions.values()]) sessions.delete(clientId)
-}
-
 /** Those of all shard groups on a node, as one. */
 export const mergedSessions = (groups: ReadonlyArray<TenantSessions>): TenantSessions | undefined => {
   if (groups.length <= 1) return groups[0]
@@ -97,13 +92,15 @@ export const mergedSessions = (groups: ReadonlyArray<TenantSessions>): TenantSes
     queuedCount: groups.every(({ queuedCount }) => queuedCount !== undefined)
       ? groups.reduce((sum, { queuedCount = 0 }) => sum + queuedCount, 0)
       : undefined,
-    deleteAll: () => groups.forEach(deleteAllOf),
+    deleteAll: () => {
+      for (const one of groups) one.deleteAll()
+    },
     get: (clientId) => having(clientId)?.get(clientId),
     *values() {
       for (const one of groups) yield* one.values()
     },
     kick: (clientId) => having(clientId)?.kick(clientId) ?? false,
-    clear: (clientId) => having(clientId)?.clear?.(clientId),
+    clear: (clientId) => having(clientId)?.clear(clientId),
     delete: (clientId) => having(clientId)?.delete(clientId) ?? false
   }
 }

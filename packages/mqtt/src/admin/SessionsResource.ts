@@ -24,7 +24,9 @@ const none: TenantSessions = {
   get: () => undefined,
   values: () => new Map<string, SessionFacts>().values(),
   kick: () => false,
-  delete: () => false
+  clear: () => undefined,
+  delete: () => false,
+  deleteAll: () => {}
 }
 
 const sessionsOf = (tenantId: string) =>
@@ -85,18 +87,21 @@ const payloadBytesOf = ({ message }: InflightFacts): number => {
 }
 
 const inflightOf = (session: SessionFacts): ReadonlyArray<InflightMessage> =>
-  (session.outbound.inOrder?.() ?? []).slice(0, inflightShownMax).map((delivery) => {
-    const { dup, message, packetId, qos } = delivery
-    return {
-      packetId,
-      qos,
-      topic: message?.topic ?? null,
-      payloadBytes: payloadBytesOf(delivery),
-      state: stateOf(delivery),
-      duplicate: dup,
-      publishedAtMs: message?.publishedAtMs ?? null
-    }
-  })
+  session.outbound
+    .inOrder()
+    .slice(0, inflightShownMax)
+    .map((delivery) => {
+      const { dup, message, packetId, qos } = delivery
+      return {
+        packetId,
+        qos,
+        topic: message?.topic ?? null,
+        payloadBytes: payloadBytesOf(delivery),
+        state: stateOf(delivery),
+        duplicate: dup,
+        publishedAtMs: message?.publishedAtMs ?? null
+      }
+    })
 
 const listSessions = handle(mqttRoutes, "GET /sessions", function* (request) {
   const wished = yield* request.query()
@@ -147,7 +152,7 @@ const clearSession = handle(mqttRoutes, "POST /sessions/:clientId/clear", functi
   const tenantId = yield* tenant
   const sessions = yield* sessionsOf(tenantId)
   const { clientId } = request.params
-  const messages = sessions.clear?.(clientId)
+  const messages = sessions.clear(clientId)
   if (messages === undefined) return yield* Effect.fail(unknown(clientId))
   yield* audited(tenantId, "session-clear", clientId)
   return ok({ messages })

@@ -9,7 +9,7 @@ import type * as Sessions from "@effectmq/schemas/admin/Sessions"
 import type * as SlowSubscribers from "@effectmq/schemas/admin/SlowSubscribers"
 import { mqttRoutes } from "@effectmq/schemas/admin/routes/mqttRoutes"
 import * as Effect from "effect/Effect"
-import { deleteAllOf, type SessionsService, Sessions as SessionsTag } from "./Sessions.js"
+import { type SessionsService, Sessions as SessionsTag } from "./Sessions.js"
 import { handlers } from "./SessionsResource.js"
 import { shutOutSessions } from "./shutOutSessions.js"
 
@@ -62,7 +62,7 @@ export const mqttAdmin = (sessions: SessionsService): ProtocolAdmin => {
     persistentSessions: (tenant) => sessions.ofTenant(tenant)?.persistentCount ?? 0,
     clearTenant: (tenant) => {
       const own = sessions.ofTenant(tenant)
-      if (own !== undefined) deleteAllOf(own)
+      own?.deleteAll()
     }
   }
 }

@@ -19,8 +19,8 @@ import { DirectoryCaller } from "./DirectoryCaller.js"
 import { type ClaimHandler, claimCalls } from "./claimCalls.js"
 import { ParkedClient } from "../handover/ParkedClient.js"
 import { seenAtMs as seenAtMsOf } from "../sessions/sessionTimes.js"
-import type { Claim, Compared, Found, Granted } from "@effectmq/schemas/rpc/ClientClaims"
-import { ClientIdKeeper, claimMsMax, silentMsMax } from "./ClientIdKeeper.js"
+import type { Compared, Found } from "@effectmq/schemas/rpc/ClientClaims"
+import { type Claim, ClientIdKeeper, claimMsMax, type Granted, silentMsMax } from "./ClientIdKeeper.js"
 import { OpenQuestions } from "./OpenQuestions.js"
 
 export interface ClientClaimsParts {
@@ -30,7 +30,7 @@ export interface ClientClaimsParts {
   registries(): Iterable<readonly [tenant: string, registry: SessionRegistry]>
   registry(tenant: string): SessionRegistry | undefined
   /** Whether the other groups may have admitted clients without this one. Its directory is then out of date. */
-  mayBeBehind?(): boolean
+  mayBeBehind(): boolean
   log(level: "info" | "warn", message: string, fields: Readonly<Record<string, unknown>>): void
 }
 
@@ -57,7 +57,7 @@ export interface ClientClaims {
     isPersistent?: boolean
   ): void
   /** A session of this group has begun or ended. */
-  sessionChanged?(tenant: string, clientId: string, exists: boolean): void
+  sessionChanged(tenant: string, clientId: string, exists: boolean): void
 }
 
 export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, never, Scope> =>
@@ -73,20 +73,13 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
       if (count > 0) parts.log("warn", message, count === 1 ? { group, clientId } : { group, clientId, count })
     }
 
-    const answerTo = (...[word, from, answer, sinceMs = uptimeMs()]: [...Parameters<ClaimHandler>, number?]): void => {
+    const answerTo = (...[word, answer, sinceMs = uptimeMs()]: [...Parameters<ClaimHandler>, number?]): void => {
       switch (word.is) {
-        case "claim":
-          // Only release 0.6.0 and older claim this way, and they keep no list here.
-          directory.forget(from)
-          return keeper.claim(from, word, answer)
-        case "settled":
-          keeper.settled(word.number)
-          return answer(true)
         case "find": {
           const registry = parts.registry(word.tenant)
           // The input of a moving client may hold publishes and a DISCONNECT, which come before the takeover.
           if (registry?.get(word.clientId)?.client instanceof ParkedClient && uptimeMs() - sinceMs < parkedMsMax)
-            return void time.after(againMs, () => isOver || answerTo(word, from, answer, sinceMs))
+            return void time.after(againMs, () => isOver || answerTo(word, answer, sinceMs))
           registry?.get(word.clientId)?.client?.handleWaitingInput?.()
           registry?.clientCame(word.clientId, word.isClean)
           const found: Found = { seenAtMs: registry?.leave(word.clientId, word.isClean) ?? 0 }
@@ -97,7 +90,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
             if (--openCount === 0) answer(isEnding ? { ...found, isEnding } : found)
           }
           if (word.isClean) registry.ending.whenDurable(word.clientId, ended)
-          return registry.pendingWills.whenPublished(word.clientId, ended)
+          return registry.wills.pending.whenPublished(word.clientId, ended)
         }
         case "look": {
           const found: Found = { seenAtMs: parts.registry(word.tenant)?.seenAtMs(word.clientId, true) ?? 0 }
@@ -151,7 +144,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
     const view = { layout: () => layout, version: () => groups.version?.() ?? 0 }
     // While a group is offline, any group may keep the delayed will of one of its clients, and has to hear that the client is back.
     const decide: DirectoryParts["claim"] = (from, word, answer, mayHave) =>
-      keeper.claim(from, word, answer, groups.lost().length > 0 || parts.mayBeBehind?.() === true ? undefined : mayHave)
+      keeper.claim(from, word, answer, groups.lost().length > 0 || parts.mayBeBehind() ? undefined : mayHave)
     const directory = new ClientDirectory({
       ...view,
       afterTick: (task) => time.afterTick(task),
@@ -169,7 +162,6 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
           for (const { clientId } of registry.sessionsByClientId.owners()) yield keyOf(tenant, clientId)
       }
     })
-    const hasDirectory = (groupId: number) => groups.isBeforeScaleOut?.(groupId) !== true
     const want = yield* keepLinks(groups.transport)
     const callOwners = () =>
       want(
@@ -180,7 +172,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
             channel: directoryChannel,
             open: streamed((made) => caller.connected(groupId, made))
           }
-          return groupId === own || !hasDirectory(groupId) ? [] : link
+          return groupId === own ? [] : link
         })
       )
     yield* groups.transport.accept(
@@ -271,7 +263,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
       // One of the two was away.
       for (const groupId of known) if (!before.has(groupId)) compare(groupId)
       open.keepOnly(known)
-      directory.retain((groupId) => wasOffline !== true && known.has(groupId) && hasDirectory(groupId))
+      directory.retain((groupId) => wasOffline !== true && known.has(groupId))
       callOwners()
       if (layout === layoutNow()) return
       layout = layoutNow()
@@ -293,9 +285,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
         decide(own, word, answer, (groupId) => directory.mayHave(groupId, key))
         return (number) => keeper.settled(number)
       }
-      if (hasDirectory(groupIdOf(target))) return caller.claim(groupIdOf(target), key, word.isClean, answer)
-      ask(target, word, answer)
-      return (number) => ask(target, { is: "settled", number }, () => {})
+      return caller.claim(groupIdOf(target), key, word.isClean, answer)
     }
     const claim = (word: Claim, isPersistent: boolean, untilMs: number, done: Parameters<ClientClaims["claim"]>[3]): void => {
       if (isOver) return done(undefined, () => {})
@@ -336,7 +326,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
     }
     return {
       claim: (tenant, clientId, isClean, done, isPersistent = false) =>
-        claim({ is: "claim", tenant, clientId, isClean }, isPersistent, uptimeMs() + keeperMsMax, done),
+        claim({ tenant, clientId, isClean }, isPersistent, uptimeMs() + keeperMsMax, done),
       sessionChanged: (tenant, clientId, exists) => caller.sessionChanged(keyOf(tenant, clientId), exists)
     }
   })

@@ -10,7 +10,7 @@ import type { NodeLink, NodeLinkHandler } from "@effectmq/network/nodes/NodeTran
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import { type DirectoryGrant, type DirectoryRequest, DirectoryRequests } from "@effectmq/schemas/rpc/ClientDirectory"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
-import type { Claim, Granted } from "@effectmq/schemas/rpc/ClientClaims"
+import type { Claim, Granted } from "./ClientIdKeeper.js"
 
 export interface DirectoryParts {
   /** Names the groups that share the client ids now. */
@@ -45,7 +45,7 @@ export class ClientDirectory {
   constructor(private readonly parts: DirectoryParts) {}
 
   /** The group's list cannot be trusted. If the group has a link, it calls again and sends a new one. */
-  forget(groupId: number): void {
+  private forget(groupId: number): void {
     this.listsByGroup.delete(groupId)
     this.linksByGroup.get(groupId)?.close("the list of client ids is needed again")
     this.linksByGroup.delete(groupId)
@@ -80,7 +80,7 @@ export class ClientDirectory {
       // With older metadata than the caller's, this group may not know of an outage during which another one owned its ids.
       const isCurrent = version <= parts.version() && listsByGroup.get(from)?.layout === parts.layout()
       const mayHave = isCurrent ? (groupId: number) => this.mayHave(groupId, key) : undefined
-      parts.claim(from, { is: "claim", tenant: key.slice(0, at), clientId: key.slice(at + 1), isClean }, answer, mayHave)
+      parts.claim(from, { tenant: key.slice(0, at), clientId: key.slice(at + 1), isClean }, answer, mayHave)
     }
     /** The first frame is being handled. If the link ends, the rest is dropped like frames that were still on their way. */
     const frames = new Fifo<WaitingFrame>()

@@ -12,12 +12,29 @@
  */
 import { groupIdOf } from "@effectmq/messaging/cluster/BrokerNodes"
 import type { NodeTarget } from "@effectmq/network/nodes/NodeTransport"
-import type { Claim, ClaimWord, Find, Found, Granted, Look } from "@effectmq/schemas/rpc/ClientClaims"
+import type { ClaimWord, Find, Found, Look } from "@effectmq/schemas/rpc/ClientClaims"
+
+/** The request for a client id, from the group to which the client has connected. */
+export interface Claim {
+  readonly tenant: string
+  readonly clientId: string
+  /** The client wants a clean start. */
+  readonly isClean: boolean
+}
+
+export interface Granted {
+  /** Identifies the claim when it is settled. */
+  readonly number: number
+  /** The group that has the client's session, or shall have it. */
+  readonly home: number
+  /** A group that may have a session did not answer, so no new session may take its place, and sessions are compared later. */
+  readonly isUncertain: boolean
+}
 
 export interface KeeperParts {
   alive(): ReadonlyArray<NodeTarget>
   /** Whether a group that may have sessions is offline, and therefore missing from `alive`. */
-  isAnyOffline?(): boolean
+  isAnyOffline(): boolean
   ask(target: NodeTarget, word: ClaimWord, done: (answer: unknown) => void): void
   uptimeMs(): number
   /** Returns how to stop it. */
@@ -90,7 +107,7 @@ export class ClientIdKeeper {
     const { clientId, isClean, tenant } = claim
     const seen = new Map<number, number>()
     const groups = this.parts.alive().filter((target) => mayHave(groupIdOf(target)))
-    const wasAnyOffline = this.parts.isAnyOffline?.() === true
+    const wasAnyOffline = this.parts.isAnyOffline()
     let left = groups.length
     let endingGroupId: number | undefined
     const decide = () => {

@@ -9,7 +9,7 @@ import type { Time } from "@effectmq/runtime/clock/Time"
 import type { NodeLink, NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import { DirectoryGrants, type DirectoryRequest } from "@effectmq/schemas/rpc/ClientDirectory"
-import type { Granted } from "@effectmq/schemas/rpc/ClientClaims"
+import type { Granted } from "./ClientIdKeeper.js"
 
 export interface CallerParts {
   readonly time: Time

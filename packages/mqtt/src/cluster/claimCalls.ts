@@ -7,7 +7,7 @@ import { type NodeTarget, NodeTransport } from "@effectmq/network/nodes/NodeTran
 import { ClaimRpcs, type ClaimWord, claimsChannel } from "@effectmq/schemas/rpc/ClientClaims"
 import * as Effect from "effect/Effect"
 
-export type ClaimHandler = (word: ClaimWord, from: number, answer: (result: NonNullable<unknown>) => void) => void
+export type ClaimHandler = (word: ClaimWord, answer: (result: NonNullable<unknown>) => void) => void
 
 const callsMax = 100_000
 /** Short, since a group that moves is back in a moment and its clients wait. */
@@ -16,15 +16,15 @@ const backOffMs = 20
 /** Returns how to ask. `done` is called once, with undefined where no answer came. */
 export const claimCalls = (nodes: BrokerNodes, handler: ClaimHandler) =>
   Effect.gen(function* () {
-    const served = (word: ClaimWord, { nodeId }: NodeRpcBrief.BriefCallerNode, answer: (result: never) => void) =>
-      handler(word, nodeId, (result) => answer(result as never))
-    const handlers = { claim: served, settled: served, find: served, look: served, drop: served, compare: served }
+    const served = (word: ClaimWord, _caller: NodeRpcBrief.BriefCallerNode, answer: (result: never) => void) =>
+      handler(word, (result) => answer(result as never))
+    const handlers = { find: served, look: served, drop: served, compare: served }
     yield* NodeRpcBrief.serve(ClaimRpcs, claimsChannel, handlers, { callsMax })
     const peers = yield* NodeRpcBrief.peers(ClaimRpcs, claimsChannel, { callsMax, backOffMs, backOffMsMax: backOffMs })
     const stop = nodes.onChange(() => peers.retain(nodes.alive().map(({ nodeId }) => nodeId)))
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     return (target: NodeTarget, word: ClaimWord, done: (answer: unknown) => void): void => {
-      if (target.nodeId === nodes.transport.nodeId) handler(word, target.nodeId, done)
+      if (target.nodeId === nodes.transport.nodeId) handler(word, done)
       else peers.at(target)(word.is, word as never, (_, result) => done(result))
     }
   }).pipe(Effect.provideService(NodeTransport, nodes.transport))

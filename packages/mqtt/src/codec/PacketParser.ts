@@ -26,8 +26,6 @@ import { TopicCache } from "./TopicName.js"
 import { decodeUnsubscribe } from "./Unsubscribe.js"
 import type { PacketTap } from "@effectmq/network/clients/PacketTap"
 
-export type { ParsedPublish } from "./ParsedPublish.js"
-
 /**
  * Called inside `push` and `resume`, in the order of the packets. May call `stop` or `close` of the parser. A
  * `MalformedPacket` that it throws is treated as if the parser had found it.

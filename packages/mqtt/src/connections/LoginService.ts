@@ -13,8 +13,8 @@ import type { Login, LoginAnswer, Refusal, TenantSessions } from "./core/Connect
 export interface LoginParts extends LoginPorts {
   readonly flapping: FlappingDetectorService
   readonly tenant: (tenant: string) => Effect.Effect<TenantSessions | undefined, StorageError>
-  /** The result of `tenant` if it is known without waiting; otherwise false. Without this member, every login starts a fiber. */
-  readonly tenantNow?: (tenant: string) => TenantSessions | undefined | false
+  /** The result of `tenant` if it is known without waiting; otherwise false. */
+  readonly tenantNow: (tenant: string) => TenantSessions | undefined | false
 }
 
 const codeByReason: Readonly<Record<LoginRefused["reason"], number>> = {
@@ -87,7 +87,7 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>): 
       if (principal instanceof LoginRefused) return refused(principal)
       const refusal = flappingRefusal(principal, credentials)
       if (refusal !== undefined) return refused(refusal)
-      const tenant = parts.tenantNow === undefined ? false : parts.tenantNow(principal.tenant)
+      const tenant = parts.tenantNow(principal.tenant)
       return tenant === false ? admitted(principal, credentials) : admitTo(tenant, principal, credentials)
     } catch (defect) {
       return Effect.die(defect)

@@ -9,5 +9,5 @@ export const pacedAnswer = ({ context: { answers } }: Session, answer: () => voi
     answer()
     return false
   }
-  return answers === undefined ? answer : () => answers.run({ step })
+  return () => answers.run({ step })
 }

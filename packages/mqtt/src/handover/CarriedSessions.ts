@@ -13,6 +13,7 @@ import { type Delivery, notStored } from "../sessions/core/outbound/Delivery.js"
 import { storedOf } from "../sessions/core/KeptSubscription.js"
 import type { Session } from "../sessions/core/Session.js"
 import type { SessionContext } from "../sessions/core/SessionPorts.js"
+import { willOriginOf } from "../sessions/core/Origins.js"
 import * as Records from "../sessions/core/SessionRecords.js"
 import type { SessionRegistry } from "../sessions/SessionRegistry.js"
 import { makeSession } from "../persistence/makeSession.js"
@@ -100,7 +101,7 @@ const sessionOf = (carried: CarriedSession, ...[context, registry, wills]: Param
     return isCurrent ? stored : undefined
   }
   const header = Records.decodeHeader(bytesOf(clean.header))
-  const willOrigin = header.will && Records.willOriginOf(clientId, header.incarnation, connection)
+  const willOrigin = header.will && willOriginOf(clientId, header.incarnation, connection)
   // Without the record, the will has been published since the session was saved.
   if (willOrigin !== undefined && !wills.delete(willOrigin)) return undefined
   const subscriptionsByFilter = new Map(

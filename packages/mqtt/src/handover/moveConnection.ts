@@ -32,7 +32,7 @@ export const park = (client: ClientConnection, parking: Parking, groupId: number
     epoch,
     clientId: client.clientId,
     connection: session.connection,
-    proof: client.context.login.proofOf?.(principal),
+    proof: client.context.login.proofOf(principal),
     version: client.version,
     isBridge: client.parser.isBridge,
     authenticationMethod: client.authenticationMethod,
@@ -84,7 +84,7 @@ export const resume = (
     return client
   }
   const subject = { principal: login.principal, clientId: moved.clientId, address: connection.remoteAddress }
-  const admitted = context.login.readmit?.(subject, moved.proof)
+  const admitted = context.login.readmit(subject, moved.proof)
   if (admitted === undefined) {
     parked.end(ReasonCode.notAuthorized)
     client.end(ReasonCode.notAuthorized, "the login is no longer valid")

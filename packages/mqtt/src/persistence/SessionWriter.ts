@@ -18,7 +18,8 @@ import type { Time } from "@effectmq/runtime/clock/Time"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type { Gate, Session } from "../sessions/core/Session.js"
+import type { Session } from "../sessions/core/Session.js"
+import type { Gate } from "../sessions/core/outbound/Delivery.js"
 import {
   encodeHeader,
   encodeProgress,

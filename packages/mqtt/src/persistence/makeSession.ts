@@ -2,10 +2,11 @@
  * Creates a session and its subscriptions from its records.
  */
 import { parseFilter } from "@effectmq/messaging/topics/core/TopicFilter"
-import { Session, type SubscribeTarget } from "../sessions/core/Session.js"
+import { Session } from "../sessions/core/Session.js"
+import type { SubscribeTarget } from "../sessions/core/SubscribeTarget.js"
 import type { SessionContext } from "../sessions/core/SessionPorts.js"
 import type { StoredSubscription } from "../sessions/core/SessionRecords.js"
-import type { LoadedSession } from "../SessionStore.js"
+import type { LoadedSession } from "./LoadedSession.js"
 
 export const noLimits = { lengthMax: Number.POSITIVE_INFINITY, levelsMax: Number.POSITIVE_INFINITY }
 

@@ -15,7 +15,7 @@ const sum = (tenants: Pick<TenantTable, "values">, of: (tenant: OpenTenant) => n
 }
 
 const tenantCounts = {
-  wills: ({ registry }) => registry.willsPublished,
+  wills: ({ registry }) => registry.wills.publishedCount,
   slow: ({ slow }) => slow.slowDeliveries,
   resent: ({ counters }) => counters.resent,
   saturated: ({ counters }) => counters.droppedQos0Saturated,

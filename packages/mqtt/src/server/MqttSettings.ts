@@ -34,7 +34,6 @@ export const mqttOptions = (settings: Settings): MqttOptions => ({
   inflightMax: settings["mqtt.session.inflightMax"],
   inflightBytesMax: settings["mqtt.session.inflightBytesMax"],
   waitingBytesMax: settings["mqtt.unacknowledged.bytesMax"],
-  countsOverhead: true,
   queueMax: settings["mqtt.session.queueMax"],
   queueBytesMax: settings["mqtt.session.queueBytesMax"],
   queueDrop: settings["mqtt.session.queueDrop"],

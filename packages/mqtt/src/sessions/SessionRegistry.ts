@@ -5,41 +5,31 @@
  * - A client id has at most one session, and a session at most one connection.
  * - A session belongs to its user: another user who comes with the client id gets a new one, and the old one ends. What an anonymous
  *   client left goes on with whoever comes first: everybody could have come without a name too.
- * - A will is published at most once per connection that set it: when its delay has passed or its session ends, whichever is
- *   first, and not at all where the client said goodbye, came back in time, or was never let in [MQTT-3.1.2-8], [MQTT-3.1.2-10],
- *   [MQTT-3.1.3-9].
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { postponedMs, recheckPostponedMs } from "@effectmq/runtime/clock/NodeClock"
-import type { Will } from "../codec/Packets.js"
 import { ReasonCode } from "../codec/ReasonCode.js"
 import { clearQueue } from "./core/clearQueue.js"
 import { type ClientEvents, type DisconnectReason, noClientEvents } from "./core/ClientEvents.js"
 import { Session } from "./core/Session.js"
-import type { SessionContext, SessionOutput, SessionPublisher } from "./core/SessionPorts.js"
-import { readWillOrigin, type StoredWill, type WillOrigin, willOriginOf } from "./core/SessionRecords.js"
+import type { SessionContext, SessionOutput } from "./core/SessionPorts.js"
 import { TimerHeap } from "./core/TimerHeap.js"
 import { changeEach, changeInSteps } from "./changeInSteps.js"
 import { EndingSessions } from "./EndingSessions.js"
 import { loseExclusive } from "./loseExclusive.js"
 import type { OpenRequest } from "./OpenRequest.js"
-import { Outages } from "./Outages.js"
-import { PendingWills } from "./PendingWills.js"
 import { RestorePeriod } from "./RestorePeriod.js"
 import { type SessionSummary, summariesOf } from "./SessionSummary.js"
 import { SessionTable } from "./SessionTable.js"
 import { sessionSet } from "./sessionSet.js"
 import { expiryOf, seenAtMs, shiftTimes, willDueMsOf } from "./sessionTimes.js"
-import { keptWillOf, ownedBy, WillPublication } from "./WillPublication.js"
+import { SessionWills, type WillOwners } from "./SessionWills.js"
 
-export type { OpenRequest, SessionSummary }
-
-export class SessionRegistry {
+export class SessionRegistry implements WillOwners {
   readonly sessionsByClientId = new SessionTable<Session>()
   /** The sessions that have a client or a will. Work on connections must not visit a million offline sessions. */
   readonly active = sessionSet()
   private readonly timers = new TimerHeap()
-  readonly outages = new Outages(this.active, (session) => this.cancelWill(session))
   private lastIncarnation = 0
   /** When the restored sessions began to run. */
   private begunAtMs = 0
@@ -50,25 +40,20 @@ export class SessionRegistry {
   private isExpiring = false
   private connected = 0
   private persistent = 0
-  /** Wills published since start. */
-  willsPublished = 0
   /** Sessions that ended because their time was over, since start. */
   sessionsExpired = 0
-  /** Wills on their way. */
-  publishingCount = 0
-  private waiting: Array<() => void> = []
   events: ClientEvents = noClientEvents
   /** Called when a session begins and when its end is durable, apart from those that are restored. */
   onSession: ((clientId: string, exists: boolean) => void) | undefined = undefined
   readonly ending: EndingSessions
-  readonly pendingWills: PendingWills
+  readonly wills: SessionWills
 
   constructor(
     private readonly context: SessionContext<Session>,
     private readonly restore = new RestorePeriod()
   ) {
     this.ending = new EndingSessions(context.space.time, (clientId) => this.reportEnd(clientId))
-    this.pendingWills = new PendingWills(context.space.time, (clientId) => this.reportEnd(clientId))
+    this.wills = new SessionWills(context, restore, this)
     context.space.log.holdSessions(() => this.values())
   }
 
@@ -136,14 +121,14 @@ export class SessionRegistry {
     session.connection = Math.max(session.connection + 1, Math.floor(nowMs))
     this.connect(session, client, nowMs)
     if (session.durable) this.context.journal.headerChanged(session)
-    else this.keepWill(session)
+    else this.wills.store(session)
     return { session, present }
   }
 
   /** Gives a session that has no client its connection, and stores nothing. */
   connect(session: Session, client: SessionOutput, connectedAtMs: number): void {
     session.client = client
-    this.tellWill(session)
+    this.wills.changed(session)
     session.willDueMs = 0
     session.disconnectedAtMs = 0
     session.connectedAtMs = connectedAtMs
@@ -154,9 +139,9 @@ export class SessionRegistry {
   /** Its client has authenticated again, with other groups or roles. */
   renewed(session: Session, external: ExternalIdentity | undefined): void {
     session.external = external
-    this.tellWill(session)
+    this.wills.changed(session)
     if (session.durable) this.context.journal.headerChanged(session)
-    else this.keepWill(session)
+    else this.wills.store(session)
   }
 
   /**
@@ -172,12 +157,12 @@ export class SessionRegistry {
     session.clockShiftMs = this.clockShiftMs
     if (expirySeconds !== undefined) session.expirySeconds = expirySeconds
     // [MQTT-3.14.4-3]; and where the CONNECT has not been accepted there was none yet [MQTT-3.1.2-8].
-    if (!keepWill || !client.accepted) this.dropWill(session)
+    if (!keepWill || !client.accepted) this.wills.drop(session)
     if (client.accepted) this.events.disconnected(session, reason)
     if (session.expirySeconds === 0) return this.end(session)
     if (session.will !== undefined) session.willDueMs = nowMs + session.will.delaySeconds * 1000
     this.context.journal.headerChanged(session)
-    if (session.willDueMs !== 0 && session.willDueMs <= nowMs) this.publishWill(session)
+    if (session.willDueMs !== 0 && session.willDueMs <= nowMs) this.wills.publish(session)
     this.arm(session)
   }
 
@@ -227,7 +212,7 @@ export class SessionRegistry {
       this.end(session)
       return
     }
-    if (session.willDueMs !== 0 && session.willDueMs <= nowMs) this.publishWill(session)
+    if (session.willDueMs !== 0 && session.willDueMs <= nowMs) this.wills.publish(session)
     if (isDue) this.timers.set(session, nowMs + recheckPostponedMs)
     else this.arm(session, nowMs)
   }
@@ -238,10 +223,10 @@ export class SessionRegistry {
     const shiftMs = this.clockShiftMs
     this.isExpiring = true
     // The deadlines may be those of wills.
-    this.publishingCount++
+    this.wills.publishingCount++
     const step = () => {
       this.isExpiring = this.timers.advanceOne(nowMs + this.clockShiftMs - shiftMs)
-      if (!this.isExpiring) this.published()
+      if (!this.isExpiring) this.wills.finished()
       return this.isExpiring
     }
     changeInSteps(this.context, step)
@@ -267,14 +252,6 @@ export class SessionRegistry {
   clear(clientId: string): number | undefined {
     const session = this.sessionsByClientId.get(clientId)
     return session && clearQueue(session)
-  }
-
-  /** The cluster went on without this node: see `Outages`. */
-  endMissed(beforeMs: number, areWillsPublished: boolean | ((clientId: string, connection: number) => boolean)): void {
-    const isWillPublished = typeof areWillsPublished === "boolean" ? () => areWillsPublished : areWillsPublished
-    // The group must not save its sessions and leave before the published wills are cancelled.
-    this.publishingCount++
-    this.outages.add({ endedAtMs: beforeMs, isWillPublished }, () => this.published())
   }
 
   /** A client of another node has the filter to itself, and subscribed at the same time. */
@@ -320,7 +297,7 @@ export class SessionRegistry {
     this.sessionsByClientId.add(session)
     if (session.durable) this.persistent++
     session.willDueMs = willDueMsOf(session, nowMs)
-    if (session.will !== undefined) this.tellWill(session)
+    if (session.will !== undefined) this.wills.changed(session)
     this.arm(session, nowMs)
   }
 
@@ -356,48 +333,15 @@ export class SessionRegistry {
     this.arm(session)
   }
 
-  /** Calls back when no will is on its way. */
-  whenWillsPublished(done: () => void): void {
-    if (this.publishingCount === 0) done()
-    else this.waiting.push(done)
-  }
-
   private disconnect(session: Session): void {
     session.client = undefined
     this.connected--
     this.track(session)
   }
 
-  private track(session: Session): void {
+  track(session: Session): void {
     if ((session.client ?? session.will) === undefined) this.active.delete(session)
     else this.active.add(session)
-  }
-
-  /** Follows every change of a will. Another node publishes it should this one be lost. */
-  private tellWill(session: Session): void {
-    this.track(session)
-    this.context.space.peers?.setWill(session.clientId, keptWillOf(session))
-  }
-
-  /** The will of a session that ends with its connection has a record from the beginning: a crash of the broker is such an end. */
-  private keepWill(session: Session): void {
-    if (session.will === undefined) return
-    session.willOrigin = willOriginOf(session.clientId, session.incarnation, session.connection)
-    this.context.journal.willChanged(session.clientId, session.willOrigin, ownedBy(session, session.will))
-  }
-
-  private dropWill(session: Session): void {
-    session.will = undefined
-    this.tellWill(session)
-    if (session.willOrigin !== undefined) this.context.journal.willChanged(session.clientId, session.willOrigin, undefined)
-    session.willOrigin = undefined
-  }
-
-  private cancelWill(session: Session): void {
-    this.dropWill(session)
-    session.willDueMs = 0
-    if (session.durable) this.context.journal.headerChanged(session)
-    if (session.client === undefined && !session.ended) this.arm(session)
   }
 
   private takeOver(session: Session, startsNew: boolean): void {
@@ -421,80 +365,20 @@ export class SessionRegistry {
     if (session.durable) this.persistent--
     session.end()
     if (session.durable) this.ending.add(session)
-    if (session.will !== undefined) this.publishWill(session, isWillOverdue)
+    if (session.will !== undefined) this.wills.publish(session, isWillOverdue)
     this.reportEnd(session.clientId)
   }
 
   /** The owner of the client id must keep asking this group for as long as a crash could restore a session, or a will is on its way. */
-  private reportEnd(clientId: string): void {
-    if (this.sessionsByClientId.has(clientId) || this.ending.has(clientId) || this.pendingWills.has(clientId)) return
+  reportEnd(clientId: string): void {
+    if (this.sessionsByClientId.has(clientId) || this.ending.has(clientId) || this.wills.pending.has(clientId)) return
     this.onSession?.(clientId, false)
   }
 
-  private arm(session: Session, nowMs = this.context.nowMs()): void {
+  arm(session: Session, nowMs = this.context.nowMs()): void {
     const willDueMs = session.willDueMs === 0 ? Number.POSITIVE_INFINITY : session.willDueMs
     const deadlineMs = Math.min(willDueMs, expiryOf(session, nowMs))
     if (deadlineMs === Number.POSITIVE_INFINITY) this.timers.clear(session)
     else this.timers.set(session, deadlineMs)
-  }
-
-  /** A will is no longer the session's, but its own: it outlives the session, and a restart. */
-  private publishWill(session: Session, isOverdue = this.restore.isOverdue(session)): void {
-    const { will, willOrigin, clientId } = session
-    session.willDueMs = 0
-    if (will === undefined) return
-    if (this.outages.isWillPublished(session)) return this.cancelWill(session)
-    // It was let in with the client, which may have lost that right since.
-    if (this.context.mayPublish?.(session, will) === false) return this.cancelWill(session)
-    session.will = undefined
-    session.willOrigin = undefined
-    this.tellWill(session)
-    this.willsPublished++
-    // QoS 0 has nothing to be sure of.
-    const isKept = session.durable && will.qos > 0
-    const origin = isKept ? willOriginOf(clientId, session.incarnation, session.connection) : willOrigin
-    if (session.durable) this.context.journal.headerChanged(session)
-    if (isKept && origin !== undefined) this.context.journal.willChanged(clientId, origin, ownedBy(session, will))
-    const { address, connection, external, user } = session
-    this.publish({ clientId, user, external, address }, will, origin, isOverdue, connection)
-  }
-
-  private publish(owner: SessionPublisher, will: Will, origin: string | undefined, isOverdue: boolean, connection?: number) {
-    this.publishingCount++
-    const [waitedMs, arrived] = [this.restore.waitOf(isOverdue), this.pendingWills.add(owner.clientId)]
-    new WillPublication(this.context, owner, will, origin, () => this.published(), connection, waitedMs, arrived).publish()
-  }
-
-  private published(): void {
-    if (--this.publishingCount === 0) for (const done of this.waiting.splice(0)) done()
-  }
-
-  /** A restart has found that the will of that connection was published. */
-  willPublished({ clientId, incarnation, connection }: WillOrigin): void {
-    const session = this.sessionsByClientId.get(clientId)
-    if (session?.incarnation !== incarnation || session.connection !== connection || session.will === undefined) return
-    session.will = undefined
-    session.willDueMs = 0
-    this.tellWill(session)
-    this.context.journal.headerChanged(session)
-  }
-
-  /** Goes on with wills whose publishing a restart interrupted: called when all sessions are there. */
-  resumeWills(willsByOrigin: Iterable<readonly [origin: string, will: StoredWill]>): void {
-    for (const [origin, { owner, ...will }] of willsByOrigin) {
-      const found = readWillOrigin(origin)
-      if (found !== undefined) {
-        this.passIncarnation(found.incarnation)
-        this.willPublished(found)
-      }
-      const clientId = found?.clientId ?? ""
-      // Its client may have lost that right while the broker was down.
-      if (owner !== undefined && this.context.mayPublish?.({ ...owner, clientId, address: "" }, will) === false) {
-        this.context.journal.willChanged(clientId, origin, undefined)
-      } else {
-        const publisher = { clientId, user: owner?.user, external: owner?.external, address: "" }
-        this.publish(publisher, will, origin, true, found?.connection)
-      }
-    }
   }
 }

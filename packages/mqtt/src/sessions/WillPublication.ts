@@ -45,7 +45,7 @@ export class WillPublication implements Acknowledger, PublishedWill {
     const { context, owner, will } = this
     const { space } = context
     const given = willMessage(owner.clientId, will, context.nowMs(), will.qos === 0 ? undefined : this.origin)
-    const mayPublish = (topic: string, retain: boolean) => context.mayPublish?.(owner, { topic, retain }) !== false
+    const mayPublish = (topic: string, retain: boolean) => context.mayPublish(owner, { topic, retain })
     const from = { tenant: space.tenant, user: owner.user, rules: space.rules, mayPublish }
     const decided = pipeline?.mayWait === true ? decideWill(pipeline, given, from) : pipeline
     if (decided instanceof Promise) return this.publishWhenDecided(decided)

@@ -14,7 +14,7 @@ export const changeInSteps = ({ journal, slices }: SessionContext<Session>, step
   const work = {
     step: (): boolean => {
       if (!step()) return false
-      if (++count % stepsPerLook !== 0 || journal.whenCaughtUp === undefined) return true
+      if (++count % stepsPerLook !== 0) return true
       journal.whenCaughtUp(() => slices.run(work))
       return false
     }

@@ -19,13 +19,15 @@ import * as Effect from "effect/Effect"
 import { Delivery, handOutGate, messageGate, notStored, retainedSource } from "../sessions/core/outbound/Delivery.js"
 import type { Session } from "../sessions/core/Session.js"
 import type { SessionContext } from "../sessions/core/SessionPorts.js"
-import { readOrigin, readWillOrigin, type StoredDelivery, type StoredWill } from "../sessions/core/SessionRecords.js"
+import type { StoredDelivery, StoredWill } from "../sessions/core/SessionRecords.js"
+import { readOrigin, readWillOrigin } from "../sessions/core/Origins.js"
 import { mustUnload, UnloadedMessage, unloadedBytesMin, unloadedOf } from "../sessions/core/outbound/UnloadedMessage.js"
 import { DormantSessions } from "../persistence/DormantSessions.js"
 import type { RestoreParked } from "../handover/CarriedSessions.js"
 import { makeSession, noLimits } from "../persistence/makeSession.js"
 import type { SessionRegistry } from "../sessions/SessionRegistry.js"
-import type { LoadedSession, OpenedSessions } from "../SessionStore.js"
+import type { OpenedSessions } from "../SessionStore.js"
+import type { LoadedSession } from "../persistence/LoadedSession.js"
 
 interface Wanted {
   readonly source: number
@@ -78,7 +80,7 @@ export const restoreSessions = (
       if (will !== undefined) {
         registry.passIncarnation(will.incarnation)
         if (willsByOrigin.delete(origin)) context.journal.willChanged(will.clientId, origin, undefined)
-        registry.willPublished(will)
+        registry.wills.foundPublished(will)
       }
       const found = readOrigin(origin)
       if (found === undefined) return
@@ -109,7 +111,7 @@ export const restoreSessions = (
       return session?.incarnation !== holder.incarnation || holder.handOut < session.nextHandOut
     })
     yield* visitInSteps("mqtt.session-restore", unwritten, (write) => write())
-    yield* visitInSteps("mqtt.session-restore", willsByOrigin, (will) => registry.resumeWills([will]))
+    yield* visitInSteps("mqtt.session-restore", willsByOrigin, (will) => registry.wills.resume([will]))
     registry.begin()
   }).pipe(
     Effect.mapError((cause) => {

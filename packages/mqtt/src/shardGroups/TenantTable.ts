@@ -46,7 +46,7 @@ export interface OpenTenant extends TenantSessions {
   /** Other options from now on. */
   configure(options: MqttOptions): void
   /** No client is admitted from now on. */
-  retire?(): void
+  retire(): void
   readonly sys: SysTopics
   readonly store: TenantSessionStore
 }
@@ -64,8 +64,6 @@ const limitedRoundsTimeout = "2 seconds"
 
 /** A tenant with more sessions saves only those whose progress has moved or that have lost messages. The others read a little more of the log. */
 const savedSessionsMax = 50_000
-
-export type { TenantClocks } from "../sessions/core/ClockWatch.js"
 
 /** Whether a client that has gone would be let in again: it is not banned, and its user is there. */
 export type MayStay = (
@@ -85,7 +83,7 @@ export class TenantTable {
   private readonly clock: ClockWatch
   private readonly restore = new RestorePeriod(() => this.clocks.uptimeMs())
   /** Of the clients of all tenants. */
-  private readonly waiting = { bytes: 0 }
+  private readonly waiting = { bytes: 0, offlineBytes: 0 }
   private isClosed = false
   private readonly allDisconnected = Latch.makeUnsafe(true)
   /** Called when a session of any tenant begins or ends. */
@@ -98,17 +96,16 @@ export class TenantTable {
   private readonly holder: SpaceHolder = {
     isIdle: (tenant) => {
       const open = this.tenantsByName.get(tenant)
-      // A store without `remove` expects one `open` for each tenant.
-      if (open === undefined || tenant === this.options.tenant || this.sessions.remove === undefined) return false
-      return open.registry.size + open.registry.publishingCount === 0 && open.store.isIdle
+      if (open === undefined || tenant === this.options.tenant) return false
+      return open.registry.size + open.registry.wills.publishingCount === 0 && open.store.isIdle
     },
     forget: (tenant) => {
       const open = this.tenantsByName.get(tenant) as OpenTenant
       this.tenantsByName.delete(tenant)
-      open.retire?.()
+      open.retire()
       this.onRetired?.(open)
     },
-    removeShards: (tenant) => this.sessions.remove?.(tenant) ?? Effect.void
+    removeShards: (tenant) => this.sessions.remove(tenant)
   }
 
   private constructor(
@@ -257,13 +254,13 @@ export class TenantTable {
   readonly willsPublished: Effect.Effect<void> = Effect.suspend(() =>
     Effect.forEach(
       this.tenantsByName.values(),
-      ({ registry }) => awaitCallback<void>((resume) => registry.whenWillsPublished(() => resume(Effect.void))),
+      ({ registry }) => awaitCallback<void>((resume) => registry.wills.whenPublished(() => resume(Effect.void))),
       { discard: true }
     )
   ).pipe(Effect.interruptible, Effect.timeoutOption(willsTimeout), (wait) =>
     Effect.gen({ self: this }, function* () {
       // This number rises when a will is finished, and does not change when one begins.
-      const progress = () => this.sum(({ publishingCount, willsPublished }) => willsPublished - publishingCount)
+      const progress = () => this.sum(({ wills }) => wills.publishedCount - wills.publishingCount)
       for (let before = progress(); (yield* wait)._tag === "None"; before = progress())
         if (progress() <= before) return yield* Effect.logWarning("wills could not be published in time")
     })
@@ -354,14 +351,14 @@ export class TenantTable {
       }
       space.delayed.mayPublish = (message, { external, user }) => {
         const publisher = { clientId: message.publisher, user, external, address: "" }
-        return context.mayPublish?.(publisher, message) !== false
+        return context.mayPublish(publisher, message)
       }
       const registry: SessionRegistry = new SessionRegistry(context, this.restore)
       space.nodeName = options.nodeName
       space.clientOf = (clientId) => registry.sessionsByClientId.ifAwake(clientId)
       if (space.peers !== undefined) {
         registry.onSession = (clientId, exists) => this.onSession?.(tenant, clientId, exists)
-        space.peers.onFenced = (beforeMs, areWillsPublished) => registry.endMissed(beforeMs, areWillsPublished)
+        space.peers.onFenced = (beforeMs, areWillsPublished) => registry.wills.endMissed(beforeMs, areWillsPublished)
         space.peers.onExclusiveLost = (filter) => registry.exclusiveLost(filter)
       }
       space.log.hold(opened.store)

@@ -109,7 +109,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     const hasAnswers = (client: ClientConnection) => client.state === "closing" || (client.isAnswered && mayStay(client))
     const isAnswered = () => {
       while (unanswered.length > 0 && hasAnswers(unanswered[unanswered.length - 1])) unanswered.pop()
-      return unanswered.length === 0 && [...tenants.values()].every(({ registry }) => registry.publishingCount === 0)
+      return unanswered.length === 0 && [...tenants.values()].every(({ registry }) => registry.wills.publishingCount === 0)
     }
     const settle = messaging.settle?.(departure, isAnswered) ?? departure.until(isAnswered)
     const hold = (client: ClientConnection): void => {
@@ -139,7 +139,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
       const { connection } = client
       const wayBack = relay?.wayBack?.(connection)
       const separate = () => {
-        if (!canPark(client) || client.admission?.tenant.isClosed?.() === true) return disconnect(client)
+        if (!canPark(client) || client.admission?.tenant.isClosed() === true) return disconnect(client)
         // The deferred packets of a parked client leave with its connection, so only a disconnection here can still handle them.
         const bytes = client.session === undefined ? 0 : heldBytesOf(client.session)
         if (bytes > Math.min(queueRoomBytes, queuedBytesMax.client)) {

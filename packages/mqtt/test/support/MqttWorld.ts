@@ -41,7 +41,7 @@ export interface WorldOptions {
   readonly feedQueueMax?: number
   readonly broadcast?: TenantSpaceOptions["broadcast"]
   readonly permissions?: Permissions
-  readonly login?: Login
+  readonly login?: Partial<Login>
   readonly quotas?: TenantQuotasService
   /** Why a client may not stay. */
   readonly lossOf?: (subject: Subject) => RightsLoss | undefined
@@ -83,11 +83,17 @@ export class MqttWorld {
       ),
       unfinishedLines: new LineBudget(1, 10_000, nowMs),
       counters: new ConnectionCounters(),
-      login: given.login ?? {
+      login: {
         login: ({ username }, done) => done(this.admitted(username)),
         exchange: (_method, _credentials, done) => done({ reasonCode: 0x8c, message: "no method" }),
         reauthenticate: (_method, _credentials, done) => done({ reasonCode: 0x8c, message: "no method" }),
-        lossOf: (subject) => given.lossOf?.(subject)
+        relayed: ({ principal }, _credentials, done) => done(this.admitted(principal.user)),
+        proofOf: () => undefined,
+        readmit: () => undefined,
+        tenantOf: () => this.options.tenant,
+        lossOf: (subject) => given.lossOf?.(subject),
+        whenExpired: () => undefined,
+        ...given.login
       },
       nowMs: () => this.time.nowMs(),
       receivedAtMs: nowMs,

@@ -2,7 +2,8 @@
  * What an operator sees of consumer groups, and does with them. Any node can answer for any group.
  */
 import { namesOf, type PageWanted } from "@effectmq/admin/http/NamePages"
-import { endsOnly, placeOf } from "../consumers/ConsumerPorts.js"
+import { endsOnly } from "../consumers/ConsumerPorts.js"
+import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { ResetGroupBody } from "@effectmq/schemas/admin/Groups"
 import { offsetAfterReset } from "@effectmq/schemas/admin/offsetReset"
 import type { RocketMqGroupView } from "@effectmq/schemas/admin/RocketMq"

@@ -5,7 +5,7 @@
 import type { CallOf } from "@effectmq/schemas/rpc/RocketMqNodeRpcs"
 import type { Capacities } from "./Capacities.js"
 import type { Client } from "./Clients.js"
-import type { Properties } from "../codec/Properties.js"
+import type { Properties } from "../core/Message.js"
 import { brokerName } from "../core/names.js"
 import { refuse } from "../core/Refusal.js"
 

@@ -2,7 +2,6 @@
  * The way of a sent message, for both protocols: limits, interceptors, then its partition or the held records.
  */
 import { randomInt } from "node:crypto"
-import { placeOf } from "../consumers/ConsumerPorts.js"
 import type { Consumers } from "../consumers/Consumers.js"
 import { type LogRecord, packRecord } from "@effectmq/topics/LogRecord"
 import type { Appended, PartitionWriters } from "@effectmq/topics/PartitionWriters"
@@ -13,7 +12,7 @@ import type { Refusal as DraftRefusal } from "@effectmq/messaging/pipeline/Draft
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { budgetOf } from "@effectmq/network/budgets/ConnectionBudget"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import type { CallOf, RecordOwner } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { type CallOf, placeOf, type RecordOwner } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import type { Client } from "./Clients.js"

@@ -74,7 +74,6 @@ export const groupRules = ({
   heldSettings: { bytesMax: "rocketmq.held.bytesMax", countMax: "rocketmq.held.countMax" },
   heldCountMax: () => settings.current["rocketmq.held.countMax"],
   heldBytesMax: () => settings.current["rocketmq.held.bytesMax"],
-  countsOverhead: () => true,
   checkTimes: () => {
     const afterMs = settings.current["rocketmq.transactions.checkAfterMs"]
     return { afterMs, intervalMs: 5 * afterMs }

@@ -2,9 +2,8 @@
  * Messages of the gRPC protocol. Their system properties become the properties that remoting clients know them by.
  */
 import { createHash } from "node:crypto"
-import { bodyBytesMax, type Message, propertiesBytesMax } from "../core/Message.js"
+import { bodyBytesMax, type Message, type Properties, propertiesBytesMax } from "../core/Message.js"
 import { refuse } from "../core/Refusal.js"
-import type { Properties } from "./Properties.js"
 import { type GrpcMessage, msOf, timeOf } from "./Protobuf.js"
 import { unpackBody } from "./unpackBody.js"
 

@@ -1,7 +1,7 @@
 /**
  * The properties of a message as the remoting protocol writes them: name, U+0001, value, U+0002, and so on.
  */
-export type Properties = Map<string, string>
+import type { Properties } from "../core/Message.js"
 
 export const parseProperties = (text: string): Properties => {
   const properties: Properties = new Map()

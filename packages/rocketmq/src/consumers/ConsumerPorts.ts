@@ -10,8 +10,6 @@ import type * as Effect from "effect/Effect"
 import type { LogRecord } from "@effectmq/topics/LogRecord"
 import type { PartitionWriters } from "@effectmq/topics/PartitionWriters"
 
-export { placeOf, refused, unavailable } from "@effectmq/schemas/rpc/ConsumerRpcs"
-
 export type Calls<Tags extends ConsumerCall = ConsumerCall> = {
   readonly [Tag in Tags]: (call: CallOf<Tag>) => Effect.Effect<AnswerOf<Tag>, ConsumerRefused>
 }
@@ -25,14 +23,14 @@ export interface GroupPolicy {
 /** The protocol's part. */
 export interface ConsumerRules extends HeldRules {
   policyOf(tenant: string, group: string): GroupPolicy
-  /** The limit on a tenant's groups with members in one shard group. Absent: 100,000. */
-  groupsMax?(): number
-  /** The limit on a tenant's cursors in one shard group. Absent: 200,000. */
-  offsetsMax?(): number
-  /** The limit on the records of one partition that a group has received and not settled. Absent: 10,000. */
-  unacknowledgedMax?(): number
+  /** The limit on a tenant's groups with members in one shard group. */
+  groupsMax(): number
+  /** The limit on a tenant's cursors in one shard group. */
+  offsetsMax(): number
+  /** The limit on the records of one partition that a group has received and not settled. */
+  unacknowledgedMax(): number
   /** Is called whenever that limit, or the memory budget before it, holds back a group. */
-  onTooManyUnacknowledged?(tenant: string, lacksMemory: boolean): void
+  onTooManyUnacknowledged(tenant: string, lacksMemory: boolean): void
   /** Of a text that the protocol has checked. */
   filterOf(text: string): (record: LogRecord) => boolean
   /** Where a group begins that has no position in a partition. */

@@ -23,7 +23,9 @@ import {
   type ConsumerCall,
   type ConsumerRefused,
   ConsumerRpcs,
-  consumerChannel
+  consumerChannel,
+  refused,
+  unavailable
 } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
 import { fetchLimits, fetchWaitMsMax, topicPartitions } from "@effectmq/topics/TopicPartitions"
@@ -35,7 +37,7 @@ import * as Schedule from "effect/Schedule"
 import { admitCall, type SlotCall } from "./admitCall.js"
 import { LeaseHandover } from "./LeaseHandover.js"
 import { pacedRead } from "./pacedRead.js"
-import { type Calls, type ConsumerPorts, type ConsumerRules, refused, unavailable } from "./ConsumerPorts.js"
+import type { Calls, ConsumerPorts, ConsumerRules } from "./ConsumerPorts.js"
 import { Coordinator, type GroupCall } from "./Coordinator.js"
 import { Cursors } from "./Cursors.js"
 import { HeldRecords } from "@effectmq/messaging/delayed/HeldRecords"
@@ -96,7 +98,7 @@ const activate = (parts: NodeParts, { handover, ownership }: ActiveGroup) =>
         if (known !== undefined) return known
         const shardOf = (topic: string) =>
           Effect.flatMap(engine, (one) => one.open({ tenant, topic, partition: 0 }, { durability: "fsync", cleanup: "compact" }))
-        const cursors = yield* Cursors.open(yield* shardOf(cursorsTopic), () => ports.rules.offsetsMax?.())
+        const cursors = yield* Cursors.open(yield* shardOf(cursorsTopic), () => ports.rules.offsetsMax())
         const coordinator = new Coordinator(tenant, cursors, ports)
         const held = yield* retirement.scoped(tenant, HeldRecords.open(tenant, yield* shardOf(heldTopic), ports))
         yield* retirement.scoped(
@@ -133,11 +135,13 @@ const activate = (parts: NodeParts, { handover, ownership }: ActiveGroup) =>
     return { homesByTenant, open, left, ownership }
   })
 
+/** The calls of `ConsumerRpcs`. */
+type RpcCall = Exclude<ConsumerCall, "Read" | "OffsetAt">
+
 /** The calls that this node answers. */
 const serve = (parts: NodeParts) =>
   Effect.gen(function* () {
     const { metadata } = parts
-    const reads = yield* partitionReads
     const local = yield* register((group) => activate(parts, group))
     const hostOf = (shardGroupId: number | undefined) => {
       const host = sharesPartitions(metadata.image()) ? local.get(shardGroupId) : local.all()[0]
@@ -158,8 +162,7 @@ const serve = (parts: NodeParts) =>
       <Tag extends GroupCall>(tag: Tag) =>
       (call: CallOf<Tag> & CallOf<"Describe">) =>
         inSlot(tag, call.tenant, call.group, ({ coordinator }) => (coordinator as Calls<GroupCall>)[tag](call))
-    const calls: Calls = {
-      ...reads,
+    const calls: Calls<RpcCall> = {
       Report: ofGroup("Report"),
       Commit: ofGroup("Commit"),
       Position: ofGroup("Position"),
@@ -186,17 +189,21 @@ export const makeConsumers = (rules: ConsumerRules, writers: PartitionWriters) =
   Effect.gen(function* () {
     const metadata = yield* Metadata
     const partitions = yield* topicPartitions
+    const localReads = yield* partitionReads
     let callsAt: (shardGroupId: number | undefined) => unknown = () => undefined
+    const readsAt = (shardGroupId: number | undefined) => {
+      if (callsAt(shardGroupId) === calls) return localReads
+      const reads = partitions.readsAt(shardGroupId)
+      return reads && asConsumerCalls(reads)
+    }
     const once = <Tag extends ConsumerCall>(
       tag: Tag,
       shardGroupId: number | undefined,
       call: CallOf<Tag>
     ): Effect.Effect<AnswerOf<Tag>, ConsumerRefused> => {
-      const owner = callsAt(shardGroupId)
+      const owner = tag === "Read" || tag === "OffsetAt" ? readsAt(shardGroupId) : callsAt(shardGroupId)
       if (owner === undefined) return Effect.fail(refused("elsewhere", "no node serves the shard group"))
-      // `ConsumerRpcs` reads another node's partition only where `TopicPartitions` cannot: beside a node of 0.6.0.
-      const reads = owner !== calls && (tag === "Read" || tag === "OffsetAt") ? partitions.readsAt?.(shardGroupId) : undefined
-      return Effect.mapError(((reads === undefined ? owner : asConsumerCalls(reads)) as Calls)[tag](call), refusalOf)
+      return Effect.mapError((owner as Calls)[tag](call), refusalOf)
     }
     const routed =
       <Tag extends ConsumerCall>(tag: Tag, shardGroupOf: (call: CallOf<Tag>) => number | undefined) =>

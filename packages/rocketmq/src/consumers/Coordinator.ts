@@ -5,10 +5,10 @@
  */
 import { type Image, topicWithId } from "@effectmq/metadata/core/image/Image"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import type { CallOf, ConsumerRefused, Member } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { type CallOf, type ConsumerRefused, type Member, refused } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
 import * as Effect from "effect/Effect"
-import { type Calls, type ConsumerPorts, refused } from "./ConsumerPorts.js"
+import type { Calls, ConsumerPorts } from "./ConsumerPorts.js"
 import { type Cursor, type CursorPlace, type Cursors, moveCursor, stateOf } from "./Cursors.js"
 import { noRoom } from "./noRoom.js"
 import { SharedReader } from "./SharedReader.js"
@@ -22,7 +22,6 @@ export type GroupCall = "Report" | "Commit" | "Position" | "Lock" | "Receive" | 
 
 const reportMsMax = 10_000
 const lockMsMax = 60_000
-const defaultGroupsMax = 100_000
 /** The pause between two warnings about refused offsets. */
 const quietMs = 60_000
 const uptimeMs = () => performance.now()
@@ -50,7 +49,7 @@ export class Coordinator implements Calls<GroupCall> {
   }
 
   Report({ group, members, nodeId }: CallOf<"Report">) {
-    const groupsMax = this.ports.rules.groupsMax?.() ?? defaultGroupsMax
+    const groupsMax = this.ports.rules.groupsMax()
     if (!this.reportsByGroup.has(group) && this.reportsByGroup.size >= groupsMax) return noRoom.forGroup
     this.replaceReport(group, nodeId, members)
     return Effect.succeed(this.clientIdsOf(group))

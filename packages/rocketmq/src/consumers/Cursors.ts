@@ -10,12 +10,11 @@ import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import { CursorState } from "@effectmq/schemas/state/CursorState"
 import type { Leases, LeasesState } from "@effectmq/queues/core/Leases"
-import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { type ConsumerRefused, unavailable } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
 import { systemTime } from "@effectmq/runtime/clock/Time"
-import { unavailable } from "./ConsumerPorts.js"
 
 export interface CursorPlace {
   readonly group: string
@@ -40,7 +39,6 @@ export interface Cursor extends CursorPlace {
 
 type Done = (error: StorageError | undefined) => void
 
-const defaultCursorsMax = 200_000
 const noPosition: LeasesState = { end: -1, runs: [] }
 
 /** The unsettled records of all open `Cursors` of the process. Only a process with a memory budget acts on it. */
@@ -97,7 +95,7 @@ export class Cursors {
 
   private constructor(
     shard: Shard,
-    private readonly countMax: () => number | undefined
+    private readonly countMax: () => number
   ) {
     this.table = new StateTable(shard, systemTime, codec, {
       get: (key) => this.byKey.get(key),
@@ -106,7 +104,7 @@ export class Cursors {
     })
   }
 
-  static open(shard: Shard, countMax: () => number | undefined = () => undefined) {
+  static open(shard: Shard, countMax: () => number = () => Number.POSITIVE_INFINITY) {
     const cursors = new Cursors(shard, countMax)
     return Effect.as(cursors.table.replay(), cursors)
   }
@@ -131,7 +129,7 @@ export class Cursors {
   findOrAdd(place: CursorPlace): Cursor | undefined {
     const known = this.find(place)
     if (known !== undefined) return known
-    if (this.byKey.size < (this.countMax() ?? defaultCursorsMax)) return this.add(newCursor(place))
+    if (this.byKey.size < this.countMax()) return this.add(newCursor(place))
     this.refusedCount++
     return undefined
   }

@@ -9,14 +9,21 @@
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { type DeliveredRun, Leases } from "@effectmq/queues/core/Leases"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import type { CallOf, ConsumerRefused, Receipt } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import {
+  type CallOf,
+  type ConsumerRefused,
+  placeOf,
+  type Receipt,
+  refused,
+  unavailable
+} from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { CarriedLeases } from "@effectmq/schemas/rpc/Handover"
 import * as Effect from "effect/Effect"
 import { noRoom } from "./noRoom.js"
 import { isIntakeLimited } from "./pacedRead.js"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { systemTime } from "@effectmq/runtime/clock/Time"
-import { type ConsumerPorts, endsOnly, placeOf, refused, unavailable } from "./ConsumerPorts.js"
+import { type ConsumerPorts, endsOnly } from "./ConsumerPorts.js"
 import { deadLetterIdOf } from "./deadLetterIdOf.js"
 import { type Cursor, type Cursors, moveCursor } from "./Cursors.js"
 import { filterTurn, type LogRecord, packRecord, recordAt, visitRecords } from "@effectmq/topics/LogRecord"
@@ -153,7 +160,7 @@ export class SharedReader {
   }
 
   private get unacknowledgedMax(): number {
-    return this.ports.rules.unacknowledgedMax?.() ?? 10_000
+    return this.ports.rules.unacknowledgedMax()
   }
 
   private allLeases(): ReadonlyArray<Leases> {
@@ -227,7 +234,7 @@ export class SharedReader {
       leases.limits = this.limitsOf(cursor)
       const from = leases.nextOffset()
       if (from === undefined)
-        this.ports.rules.onTooManyUnacknowledged?.(this.topic.tenant, leases.outstandingCount < this.unacknowledgedMax)
+        this.ports.rules.onTooManyUnacknowledged(this.topic.tenant, leases.outstandingCount < this.unacknowledgedMax)
       if (from === undefined || this.watched.get(partition) === from || (isOrdered && leases.leasedCount > 0)) return
       const answerBytesMax = answerBytesMaxNow()
       const bytesMax = Math.min(readBytesMax, answerBytesMax)

@@ -2,12 +2,12 @@
  * The two calls of `Consumers` that read a partition, translated to the calls of `@effectmq/topics`.
  */
 import type { NodeCallFailed } from "@effectmq/network/nodes/rpc/NodeCallFailed"
-import type { ConsumerRefused } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { type ConsumerRefused, refused, unavailable } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { PartitionRefused } from "@effectmq/schemas/rpc/PartitionRpcs"
 import { localPartitions } from "@effectmq/topics/LocalPartitions"
 import type { ConsumerReads } from "@effectmq/topics/TopicPartitions"
 import * as Effect from "effect/Effect"
-import { type Calls, refused, unavailable } from "./ConsumerPorts.js"
+import type { Calls } from "./ConsumerPorts.js"
 
 export const refusalOf = (error: ConsumerRefused | PartitionRefused | NodeCallFailed): ConsumerRefused => {
   if (error._tag === "ConsumerRefused") return error

@@ -2,7 +2,7 @@
  * What a consumer subscribes to. As text, which travels between nodes: `TAG:a || b`, `SQL92:price > 5`, or empty for all.
  */
 import { Cache } from "@effectmq/runtime/caches/Cache"
-import type { Properties } from "../codec/Properties.js"
+import type { Properties } from "./Message.js"
 import { refuse } from "./Refusal.js"
 import { compileSql } from "./Sql92.js"
 

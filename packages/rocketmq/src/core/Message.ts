@@ -14,8 +14,9 @@
 import type { LogRecord } from "@effectmq/topics/LogRecord"
 import { headerName, userHeaderFromStored, userHeaderToStored } from "@effectmq/schemas/record/Headers"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
-import type { Properties } from "../codec/Properties.js"
 import { refuse } from "./Refusal.js"
+
+export type Properties = Map<string, string>
 
 export interface Message {
   readonly body: Buffer

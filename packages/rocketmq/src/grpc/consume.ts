@@ -1,11 +1,10 @@
 /**
  * Simple and push consumers: both lease single messages, and settle them by their receipt handles.
  */
-import { placeOf } from "../consumers/ConsumerPorts.js"
 import { pollMsMax } from "../consumers/Consumers.js"
 import { unpackRecord } from "@effectmq/topics/LogRecord"
 import { mayReadTopic } from "@effectmq/messaging/topics/TopicRights"
-import type { CallOf, Receipt } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { type CallOf, placeOf, type Receipt } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
 import * as Effect from "effect/Effect"
 import { toGrpc } from "../codec/GrpcMessage.js"

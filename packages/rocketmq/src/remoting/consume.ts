@@ -1,14 +1,14 @@
 /**
  * Pulls and offsets. Push consumers pull too, and wait here at the end of a queue.
  */
-import { endsOnly, placeOf } from "../consumers/ConsumerPorts.js"
+import { endsOnly } from "../consumers/ConsumerPorts.js"
 import { pollMsMax } from "../consumers/Consumers.js"
 import { filterTurn, recordOf, turnBytesMax } from "@effectmq/topics/LogRecord"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { type InTurn, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { inTurnWithRoom, nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { RecordRun, runBytes } from "../consumers/RecordRuns.js"
-import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
+import { type AnswerOf, placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
 import * as Schedule from "effect/Schedule"
 import type { Outgoing } from "../codec/Command.js"

@@ -1,7 +1,7 @@
 /**
  * Heartbeats, the members of groups, and the locks of orderly consumers. Clients share the queues out among themselves.
  */
-import { placeOf } from "../consumers/ConsumerPorts.js"
+import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import * as Effect from "effect/Effect"
 import { filterText } from "../core/Filter.js"
 import { checkRead } from "../broker/Topics.js"

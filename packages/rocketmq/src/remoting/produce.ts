@@ -1,7 +1,7 @@
 /**
  * Sending, transactions, and messages that consumers send back.
  */
-import { placeOf } from "../consumers/ConsumerPorts.js"
+import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { recordAt, recordOf } from "@effectmq/topics/LogRecord"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"

@@ -12,7 +12,8 @@ import { ReasonCode } from "../../codec/ReasonCode.js"
 import { noteUnread } from "../noteUnread.js"
 import { resumeParser } from "../resumeParser.js"
 import { reviewRights } from "./ClientRights.js"
-import { ConnectionMachine, pauseFor } from "./ConnectionMachine.js"
+import { ConnectionMachine } from "./ConnectionMachine.js"
+import { pauseFor } from "./pauseFor.js"
 import { awaitsSubscriptionAnswer } from "./inSubscriptionOrder.js"
 import { learnToSubscribe } from "./learnRights.js"
 import { handleAuth } from "./packets/Auth.js"
@@ -66,7 +67,7 @@ export class ClientConnection extends ConnectionMachine {
   /** For a connection that is about to end, and so gets no further turn. */
   private handleAllRead(): void {
     const { hasYielded, parser } = this
-    if (this.state !== "connected" || this.admission?.tenant.isClosed?.() === true) return
+    if (this.state !== "connected" || this.admission?.tenant.isClosed() === true) return
     this.hasYielded = true
     this.undefer()
     this.context.receivedAtMs = this.context.nowMs()
@@ -111,7 +112,7 @@ export class ClientConnection extends ConnectionMachine {
   /** The packets that have been read are handled first. */
   override onShutdown(): void {
     const isBusy = this.hasYielded || this.awaitsInterceptor
-    if (isBusy && this.state === "connected" && this.admission?.tenant.isClosed?.() !== true) {
+    if (isBusy && this.state === "connected" && this.admission?.tenant.isClosed() !== true) {
       this.connection.pause(pauseFor.shutdown)
       this.context.after(shutdownLookMs, () => this.onShutdown())
       return
@@ -195,8 +196,8 @@ export class ClientConnection extends ConnectionMachine {
   protected override isConnected(): boolean {
     const { admission, session } = this
     if (this.state === "connected" && admission !== undefined) {
-      if (session !== undefined) admission.tenant.registry.outages.catchUp(session)
-      if (admission.tenant.isClosed?.() === true) this.onShutdown()
+      if (session !== undefined) admission.tenant.registry.wills.outages.catchUp(session)
+      if (admission.tenant.isClosed()) this.onShutdown()
     }
     return super.isConnected()
   }
@@ -206,7 +207,7 @@ export class ClientConnection extends ConnectionMachine {
     const { admission, session } = this
     if (this.connection.saturated) return true
     if (admission === undefined || session === undefined) return false
-    return admission.tenant.isClosed?.() === true || admission.tenant.registry.outages.mustDisconnect(session)
+    return admission.tenant.isClosed() || admission.tenant.registry.wills.outages.mustDisconnect(session)
   }
 
   reviewRights(): Iterable<void> {

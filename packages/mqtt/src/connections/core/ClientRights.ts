@@ -54,7 +54,7 @@ export function* reviewRights(machine: ConnectionMachine): Generator<void> {
   const { admission, clientId, connection, context, session } = machine
   if (admission === undefined || session === undefined) return
   const { permissions, principal } = admission
-  const loss = context.login.lossOf?.({ principal, clientId, address: connection.remoteAddress })
+  const loss = context.login.lossOf({ principal, clientId, address: connection.remoteAddress })
   if (loss !== undefined) {
     const isBanned = loss.reason === "banned"
     const code = !isBanned ? ReasonCode.notAuthorized : machine.accepted ? ReasonCode.administrativeAction : ReasonCode.banned

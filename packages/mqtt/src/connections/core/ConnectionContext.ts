@@ -49,7 +49,7 @@ export interface TenantSessions {
   /** As it is now. */
   quota(): TenantQuota
   /** Its shard group has left this node. */
-  isClosed?(): boolean
+  isClosed(): boolean
 }
 
 /** A client that was let in. */
@@ -91,17 +91,17 @@ export interface Login {
   /** Of who is connected. */
   reauthenticate(method: string, credentials: Credentials, done: (exchange: LoginExchange | Refusal) => void): void
   /** Who was let in by another node. */
-  relayed?(relayed: RelayedLogin, credentials: Credentials, done: (answer: LoginAnswer) => void): void
+  relayed(relayed: RelayedLogin, credentials: Credentials, done: (answer: LoginAnswer) => void): void
   /** See `proofOf` of the authenticator. */
-  proofOf?(principal: Principal): string | undefined
+  proofOf(principal: Principal): string | undefined
   /** Admits a connected client again after its session has moved. Returns undefined if its login no longer holds. */
-  readmit?(subject: Subject, proof: string | undefined): Omit<Admission, "tenant"> | undefined
-  /** The tenant that a client asks for, before it is authenticated. Absent: the listener's. */
-  tenantOf?(credentials: Pick<Credentials, "tenant" | "username">): string
+  readmit(subject: Subject, proof: string | undefined): Omit<Admission, "tenant"> | undefined
+  /** The tenant that a client asks for, before it is authenticated. */
+  tenantOf(credentials: Pick<Credentials, "tenant" | "username">): string
   /** Why a client that was let in may not stay; undefined: it may. */
-  lossOf?(subject: Subject): RightsLoss | undefined
+  lossOf(subject: Subject): RightsLoss | undefined
   /** Returns how to cancel. */
-  whenExpired?(principal: Principal, task: () => void): (() => void) | undefined
+  whenExpired(principal: Principal, task: () => void): (() => void) | undefined
 }
 
 export interface PlaceRequest {

@@ -12,7 +12,7 @@
 import type { Message, QoS } from "@effectmq/messaging/messages/Message"
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/connections/Connection"
 import { budgetOf, type ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
-import { RateLimiter } from "@effectmq/security/rates/core/RateLimiter"
+import type { RateLimiter } from "@effectmq/security/rates/core/RateLimiter"
 import { encodePubrel } from "../../codec/Acknowledgement.js"
 import { encodeConnack } from "../../codec/Connack.js"
 import { encodeDisconnect } from "../../codec/Disconnect.js"
@@ -30,12 +30,11 @@ import type { Session } from "../../sessions/core/Session.js"
 import type { SessionOutput } from "../../sessions/core/SessionPorts.js"
 import { InboundAliases, OutboundAliases } from "./TopicAliases.js"
 import { reportConnack } from "./accessEvents.js"
+import { followRate, limitRate, type RateLimited } from "./limitRate.js"
+import { pauseFor } from "./pauseFor.js"
 import { endedByReason } from "../endedByReason.js"
 import { withTold } from "../MovedConnection.js"
 import { resumeParser } from "../resumeParser.js"
-
-/** Reasons to stop reading, as bits for `Connection.pause`. */
-export const pauseFor = { login: 1, acknowledgements: 2, rate: 4, move: 8, shutdown: 16 } as const
 
 export type ConnectionState = "awaiting" | "authenticating" | "connected" | "closing"
 
@@ -47,7 +46,9 @@ const extras: PublishExtras = {
   subscriptionIdentifiers: undefined
 }
 
-export abstract class ConnectionMachine implements ConnectionHandler, PacketHandler, PublisherConnection, SessionOutput {
+export abstract class ConnectionMachine
+  implements ConnectionHandler, PacketHandler, PublisherConnection, RateLimited, SessionOutput
+{
   state: ConnectionState = "awaiting"
   version: ProtocolVersion = 4
   clientId = ""
@@ -93,11 +94,11 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
   bytesIn = 0
   messagesOut = 0
   bytesOut = 0
-  private rate: RateLimiter | undefined = undefined
+  rate: RateLimiter | undefined = undefined
   /** Set while the client is not read from because it is over its rate, or its CONNECT is being judged. */
   stopWaiting: (() => void) | undefined = undefined
-  protected chunkMessages = 0
-  private congestedShard: { isCongested?(): boolean } | undefined = undefined
+  chunkMessages = 0
+  congestedShard: RateLimited["congestedShard"] = undefined
   private pausedForAcks = false
   private stopExpiry: (() => void) | undefined = undefined
   protected hasYielded = false
@@ -131,7 +132,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     const bytes = chunk.length
     this.isPipelineIdle = false
     this.parser.push(chunk)
-    if (this.state === "connected") this.limitRate(bytes)
+    if (this.state === "connected") limitRate(this, bytes)
     this.holdBack()
   }
 
@@ -154,7 +155,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     this.context.receivedAtMs = this.context.nowMs()
     this.isPipelineIdle = false
     resumeParser(this)
-    if (this.state === "connected") this.limitRate(0)
+    if (this.state === "connected") limitRate(this, 0)
   }
 
   onEvicted(): void {
@@ -423,9 +424,7 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     this.lastEpoch = -1
     this.budget.tenant = principal.tenant
     this.stopExpiry?.()
-    this.stopExpiry = this.context.login.whenExpired?.(principal, () =>
-      this.end(ReasonCode.notAuthorized, "the login has expired")
-    )
+    this.stopExpiry = this.context.login.whenExpired(principal, () => this.end(ReasonCode.notAuthorized, "the login has expired"))
   }
 
   setOutboundAliases(maximum: number): void {
@@ -438,57 +437,12 @@ export abstract class ConnectionMachine implements ConnectionHandler, PacketHand
     return this.inboundAliases.resolve(alias, topic)
   }
 
-  /** Takes over the rate that clients may have now; one that waits is judged by it anew. */
   followRate(): void {
-    const { clientRate } = this.context.options
-    const isLimited = clientRate.messagesPerSecond > 0 || clientRate.bytesPerSecond > 0
-    if (!isLimited) this.rate = undefined
-    else if (this.rate === undefined) this.rate = new RateLimiter(clientRate)
-    else this.rate.configure(clientRate)
-    if (this.state !== "connected" || this.stopWaiting === undefined) return
-    this.stopWaiting()
-    this.stopWaiting = undefined
-    this.connection.resume(pauseFor.rate)
-  }
-
-  /** Messages and bytes over the limit stop the reading for a while; so do messages while storage is behind. */
-  private limitRate(bytes: number): void {
-    const messages = this.chunkMessages
-    this.chunkMessages = 0
-    const tenantRate = this.admission?.tenant.rate
-    if (messages > 0) this.congestedShard = this.admission?.tenant.space.streams.takeCongested(this.clientId)
-    const isCongested = messages > 0 && this.isCongested
-    if (!isCongested && this.rate === undefined && (tenantRate === undefined || tenantRate.unlimited)) return
-    const nowMs = this.context.receivedAtMs
-    const own = this.rate === undefined ? 0 : this.rate.take(nowMs, messages, bytes)
-    const tenants = tenantRate === undefined ? 0 : tenantRate.take(nowMs, messages, bytes)
-    const waitMs = Math.max(own, tenants, isCongested ? storageWaitMs : 0)
-    if (waitMs === 0 || this.state !== "connected") return
-    if (own > 0 || tenants > 0) this.context.counters.rateLimited++
-    this.connection.pause(pauseFor.rate)
-    // What had been read already still comes, and makes the wait longer.
-    this.stopWaiting?.()
-    this.readAfter(waitMs)
-  }
-
-  private readAfter(waitMs: number): void {
-    this.stopWaiting = this.context.after(waitMs, () => {
-      this.stopWaiting = undefined
-      if (this.state !== "connected") return
-      if (this.isCongested) this.readAfter(storageWaitMs)
-      else this.connection.resume(pauseFor.rate)
-    })
-  }
-
-  private get isCongested(): boolean {
-    const space = this.admission?.tenant.space
-    return space !== undefined && (space.log.isCongested || this.congestedShard?.isCongested?.() === true)
+    followRate(this)
   }
 }
 
 const expirySecondsMax = 0xffffffff
-/** How long a publisher waits before it is looked whether storage has caught up. */
-const storageWaitMs = 10
 
 /** What is left of its life [MQTT-3.3.2-6]: never more than it was given, though the clock has since been set back. */
 const secondsLeft = (message: Message, nowMs: number): number =>

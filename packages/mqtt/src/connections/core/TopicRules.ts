@@ -6,7 +6,7 @@ import { filterError, hasWildcard, parseFilter, type TopicLimits } from "@effect
 import { ReasonCode } from "../../codec/ReasonCode.js"
 import { TopicRewrite } from "@effectmq/messaging/topics/core/TopicRewrite"
 import type { MqttOptions } from "../../MqttOptions.js"
-import type { SubscribeTarget } from "../../sessions/core/Session.js"
+import type { SubscribeTarget } from "../../sessions/core/SubscribeTarget.js"
 
 /** What a publish to a topic comes to. */
 export interface TopicVerdict extends Pick<PublishVerdict, "topic" | "dueMs"> {

@@ -32,10 +32,6 @@ import { isExclusive, type SubscribeOptions, type SubscribeTarget } from "./Subs
 import { type SmallMap, withEntry } from "./SmallMap.js"
 import type { Timed } from "./TimerHeap.js"
 
-export type { Gate } from "./outbound/Delivery.js"
-export type { SessionIdentity } from "./SessionRecords.js"
-export type { SubscribeOptions, SubscribeTarget } from "./SubscribeTarget.js"
-
 /** Session Expiry Interval that never ends [MQTT5 3.1.2.11.2]. */
 export const neverExpires = 0xffffffff
 
@@ -156,7 +152,7 @@ export class Session implements Subscriber, FeedReader<Match>, LogHolder, Receiv
     this.context.counters[counter] += count
     this.droppedCount += count
     this.untoldCauseBits |= bitOfCause(limit ?? counter)
-    if ((this.context.dropping?.size ?? 0) < droppingMax) this.context.dropping?.add(this)
+    if (this.context.dropping.size < droppingMax) this.context.dropping.add(this)
   }
 
   lowestHeld(source: number): number {

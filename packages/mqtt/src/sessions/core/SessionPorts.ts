@@ -60,9 +60,9 @@ export interface SessionJournal<S> {
   /** The will is being published, or (undefined) that is over; `done` when that is durable. */
   willChanged(clientId: string, origin: string, will: StoredWill | undefined, done?: () => void): void
   /** Calls back when all that was marked of the client is durable, or could not be written. */
-  whenWritten?(clientId: string, done: () => void): void
+  whenWritten(clientId: string, done: () => void): void
   /** Calls back at once if few changes wait to be written. Otherwise it calls back when they are durable, or could not be written. */
-  whenCaughtUp?(done: () => void): void
+  whenCaughtUp(done: () => void): void
   /** The session has ended: everything of it is removed. `filters`: those of its subscriptions. */
   ended(session: S, filters: ReadonlyArray<string>): void
 }
@@ -99,16 +99,14 @@ export type QueueDrop = "oldest" | "newest"
 export interface SessionOptions {
   /** QoS 1 and 2 messages in flight to one client. */
   readonly inflightMax: number
-  /** Payload bytes in flight to one client past which nothing more is sent. */
+  /** Bytes in flight to one client past which nothing more is sent. Each message counts with `deliveryOverheadBytes`. */
   readonly inflightBytesMax: number
   /** Messages that wait in memory for one session. */
   readonly queueMax: number
-  /** Payload bytes of them. */
+  /** Bytes of those messages. */
   readonly queueBytesMax: number
   /** Bytes that all connected clients may leave unacknowledged before each is held to little; absent: any. */
   readonly waitingBytesMax?: number | undefined
-  /** Whether the limits in bytes also count the memory that it takes to keep each message. Default false. */
-  readonly countsOverhead?: boolean | undefined
   /** Which message goes when the queue is full. */
   readonly queueDrop: QueueDrop
 }
@@ -117,7 +115,7 @@ export interface SessionOptions {
 export interface AllWaiting {
   bytes: number
   /** In flight to sessions whose clients have gone. */
-  offlineBytes?: number
+  offlineBytes: number
 }
 
 /** What the way of messages to a client needs. */
@@ -146,7 +144,7 @@ export interface SessionPublisher {
 export interface SessionContext<S> extends DeliveryContext {
   readonly journal: SessionJournal<S>
   /** Paces the CONNACKs and SUBACKs that have waited for a write. */
-  readonly answers?: Slices
+  readonly answers: Slices
   /** For wills. */
   readonly pipeline?: Pipeline | undefined
   /** A delivery to a connected client was acknowledged so long after the broker took the message. */
@@ -154,9 +152,9 @@ export interface SessionContext<S> extends DeliveryContext {
   /** Who holds which `$exclusive/` subscription, by filter. */
   readonly exclusiveByFilter: Map<string, S>
   /** Whether the rules let a client publish its will, or what it had wait, now. */
-  mayPublish?(publisher: SessionPublisher, message: Pick<Will, "topic" | "retain">): boolean
+  mayPublish(publisher: SessionPublisher, message: Pick<Will, "topic" | "retain">): boolean
   /** Sessions that did not get a message since somebody looked. */
-  readonly dropping?: Set<S>
+  readonly dropping: Set<S>
   /** The session's deadline (will delay or expiry) has come. */
   deadline(session: S, nowMs: number): void
 }

@@ -18,7 +18,7 @@
  * replay: string filter, position, until.
  *
  * A header of version 1 has no connection. Progress of version 1 ends behind what is in flight, and has no numbers of hand-outs.
- * Releases before 0.7.1 ignore the optional last part of progress and of the checkpoint.
+ * Records that were stored before 0.7.1 lack the optional last part of progress and of the checkpoint.
  */
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
@@ -443,46 +443,4 @@ export const decodeReleased = (checkpoint: Uint8Array): Array<number> => {
   const reader = open(checkpoint)
   getNumbers(reader)
   return reader.remaining > 0 ? getNumbers(reader) : []
-}
-
-/** What tags a QoS 2 message of a persistent session in the log: unique to one use of one packet identifier. */
-export const originOf = (clientId: string, incarnation: number, packetId: number, use: number): string =>
-  `q:${incarnation.toString(36)}:${packetId.toString(36)}:${use.toString(36)}:${clientId}`
-
-/** The same for the will of one connection of a session. */
-export const willOriginOf = (clientId: string, incarnation: number, connection: number): string =>
-  `w:${incarnation.toString(36)}:${connection.toString(36)}:${clientId}`
-
-export interface Origin {
-  readonly clientId: string
-  readonly incarnation: number
-  readonly packetId: number
-  readonly use: number
-}
-
-export interface WillOrigin {
-  readonly clientId: string
-  readonly incarnation: number
-  readonly connection: number
-}
-
-/** undefined where the origin is not of a session's packet identifier. */
-export const readOrigin = (origin: string): Origin | undefined => {
-  const parts = /^q:([0-9a-z]+):([0-9a-z]+):([0-9a-z]+):(.*)$/s.exec(origin)
-  if (parts === null) return undefined
-  const [, incarnation, packetId, use, clientId] = parts as unknown as [string, string, string, string, string]
-  return {
-    clientId,
-    incarnation: Number.parseInt(incarnation, 36),
-    packetId: Number.parseInt(packetId, 36),
-    use: Number.parseInt(use, 36)
-  }
-}
-
-/** undefined where the origin is not of a will. */
-export const readWillOrigin = (origin: string): WillOrigin | undefined => {
-  const parts = /^w:([0-9a-z]+):([0-9a-z]+):(.*)$/s.exec(origin)
-  if (parts === null) return undefined
-  const [, incarnation, connection, clientId] = parts as unknown as [string, string, string, string]
-  return { clientId, incarnation: Number.parseInt(incarnation, 36), connection: Number.parseInt(connection, 36) }
 }

@@ -5,7 +5,7 @@ import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { visitRecords } from "@effectmq/topics/LogRecord"
 import * as Effect from "effect/Effect"
-import { placeOf } from "../../consumers/ConsumerPorts.js"
+import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { Broker } from "../../broker/Broker.js"
 
 /** How many queues one request reads at a time. */

@@ -3,7 +3,8 @@
  */
 import { version } from "@effectmq/schemas/Version"
 import * as Effect from "effect/Effect"
-import { endsOnly, placeOf } from "../../consumers/ConsumerPorts.js"
+import { endsOnly } from "../../consumers/ConsumerPorts.js"
+import { placeOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { offsetTable } from "../../codec/QueueTable.js"
 import { clientName, storedName } from "../../core/names.js"
 import { refuse } from "../../core/Refusal.js"

@@ -11,7 +11,8 @@ import { ReasonCode } from "../../../codec/ReasonCode.js"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Credentials } from "@effectmq/security/Authenticator"
 import type { Admission, LoginAnswer, LoginExchange, Refusal, RelayedLogin } from "../ConnectionContext.js"
-import { type ConnectionMachine, pauseFor } from "../ConnectionMachine.js"
+import type { ConnectionMachine } from "../ConnectionMachine.js"
+import { pauseFor } from "../pauseFor.js"
 import { judgeReturning } from "../ClientRights.js"
 import { atQos, learnToConnect } from "../learnRights.js"
 import type { MqttOptions } from "../../../MqttOptions.js"
@@ -45,7 +46,7 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
   if (parser.connectBytes !== undefined) parser.tap?.received(parser.connectBytes, 0, parser.connectBytes.length)
   machine.connect = packet
   machine.loginTenant =
-    machine.relayed?.principal.tenant ?? context.login.tenantOf?.({ tenant: options.tenant, username: packet.username })
+    machine.relayed?.principal.tenant ?? context.login.tenantOf({ tenant: options.tenant, username: packet.username })
   const refusal = judge(packet, options) ?? (context.shuttingDown ? shuttingDown : judgeMemory(packet, parser.connectBytes))
   if (refusal !== undefined) {
     refuseLogin(machine, refusal)
@@ -58,7 +59,7 @@ export const handleConnect = (machine: ConnectionMachine, packet: ConnectPacket)
   const { authenticationMethod: method } = packet
   if (machine.relayed !== undefined) {
     machine.authenticationMethod = method
-    context.login.relayed?.(machine.relayed, credentials, (answer) => answered(machine, answer))
+    context.login.relayed(machine.relayed, credentials, (answer) => answered(machine, answer))
     return
   }
   if (method === undefined) return awaitAnswer(machine, (done) => context.login.login(credentials, done))
@@ -287,10 +288,10 @@ const admitAlive = (
 const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Array | undefined): void => {
   const packet = machine.connect as ConnectPacket
   const { context, clientId } = machine
-  if (admission.tenant.isClosed?.() === true) return refuseLogin(machine, shuttingDown)
+  if (admission.tenant.isClosed()) return refuseLogin(machine, shuttingDown)
   const { principal } = admission
   // A review of rights sees only clients with a session, and this one may have waited for its client id since its login.
-  const loss = context.login.lossOf?.({ principal, clientId, address: machine.connection.remoteAddress })
+  const loss = context.login.lossOf({ principal, clientId, address: machine.connection.remoteAddress })
   if (loss !== undefined) return refuseLogin(machine, loss.reason === "banned" ? banned : loginEnded)
   const { external, user } = principal
   let will: Will | undefined = packet.will
@@ -359,14 +360,13 @@ const admit = (machine: ConnectionMachine, admission: Admission, data: Uint8Arra
   )
   machine.session = session
   machine.owner = session
-  const proceed = () => registry.pendingWills.whenPublished(clientId, () => welcome(machine, session, present, data))
+  const proceed = () => registry.wills.pending.whenPublished(clientId, () => welcome(machine, session, present, data))
   const refuse = () => machine.session === session && refuseLogin(machine, oldSessionStored)
   const afterOldSession = () => registry.ending.whenDurable(clientId, (isDurable) => (isDurable ? proceed() : refuse()))
   const { journal } = session.context
   if (session.durable) session.afterWrite(pacedAnswer(session, proceed))
   // A crash from now on must publish the will [MQTT-3.1.2-8].
-  else if (will !== undefined && journal.whenWritten !== undefined)
-    journal.whenWritten(clientId, pacedAnswer(session, afterOldSession))
+  else if (will !== undefined) journal.whenWritten(clientId, pacedAnswer(session, afterOldSession))
   else afterOldSession()
   machine.holdBack()
 }

@@ -22,7 +22,7 @@ import type { ConnectionMachine } from "../ConnectionMachine.js"
 import { inboundUseBytes } from "../../../sessions/core/InboundQos2.js"
 import { UnreleasedCount } from "../../../sessions/core/UnreleasedCount.js"
 import type { Session } from "../../../sessions/core/Session.js"
-import { originOf } from "../../../sessions/core/SessionRecords.js"
+import { originOf } from "../../../sessions/core/Origins.js"
 import { reportCheck } from "../accessEvents.js"
 import { atQos } from "../learnRights.js"
 

@@ -1,25 +1,20 @@
 /**
- * Messages that wait in memory for one client, first in first out, with what their payloads come to.
+ * Messages that wait in memory for one client, first in first out, with the memory that they take.
  */
 import type { Delivery } from "./Delivery.js"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
-import { allowedBytes, type DeliveryOwner, overheadBytesOf } from "./Inflight.js"
+import { allowedBytes, deliveryOverheadBytes } from "./Inflight.js"
 import type { QueueLimit } from "./Receiver.js"
 import type { AllWaiting, DeliveryTotals, SessionOptions } from "../SessionPorts.js"
 
 export class DeliveryQueue {
   private deliveries = new Fifo<Delivery>()
   sizeBytes = 0
-  private readonly overheadBytes: number
-  private readonly totals: DeliveryTotals
 
   constructor(
     private readonly all: AllWaiting,
-    owner?: DeliveryOwner
-  ) {
-    this.overheadBytes = overheadBytesOf(owner)
-    this.totals = owner?.counters.totals ?? { inflight: 0, queued: 0 }
-  }
+    private readonly totals: DeliveryTotals
+  ) {}
 
   get size(): number {
     return this.deliveries.size
@@ -38,14 +33,14 @@ export class DeliveryQueue {
 
   push(delivery: Delivery): void {
     delivery.compact()
-    this.add(delivery.sizeBytes + this.overheadBytes)
+    this.add(delivery.sizeBytes + deliveryOverheadBytes)
     this.deliveries.push(delivery)
     this.totals.queued++
   }
 
   shift(): Delivery {
     const delivery = this.deliveries.shift() as Delivery
-    this.add(-delivery.sizeBytes - this.overheadBytes)
+    this.add(-delivery.sizeBytes - deliveryOverheadBytes)
     this.totals.queued--
     return delivery
   }

@@ -7,7 +7,7 @@ import type { Message } from "@effectmq/messaging/messages/Message"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Delivery } from "./Delivery.js"
 import { PacketTable } from "./PacketTable.js"
-import type { AllWaiting, DeliveryContext, DeliveryTotals, SessionOptions } from "../SessionPorts.js"
+import type { AllWaiting, DeliveryTotals, SessionOptions } from "../SessionPorts.js"
 import { canUnload, mustUnload, unloadedBytesMin, unloadedOf } from "./UnloadedMessage.js"
 
 /** What each client may still have, in flight and in its queue, while all together have too much. */
@@ -18,27 +18,17 @@ export const allowedBytes = (bytesMax: number, all: AllWaiting, { waitingBytesMa
   waitingBytesMax === undefined || all.bytes < waitingBytesMax ? bytesMax : Math.min(bytesMax, crowdedBytes)
 
 /** An estimate of the memory of a delivery and of a message with its own buffer, beyond `sizeBytes`. */
-const deliveryBytes = 480
-
-export type DeliveryOwner = Pick<DeliveryContext, "counters" | "options">
-
-/** A table or a queue keeps the figure with which it began, so that it takes off what it has added. */
-export const overheadBytesOf = (owner: DeliveryOwner | undefined): number =>
-  owner?.options.countsOverhead === true ? deliveryBytes : 0
+export const deliveryOverheadBytes = 480
 
 export class Inflight extends PacketTable<Delivery> {
   bytes = 0
-  private readonly overheadBytes: number
-  private readonly totals: DeliveryTotals
 
   constructor(
     private readonly all: AllWaiting,
     private isConnected: boolean,
-    owner?: DeliveryOwner
+    private readonly totals: DeliveryTotals
   ) {
     super()
-    this.overheadBytes = overheadBytesOf(owner)
-    this.totals = owner?.counters.totals ?? { inflight: 0, queued: 0 }
   }
 
   isFull(options: SessionOptions): boolean {
@@ -52,7 +42,7 @@ export class Inflight extends PacketTable<Delivery> {
 
   /** Whether the messages in flight to all clients take a quarter of the working memory. */
   private get isMemoryShareFull(): boolean {
-    return 4 * (this.all.bytes + (this.all.offlineBytes ?? 0)) >= processMemory.workingBytes
+    return 4 * (this.all.bytes + this.all.offlineBytes) >= processMemory.workingBytes
   }
 
   /** The bytes that `unload` can free. */
@@ -62,7 +52,7 @@ export class Inflight extends PacketTable<Delivery> {
 
   /** Its client has gone. If memory is scarce, the large messages are left to the log. */
   unload(): void {
-    if (!mustUnload(this.all.offlineBytes ?? 0)) return
+    if (!mustUnload(this.all.offlineBytes)) return
     for (const one of this.values()) if (canUnload(one)) this.replaceMessage(one, unloadedOf(one.message as Message))
   }
 
@@ -73,7 +63,7 @@ export class Inflight extends PacketTable<Delivery> {
   }
 
   override allocate(delivery: Delivery): number {
-    this.add(delivery.sizeBytes + this.overheadBytes)
+    this.add(delivery.sizeBytes + deliveryOverheadBytes)
     this.totals.inflight++
     return super.allocate(delivery)
   }
@@ -81,7 +71,7 @@ export class Inflight extends PacketTable<Delivery> {
   override restore(delivery: Delivery): void {
     super.restore(delivery)
     this.totals.inflight++
-    this.add(delivery.sizeBytes + this.overheadBytes)
+    this.add(delivery.sizeBytes + deliveryOverheadBytes)
   }
 
   replaceMessage(delivery: Delivery, message: Delivery["message"]): void {
@@ -93,7 +83,7 @@ export class Inflight extends PacketTable<Delivery> {
   land(delivery: Delivery): void {
     if (!this.delete(delivery.packetId)) return
     this.totals.inflight--
-    this.add(-delivery.sizeBytes - this.overheadBytes)
+    this.add(-delivery.sizeBytes - deliveryOverheadBytes)
   }
 
   /** Its client has come or gone. */
@@ -108,6 +98,6 @@ export class Inflight extends PacketTable<Delivery> {
   private add(bytes: number): void {
     this.bytes += bytes
     if (this.isConnected) this.all.bytes += bytes
-    else this.all.offlineBytes = (this.all.offlineBytes ?? 0) + bytes
+    else this.all.offlineBytes += bytes
   }
 }

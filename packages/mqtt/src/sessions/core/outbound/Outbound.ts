@@ -30,8 +30,6 @@ import type { Replay } from "./Replay.js"
 import type { DeliveryContext, SessionOutput } from "../SessionPorts.js"
 import { loadedMessageOf, reload } from "./UnloadedMessage.js"
 
-export type { Receiver } from "./Receiver.js"
-
 /** What came of a PUBREC or PUBCOMP. */
 export type AckResult = "done" | "unknown" | "protocol-error"
 
@@ -109,7 +107,7 @@ export class Outbound implements SlicedWork {
   }
 
   private enqueue(delivery: Delivery): void {
-    const queue = (this.queue ??= new DeliveryQueue(this.context.waiting, this.context))
+    const queue = (this.queue ??= new DeliveryQueue(this.context.waiting, this.context.counters.totals))
     while (queue.isFull(this.context.options)) {
       const limit = queue.reachedLimit(this.context.options)
       const dropped = this.context.options.queueDrop === "newest" ? delivery : queue.shift()
@@ -216,7 +214,7 @@ export class Outbound implements SlicedWork {
       this.settle(delivery)
       return
     }
-    this.inflight ??= new Inflight(this.context.waiting, this.output !== undefined, this.context)
+    this.inflight ??= new Inflight(this.context.waiting, this.output !== undefined, this.context.counters.totals)
     this.inflight.allocate(delivery)
     delivery.sequence = ++this.sequence
     if (delivery.qos === 2) this.begin(delivery)
@@ -478,7 +476,7 @@ export class Outbound implements SlicedWork {
   /** Puts back what was in flight before a restart, in order. */
   restore(deliveries: ReadonlyArray<Delivery>): void {
     if (deliveries.length === 0) return
-    this.inflight = new Inflight(this.context.waiting, false, this.context)
+    this.inflight = new Inflight(this.context.waiting, false, this.context.counters.totals)
     for (const delivery of deliveries) {
       delivery.sequence = ++this.sequence
       this.inflight.restore(delivery)
