@@ -25,7 +25,6 @@ export interface OpenCall {
   readonly schema: FileSchema | undefined
   readonly reservedNames: ReadonlyArray<string>
   readonly keepsBaseTypes: boolean
-  readonly keepsBaseForms?: boolean | undefined
   readonly footerBytesMax?: number | undefined
 }
 

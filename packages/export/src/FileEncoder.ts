@@ -45,8 +45,6 @@ export interface FileOptions extends ColumnOptions {
   readonly reservedNames?: ReadonlyArray<string> | undefined
   /** Gives the columns the types that release 0.6.0 gave them, where a decimal is bytes and a time of day is an integer. */
   readonly keepsBaseTypes?: boolean | undefined
-  /** JSON columns show times and Protobuf's well-known messages as release 0.7.0 did. */
-  readonly keepsBaseForms?: boolean | undefined
   /** A write fails once the footer of a Parquet file, which stays in memory until the end, exceeds this size. */
   readonly footerBytesMax?: number | undefined
 }
@@ -125,13 +123,13 @@ const threadCalls = Effect.gen(function* () {
 
 const open = (options: Omit<FileOptions, "format"> & Pick<OpenCall, "format">) =>
   Effect.gen(function* () {
-    const { footerBytesMax, format, keepsBaseForms, keepsBaseTypes = false, reservedNames = [], tenant } = options
+    const { footerBytesMax, format, keepsBaseTypes = false, reservedNames = [], tenant } = options
     const metadata = yield* Metadata
     const codecs = SchemaCodecs.of(metadata)
     const columns = yield* columnSchema(metadata.image(), options)
     const schema = columns && fileSchemaOf(metadata.image(), codecs, tenant, columns)
     const call = yield* threadCalls
-    yield* call(() => ({ call: "open", format, schema, reservedNames, keepsBaseTypes, keepsBaseForms, footerBytesMax }))
+    yield* call(() => ({ call: "open", format, schema, reservedNames, keepsBaseTypes, footerBytesMax }))
 
     /** The subject's versions by id and by guid, less those that the thread has. */
     const unsent = new Set<number | string>()

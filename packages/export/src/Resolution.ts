@@ -8,8 +8,8 @@ import { isUtf8 } from "node:buffer"
 import { openDecodingRoom } from "@effectmq/registry/payloads/values"
 import type { DecodingRoom } from "@effectmq/runtime/memory/DecodingRoom"
 import { Decimal, type Scaled } from "@effectmq/registry/logical/Decimal"
-import { jsonValueOf, LogicalValue } from "@effectmq/registry/logical/LogicalValue"
-import type { TimeValue } from "@effectmq/registry/logical/TimeValue"
+import { jsonValueOf, LogicalValue, meaningOf } from "@effectmq/registry/logical/LogicalValue"
+import { TimeValue } from "@effectmq/registry/logical/TimeValue"
 import type { Shape, ShapeField } from "@effectmq/registry/ParsedSchema"
 import {
   DecimalText,
@@ -17,6 +17,7 @@ import {
   isExactNumber,
   isFields,
   type JsonReplacer,
+  narrowed,
   stringifyExact,
   VerbatimNumber
 } from "@effectmq/schemas/json/ExactJson"
@@ -28,9 +29,17 @@ export const base64 = (bytes: Uint8Array): string => Buffer.from(bytes.buffer, b
 
 const negativeZero = new DecimalText("-0.0")
 
+/** A JSON column shows a `timestamp-millis` as its number. It shows any other time as text, because that count would be misread. */
+const columnValueOf = (given: unknown): unknown => {
+  const value = meaningOf(given)
+  return value instanceof TimeValue && value.kind === "timestamp" && value.scale === 3
+    ? narrowed(value.units)
+    : jsonValueOf(given)
+}
+
 const withinJson: JsonReplacer = {
   replace: (given) => {
-    const value = jsonValueOf(given)
+    const value = columnValueOf(given)
     if (typeof value !== "number") return value instanceof Uint8Array ? base64(value) : value
     return Object.is(value, -0) ? negativeZero : Number.isFinite(value) ? value : String(value)
   }

@@ -7,9 +7,8 @@
  * - A range that cannot be given whole fails: no file ends early and looks complete.
  */
 import { decodedSizeOf, shardFinder, TopicReader, type TopicRecord } from "@effectmq/topics/TopicReader"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
-import { Metadata } from "@effectmq/metadata/Metadata"
 import type { ExportFormat } from "@effectmq/schemas/admin/Export"
+import type { Metadata } from "@effectmq/metadata/Metadata"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import type { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -94,14 +93,7 @@ const recordsOf = (topic: Topic, { from, partition, to }: PartitionRange) => {
   )
 }
 
-const encoderOf = (options: FileEncoder.FileOptions) =>
-  Effect.flatMap(Metadata, (metadata) =>
-    FileEncoder.make({
-      ...options,
-      footerBytesMax: footerBytesMax(),
-      keepsBaseForms: !hasChange(metadata.image(), "logical-types")
-    })
-  )
+const encoderOf = (options: FileEncoder.FileOptions) => FileEncoder.make({ ...options, footerBytesMax: footerBytesMax() })
 
 export const stream = (
   topic: Topic,

@@ -45,8 +45,7 @@ export class ValueReader {
 
   constructor(
     private readonly schema: FileSchema,
-    private readonly keepsBaseTypes: boolean,
-    private readonly keepsBaseForms = false
+    private readonly keepsBaseTypes: boolean
   ) {
     const own = parseSchema(schema.columns)
     this.shape = own.shape(schema.message)
@@ -102,7 +101,6 @@ export class ValueReader {
         message,
         isExact: true,
         hasLogicalValues: this.hasLogicalValues,
-        keepsBaseForms: this.keepsBaseForms,
         onSkipped: () => void (hasSkipped = true)
       })
       const resolution = this.resolutions.get(writer) ?? new Resolution(this.shape, writer.shape(message), this.keepsBaseTypes)

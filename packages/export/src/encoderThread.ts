@@ -46,8 +46,8 @@ class File {
   private readonly columns: Columns
   private readonly values: ValueReader | undefined
 
-  constructor({ footerBytesMax, format, keepsBaseForms, keepsBaseTypes, reservedNames, schema }: OpenCall) {
-    this.values = schema && new ValueReader(schema, keepsBaseTypes, keepsBaseForms)
+  constructor({ footerBytesMax, format, keepsBaseTypes, reservedNames, schema }: OpenCall) {
+    this.values = schema && new ValueReader(schema, keepsBaseTypes)
     const reserved = format === "iceberg" ? icebergReservedNames : reservedNames
     this.columns = new Columns(this.values && columnTypeOf(this.values.shape, keepsBaseTypes), reserved)
     this.sink = format === "iceberg" ? new IcebergSink(this.columns.all) : sinkByFormat[format](this.columns.all, footerBytesMax)

@@ -20,11 +20,10 @@ const x = (type: unknown, more = {}) => avro({ name: "x", type, ...more })
 const decimal = (scale: number, precision = 10) => x({ type: "bytes", logicalType: "decimal", precision, scale })
 const hex = (text: string) => Buffer.from(text, "hex")
 
-const readerOf = (columns: SchemaSource, more: Partial<FileSchema> = {}, keepsBaseTypes = false, keepsBaseForms = false) =>
+const readerOf = (columns: SchemaSource, more: Partial<FileSchema> = {}, keepsBaseTypes = false) =>
   new ValueReader(
     { columns, bound: undefined, isPinned: false, others: [], framing: undefined, message: undefined, ...more },
-    keepsBaseTypes,
-    keepsBaseForms
+    keepsBaseTypes
   )
 
 const read = (columns: SchemaSource, writer: SchemaSource, value: unknown) => {
@@ -92,10 +91,13 @@ it("keeps the digits of a JSON number in JSON text, and loses nothing in a doubl
   })
 })
 
-it("keeps the JSON text of release 0.7.0 on request", () => {
-  const source = x({ type: "map", values: { type: "int", logicalType: "date" } })
-  const payload = parseSchema(source).encode({ x: { a: 3 } }, false)
-  expect(readerOf(source, { framing: "bare" }, false, true).read(payload, [])?.cells).toEqual({ x: '{"a":3}' })
+it.each([
+  ["timestamp-millis", "3"],
+  ["timestamp-micros", '"1970-01-01T00:00:00.000003Z"'],
+  ["local-timestamp-millis", '"1970-01-01T00:00:00.003"']
+])("shows a %s in JSON text as %s", (logicalType, text) => {
+  const source = x({ type: "map", values: { type: "long", logicalType } })
+  expect(read(source, source, { x: { a: 3 } })?.cells).toEqual({ x: `{"a":${text}}` })
 })
 
 it("keeps the base types of release 0.6.0 on request", () => {

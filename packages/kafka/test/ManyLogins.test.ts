@@ -1,4 +1,4 @@
-import type { RightsChange } from "@effectmq/security/login/Rights"
+import type { RightsChange } from "@effectmq/security/core/RightsChange"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { KafkaWorld, until } from "./support/KafkaWorld.js"
 

@@ -4,7 +4,7 @@ import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { amqpLeftovers } from "@effectmq/schemas/metadata/AmqpLeftovers"
 import { amqpLimits, amqpParameters } from "@effectmq/schemas/metadata/AmqpLimits"
 import { clusterMirrors, mirroredTopics, mirrorMarkSetting } from "@effectmq/schemas/metadata/ClusterMirror"
-import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
+import { connectors } from "@effectmq/schemas/metadata/Connector"
 import type { DefinitionQuota } from "@effectmq/schemas/metadata/Definition"
 import { deletedTopics } from "@effectmq/schemas/metadata/DeletedTopic"
 import type { MetadataCommand } from "@effectmq/schemas/metadata/MetadataCommand"
@@ -59,7 +59,7 @@ const numbered = (length: number) => Array.from({ length }, (_, index) => `n${in
 it.each([
   ["rolesMax", roles],
   ["sqlRulesMax", rules],
-  ["connectorsMax", anyConnectors],
+  ["connectorsMax", connectors],
   ["schemasMax", storedSchemas],
   ["schemasMax", schemaIds],
   ["schemasMax", subjects],

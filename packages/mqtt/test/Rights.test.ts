@@ -1,6 +1,7 @@
 /** What users may have of each other's sessions, and what becomes of a client whose rights change. */
 import { intersects } from "@effectmq/security/acl/core/FilterRelation"
-import type { RightsChange, RightsLoss } from "@effectmq/security/login/Rights"
+import type { RightsChange } from "@effectmq/security/core/RightsChange"
+import type { RightsLoss } from "@effectmq/security/login/Rights"
 import { describe, expect, it } from "vitest"
 import { MqttWorld, type WorldOptions } from "./support/MqttWorld.js"
 import { payloads } from "./support/payloads.js"

@@ -64,13 +64,6 @@ export interface DecodeOptions {
   readonly isExact?: boolean | undefined
   /** Return a `LogicalValue` for each Avro logical type and well-known Protobuf message, and read JSON as `parseVerbatim` does. */
   readonly hasLogicalValues?: boolean | undefined
-  /** With `hasLogicalValues`: the JSON form of a `timestamp-millis` is text, like that of all other times. */
-  readonly hasTextTimestamps?: boolean | undefined
-  /**
-   * With `hasLogicalValues`: values look in JSON as they did in release 0.7.0, unless that form was wrong. A well-known message that is neither
-   * a time nor a decimal in bytes stays a message. Without `hasTextTimestamps`, a time keeps its unit but is written as its integer or message.
-   */
-  readonly keepsBaseForms?: boolean | undefined
   /** Called if the payload has data that the decoded value does not show. */
   readonly onSkipped?: (() => void) | undefined
 }

@@ -27,10 +27,6 @@ export interface SubjectOptions {
   readonly isExact?: boolean | undefined
   /** Decode as `DecodeOptions.hasLogicalValues` describes. */
   readonly hasLogicalValues?: boolean | undefined
-  /** Decode as `DecodeOptions.hasTextTimestamps` describes. */
-  readonly hasTextTimestamps?: boolean | undefined
-  /** Decode as `DecodeOptions.keepsBaseForms` describes. */
-  readonly keepsBaseForms?: boolean | undefined
 }
 
 /** A subject as it was at one moment. */
@@ -135,8 +131,8 @@ export class SchemaCodecs {
       codecsByKey = new Cache(cacheLimits)
       this.codecsByDefinitions.set(definitions, codecsByKey)
     }
-    const { framing, hasLogicalValues, hasTextTimestamps, isExact, keepsBaseForms, message, subject, version } = options
-    const key = `${tenant}/${version}/${framing}/${message}/${isExact}/${hasLogicalValues}/${hasTextTimestamps}/${keepsBaseForms}/${subject}`
+    const { framing, hasLogicalValues, isExact, message, subject, version } = options
+    const key = `${tenant}/${version}/${framing}/${message}/${isExact}/${hasLogicalValues}/${subject}`
     let codec = codecsByKey.get(key)
     if (codec === undefined) {
       codec = this.codecOf(tenant, options)

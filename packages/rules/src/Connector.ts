@@ -148,10 +148,8 @@ export interface DeliveryLimits {
   readonly attemptsMax?: number | undefined
   /** The sink never refuses a request of up to this many records as a whole. */
   readonly classifiedTogether?: number | undefined
-  /** While this returns true, each request has one record. It is for a target that can defer a record and accept the next one. */
-  readonly sendsSingly?: (() => boolean) | undefined
-  /** While this returns true, a pause that the target asks for holds up only the partition that got the answer. */
-  readonly pausesOnePartition?: (() => boolean) | undefined
+  /** Each request has one record. It is for a target that can defer a record and accept the next one. */
+  readonly sendsSingly?: boolean | undefined
   /** Limits the requests that are in flight for all partitions together. */
   readonly inTurn?: InTurn | undefined
 }

@@ -114,24 +114,6 @@ it("waits for Retry-After in all partitions, also after the last attempt, and do
   expect(Math.min(...times.slice(1).map((atMs, at) => atMs - times[at]))).toBeGreaterThanOrEqual(2000)
 })
 
-it("waits for Retry-After only in the partition that got it, if the sink says so", async () => {
-  const busyOnce: Target = (records, outcomes) => {
-    if (requests.length > 1) return takes(records, outcomes)
-    outcomes.stored(records.slice(0, 1))
-    return new ErrorResponse("429", 2000, undefined, false)
-  }
-  const { deliver, requests, start } = connector(busyOnce, { pausesOnePartition: () => true })
-  const first = start(3)
-  await vi.advanceTimersByTimeAsync(500)
-  await deliver(1, 1)
-  await runTimersUntil(first)
-  expect(requests.map(({ atMs, offsets }) => [offsets.length, atMs - requests[0].atMs >= 2000])).toEqual([
-    [3, false],
-    [1, false],
-    [2, true]
-  ])
-})
-
 it("searches for a record that may cause an error only after the last attempt", async () => {
   const { deliver, job, requests } = connector(
     (records, outcomes) =>
@@ -219,7 +201,7 @@ it("a stalled batch lets go of the buffer that its records came from, and is sen
 
 it("the small requests of a large batch do not wait for the memory of a stalled connector", async () => {
   const answer = fillCopyRoom()
-  const { requests, start } = connector(takes, { sendsSingly: () => true })
+  const { requests, start } = connector(takes, { sendsSingly: true })
   await runTimersUntil(start(100, 0, Buffer.alloc(1000)))
   expect(requests).toHaveLength(100)
   answer()

@@ -43,7 +43,6 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
   const notes: Array<string> = []
   const tally = { skipped: 0 }
   const note = (text: string) => void notes.push(text)
-  const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: "0.7.1" }]))
   const byName = new Map<string, object>()
   /** Makes the log a copy up to `endOffset` of a source that has reported this position. */
   const failOver = (position: JobPosition, endOffset: number) => {
@@ -53,7 +52,7 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     define(`m/${settings.sharedId}/${name}`, { positions: [position], askedAtVersion: 0 })
   }
   const host = {
-    metadata: { image: () => ({ nodesById, definitions: { setOf: () => ({ byName }) } }) }
+    metadata: { image: () => ({ definitions: { setOf: () => ({ byName }) } }) }
   } as unknown as Job["host"]
   const job = { kind: "connector", name: "c", host, settings: { run: "r", startOffsets: {}, ...settings }, tally, note } as Job
   const rows = new Map<string, number>()
@@ -63,9 +62,11 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
   }
   /** Starts a new owner, lets the log grow to `end`, and returns a function that starts a reader. */
   const open = async (end: number) => {
-    const openedAt = log.isShared ? Number.POSITIVE_INFINITY : log.end
+    const openedAt = log.end
     const history: PartitionHistory = {
-      openedAt,
+      get openedAt() {
+        return log.isShared ? Number.POSITIVE_INFINITY : openedAt
+      },
       forks: () => log.forks,
       expose: () => Effect.void,
       fork: () => Effect.sync(() => fork(openedAt))
@@ -102,7 +103,7 @@ const world = async (name = "orders", settings: Partial<JobSettings> = {}) => {
     positions.set(1, 0, position, "r")
   }
   const checksumsFrom = () => positions.get(1, 0, "r/checksums")
-  return { checksumsFrom, database, failOver, fork, log, markers, nodesById, notes, open, read, rewind, rows, tally }
+  return { checksumsFrom, database, failOver, fork, log, markers, notes, open, read, rewind, rows, tally }
 }
 
 it("records before a fork keep their log id, and later ones get another", async () => {
@@ -199,11 +200,11 @@ it("an expired transaction marker is not a loss of the target", async () => {
 })
 
 it("checksums begin after the records that an earlier release may have sent, and go back only with a fork", async () => {
-  const { checksumsFrom, fork, nodesById, read, rewind } = await world()
+  const { checksumsFrom, fork, read, rewind } = await world()
   const after = (end: number) => read(end, { namesRecords: true }).then(checksumsFrom)
-  nodesById.set(2, { version: "0.7.0" })
-  expect(await after(100)).toBeUndefined()
-  nodesById.set(2, { version: "0.7.1" })
+  // An earlier release has stored a position, and no offset for checksums.
+  await read(100, {})
+  expect(checksumsFrom()).toBeUndefined()
   rewind(100, 80)
   expect([await after(200), await after(300)]).toEqual([100, 100])
   rewind(60, 50)
@@ -211,12 +212,12 @@ it("checksums begin after the records that an earlier release may have sent, and
   expect(await after(400)).toBe(60)
 })
 
-it("checksums begin after a request that was under way when the last node was upgraded", async () => {
-  const { checksumsFrom, nodesById, open } = await world()
-  nodesById.set(2, { version: "0.7.0" })
+it("checksums begin after a request that was under way when the log left a shared store", async () => {
+  const { checksumsFrom, log, open } = await world()
+  log.isShared = true
   const start = await open(100)
   await run((await start({ namesRecords: true })).expose(100))
-  nodesById.set(2, { version: "0.7.1" })
+  log.isShared = false
   await start({ namesRecords: true })
   expect(checksumsFrom()).toBe(100)
 })
@@ -233,10 +234,9 @@ it.each([
 })
 
 it("outputs get shared ids only after the records that an earlier release may have read", async () => {
-  const { nodesById, open } = await world()
+  const { open, read } = await world()
   const sharedIdsFrom = async (end: number) => (await (await open(end))({ sharesIds: true })).sharedIdsFrom
-  expect(await sharedIdsFrom(100)).toBeUndefined()
-  for (const node of nodesById.values()) node.version = "0.9.0"
+  await read(100, {})
   for (const end of [200, 300]) expect(await sharedIdsFrom(end)).toBe(200)
 })
 

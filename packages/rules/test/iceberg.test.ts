@@ -6,12 +6,10 @@ import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { systemTime } from "@effectmq/runtime/clock/Time"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { topicOf } from "@effectmq/metadata/core/image/Image"
-import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
@@ -181,18 +179,6 @@ simulated(
       [{}, 300],
       [{ _timestamp_hour: 199 }, 200]
     ])
-  })
-)
-
-simulated(
-  "adds no partition spec to a table below compatibility level 10",
-  Effect.gen(function* () {
-    yield* Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 9 })])
-    const { catalog, entries, produce, shards, start, tally } = yield* connector
-    shards.splice(1)
-    yield* Effect.andThen(produce(Array.from({ length: 8 }, (_, at) => at * hourMs)), start)
-    yield* advanceUntil(() => tally.sent === 8)
-    expect([(yield* entries).length, catalog.table?.["partition-specs"].length]).toEqual([8, 1])
   })
 )
 

@@ -1,4 +1,4 @@
-import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
+import type { ConnectorOptions } from "@effectmq/schemas/metadata/Connector"
 import { expect, it } from "vitest"
 import { hasRelativeTarget, inboundIdOf, sharedIdOfConnector } from "../src/definitions/jobIdentity.js"
 
@@ -10,7 +10,7 @@ const tableIn = (warehouse: string) =>
 const rowsAt = (url: string) => ({ type: "postgres", url, table: "t" }) as const
 const bridge = { type: "mqtt", url: "mqtt://hub.example" } as const
 
-it.each<[string, AnyConnectorOptions, AnyConnectorOptions, boolean]>([
+it.each<[string, ConnectorOptions, ConnectorOptions, boolean]>([
   ["logins", hook("https://a:1@db.example/write?db=x&token=1"), hook("https://b:2@db.example/write?token=2&db=x"), true],
   ["databases", hook("https://db.example/write?db=a"), hook("https://db.example/write?db=b"), false],
   ["keyspaces", hook("https://db.example/?keyspace=a"), hook("https://db.example/?keyspace=b"), false],

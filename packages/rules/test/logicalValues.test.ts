@@ -38,6 +38,7 @@ const frameOf = (schema: ParsedSchema, base: unknown, target = schema) => {
   const environment: Partial<Environment> = {
     decode: (payload, { hasBaseTypes }) => schema.decode(payload, 0, false, { hasLogicalValues: hasBaseTypes !== true }),
     encode: (value) => target.encode(value, false),
+    schemaSteps: () => 0,
     random: Math.random
   }
   return new Frame(new StoredInput(schema.encode(base, false), [], {}), environment as Environment)
@@ -72,7 +73,7 @@ describe("a value keeps its meaning, and returns to the same bytes", () => {
     ['"+5881580-07-11"', x(date), 2 ** 31 - 1],
     ['"23:59:59.999"', x({ type: "int", logicalType: "time-millis" }), 86_399_999],
     ['"00:00:00.000001"', x(long("time-micros")), 1],
-    ["-9223372036854775808", x(long("timestamp-millis")), -(2n ** 63n)],
+    ['"-292275055-05-16T16:47:04.192Z"', x(long("timestamp-millis")), -(2n ** 63n)],
     ['"1969-12-31T23:59:59.999999Z"', x(long("timestamp-micros")), -1],
     ['"+294247-01-10T04:00:54.775807Z"', x(long("timestamp-micros")), 2n ** 63n - 1n],
     ['"1677-09-21T00:12:43.145224192Z"', x(long("timestamp-nanos")), -(2n ** 63n)],
@@ -124,40 +125,6 @@ describe("a value keeps its meaning, and returns to the same bytes", () => {
   })
 })
 
-describe("with the base forms of release 0.7.0", () => {
-  const earlierFrameOf = (schema: ParsedSchema, base: unknown) => {
-    const frame = frameOf(schema, { x: base })
-    frame.environment.decode = (payload, { hasBaseTypes }) =>
-      schema.decode(payload, 0, false, { hasLogicalValues: hasBaseTypes !== true, keepsBaseForms: true })
-    return frame
-  }
-
-  it.each<[string, ParsedSchema, unknown]>([
-    ["a date", x(date), -1],
-    ["nanoseconds", x(long("timestamp-nanos")), 2n ** 62n],
-    ["a Timestamp", proto("google.protobuf.Timestamp"), { seconds: 5, nanos: 1 }],
-    ["a Duration", proto("repeated google.protobuf.Duration"), [{ seconds: 5 }]],
-    ["a wrapper", proto("google.protobuf.Int64Value"), { value: 7 }],
-    ["a Struct", proto("google.protobuf.Struct"), { fields: { a: { number_value: 1 } } }],
-    ["a decimal in text", proto("google.type.Decimal"), { value: "-2.50" }]
-  ])("%s looks like its base type, and returns to the same bytes", (_, schema, base) => {
-    const frame = earlierFrameOf(schema, base)
-    for (const form of ["@", "json_encode(@)", "str(@)"]) {
-      const expected = resultOf(form.replace("@", "map_get('x', schema_decode('s', payload, 'base-types'))"), frame)
-      expect(resultOf(form.replace("@", "d.x"), frame)).toBe(expected)
-    }
-    expect(valueOf("schema_encode('s', d)", frame)).toEqual(schema.encode({ x: base }, false))
-  })
-
-  it("decimals in bytes are still corrected, and a time keeps its unit for a column", () => {
-    expect(resultOf("d.x", earlierFrameOf(x(decimal(10, 2)), hex("3132")))).toBe("125.94")
-    const confluent = earlierFrameOf(proto("confluent.type.Decimal"), { value: hex("3132"), precision: 5, scale: 2 })
-    expect(resultOf("d.x", confluent)).toBe("125.94")
-    const frame = earlierFrameOf(x(long("timestamp-micros")), 1)
-    expect(postgresValue("timestamp", false, valueOf("d.x", frame), frame)).toBe("1970-01-01T00:00:00.000001000Z")
-  })
-})
-
 describe("expressions", () => {
   const schema = avro({
     price: decimal(10, 2),
@@ -178,7 +145,10 @@ describe("expressions", () => {
       "[round(d.price), float(d.price), float2str(d.price / 20, 2), str(d.price), 'x' + d.price]",
       '[20,19.9,"1.0","19.90","x19.90"]'
     ],
-    ["[d.ms > 1700000000000, d.ms + 1, d.ns - 1, int(d.day)]", "[true,1700000000124,1700000000123456788,19675]"],
+    [
+      "[d.ms > 1700000000000, d.ms + 1, d.ns - 1, int(d.day)]",
+      '[true,"2023-11-14T22:13:20.124Z","2023-11-14T22:13:20.123456788Z",19675]'
+    ],
     ["[d.ns > d.ms, d.ns - d.ms, d.day < d.ms, d.ms = d.ns]", "[true,456789,true,false]"],
     ["[d.day = '2023-11-14', d.ms = '2023-11-15T00:13:20.123+02:00', d.ns > '2023-11-14']", "[true,true,true]"],
     ["d.day > '2023-02-30'", "d.day > '2023-02-30': cannot compare 2023-11-14 with \"2023-02-30\""],
@@ -275,17 +245,8 @@ describe("schema_encode to another type", () => {
     const to = avro({ text: "string", at: long("timestamp-micros") })
     const frame = frameOf(avro({ b: "bytes", at: long("timestamp-millis") }), { b: hex("ff00"), at: 5 }, to)
     frame.output = valueOf("d", frame) as Record<string, unknown>
-    const action = new Action({ to: "queue", queue: "q", schema: "s", payload: '{"text":${b},"at":${at}000}' }, false)
+    const action = new Action({ to: "queue", queue: "q", schema: "s", payload: '{"text":${b},"at":${int(at)}000}' }, false)
     expect(to.decode(action.render(frame, () => "").content.payload as Buffer, 0, false)).toEqual({ text: "/wA=", at: 5000 })
-  })
-
-  it("keeps text a string in a template at compatibility level 1", () => {
-    const to = x("string")
-    const frame = frameOf(to, { x: "42" })
-    frame.environment.quotesAllText = () => true
-    frame.output = valueOf("d", frame) as Record<string, unknown>
-    const action = new Action({ to: "queue", queue: "q", schema: "s", payload: '{"x":${x}}' }, false)
-    expect(to.decode(action.render(frame, () => "").content.payload as Buffer, 0, false)).toEqual({ x: "42" })
   })
 
   it("converts a plain number of milliseconds that is passed as text", () => {
@@ -306,79 +267,71 @@ describe("schema_encode to another type", () => {
 describe("arithmetic on a time", () => {
   const schema = avro({ day: date, ms: long("timestamp-millis"), us: long("timestamp-micros"), clock: long("time-micros") })
   const base = { day: 19_675, ms: 1_700_000_000_123, us: 1_700_000_001_623_000, clock: 1_000_000 }
-  const frameFor = (writesTimesAsText: boolean, target?: ParsedSchema) => {
-    const frame = frameOf(schema, base, target)
-    frame.environment.writesTimesAsText = () => writesTimesAsText
-    return frame
-  }
+  const frameFor = (target?: ParsedSchema) => frameOf(schema, base, target)
 
   it.each([
-    ["d.us + 1", "1700000001623001", '"2023-11-14T22:13:21.623001Z"'],
-    ["d.ms - 123", "1700000000000", '"2023-11-14T22:13:20.000Z"'],
-    ["1 + d.day", "19676", '"2023-11-15"'],
-    ["floor(d.us / 60000000) * 60000000", "1699999980000000", '"2023-11-14T22:13:00.000000Z"'],
+    ["d.us + 1", '"2023-11-14T22:13:21.623001Z"'],
+    ["d.ms - 123", '"2023-11-14T22:13:20.000Z"'],
+    ["1 + d.day", '"2023-11-15"'],
+    ["floor(d.us / 60000000) * 60000000", '"2023-11-14T22:13:00.000000Z"'],
     ["[d.ms / 1000, d.ms + 0.5, d.us - d.ms, int(d.us) + 1]", "[1700000000.123,1700000000123.5,1500000,1700000001623001]"],
     ["[d.ms + 1500 = d.us, d.day + 1 > d.us, d.ms + 1 > 5, d.day + 1 = '2023-11-15']", "[true,true,true,true]"],
     ["unix_ts_to_rfc3339(d.us + 1)", '"2023-11-14T22:13:21+00:00"']
-  ])("%s in JSON", (expression, number, text = number) =>
-    expect([resultOf(expression, frameFor(false)), resultOf(expression, frameFor(true))]).toEqual([number, text])
-  )
+  ])("%s in JSON", (expression, expected) => expect(resultOf(expression, frameFor())).toBe(expected))
 
-  describe.each([false, true])("with times as text: %s", (isText) => {
-    it.each<[string, Holds, RegExp]>([
-      ["d.us + 1", "timestamp", /^2023-11-14T22:13:21.6230010*Z$/],
-      ["d.day + 1", "timestamp", /^2023-11-15T00:00:00.0*Z$/],
-      ["d.day + 1", "date", /^2023-11-15$/],
-      ["d.ms div 1000", "timestamp", /^2023-11-14T22:13:20.0*Z$/],
-      ["d.us * 0.001", "timestamp", /^2023-11-14T22:13:21.6230*Z$/],
-      ["d.ms + (d.us - d.ms)", "timestamp", /^2023-11-14T22:13:21.6230*Z$/],
-      ["(d.ms + d.us) / 2", "timestamp", /^2023-11-14T22:13:20.8730*Z$/],
-      ["d.us - d.ms", "interval", /^1.500s$/],
-      ["(d.us - d.ms) / 1000000", "interval", /^1.5$/],
-      ["(d.us - d.ms) * 2", "interval", /is ambiguous/],
-      ["d.clock + 1", "other", /^00:00:01.0000010*$/],
-      ["d.us + 1", "integer", /^1700000001623001$/]
-    ])("%s in PostgreSQL's %s", (expression, holds, expected) => {
-      const frame = frameFor(isText)
-      const stored = () => {
-        try {
-          return String(postgresValue(holds, false, valueOf(expression, frame), frame))
-        } catch (error) {
-          return (error as RuleError).message
-        }
+  it.each<[string, Holds, RegExp]>([
+    ["d.us + 1", "timestamp", /^2023-11-14T22:13:21.6230010*Z$/],
+    ["d.day + 1", "timestamp", /^2023-11-15T00:00:00.0*Z$/],
+    ["d.day + 1", "date", /^2023-11-15$/],
+    ["d.ms div 1000", "timestamp", /^2023-11-14T22:13:20.0*Z$/],
+    ["d.us * 0.001", "timestamp", /^2023-11-14T22:13:21.6230*Z$/],
+    ["d.ms + (d.us - d.ms)", "timestamp", /^2023-11-14T22:13:21.6230*Z$/],
+    ["(d.ms + d.us) / 2", "timestamp", /^2023-11-14T22:13:20.8730*Z$/],
+    ["d.us - d.ms", "interval", /^1.500s$/],
+    ["(d.us - d.ms) / 1000000", "interval", /^1.5$/],
+    ["(d.us - d.ms) * 2", "interval", /is ambiguous/],
+    ["d.clock + 1", "other", /^00:00:01.0000010*$/],
+    ["d.us + 1", "integer", /^1700000001623001$/]
+  ])("%s in PostgreSQL's %s", (expression, holds, expected) => {
+    const frame = frameFor()
+    const stored = () => {
+      try {
+        return String(postgresValue(holds, false, valueOf(expression, frame), frame))
+      } catch (error) {
+        return (error as RuleError).message
       }
-      expect(stored()).toMatch(expected)
-    })
+    }
+    expect(stored()).toMatch(expected)
+  })
 
-    it.each<[string, ParsedSchema, unknown]>([
-      ["d.ms", x(long("timestamp-micros")), 1_700_000_000_123_000],
-      ["d.ms + 1", x(long("timestamp-micros")), 1_700_000_000_124_000],
-      ["d.ms * 1000", x(long("timestamp-micros")), 1_700_000_000_123_000],
-      ["d.us div 1000000 * 1000000", x(["null", long("timestamp-millis")]), 1_700_000_001_000],
-      ["d.us + 1", x(long("timestamp-millis")), /at most 3 digits/],
-      ["d.us + 1", x(["null", long("timestamp-millis")]), /x/],
-      ["d.us + 1", x(["null", "long"]), 1_700_000_001_623_001],
-      ["int(d.us)", x(long("timestamp-millis")), 1_700_000_001_623_000],
-      ["d.us + 1", proto("google.protobuf.Timestamp"), { seconds: 1_700_000_001, nanos: 623_001_000 }],
-      ["d.us - d.ms", proto("google.protobuf.Duration"), { seconds: 1, nanos: 500_000_000 }]
-    ])("%s through a template into a schema: %#", (expression, target, expected) => {
-      const frame = frameFor(isText, target)
-      frame.output = { d: valueOf("d", frame) }
-      for (const payload of [`{"x":\${${expression}}}`, `\${map_put('x', ${expression}, map_new())}\n`]) {
-        const render = () => new Action({ to: "queue", queue: "q", schema: "s", payload }, false).render(frame, () => "")
-        if (expected instanceof RegExp) expect(render).toThrow(expected)
-        else expect(target.decode(render().content.payload as Buffer, 0, false), payload).toEqual({ x: expected })
-      }
-    })
+  it.each<[string, ParsedSchema, unknown]>([
+    ["d.ms", x(long("timestamp-micros")), 1_700_000_000_123_000],
+    ["d.ms + 1", x(long("timestamp-micros")), 1_700_000_000_124_000],
+    ["d.ms * 1000", x(long("timestamp-micros")), 1_700_000_000_123_000],
+    ["d.us div 1000000 * 1000000", x(["null", long("timestamp-millis")]), 1_700_000_001_000],
+    ["d.us + 1", x(long("timestamp-millis")), /at most 3 digits/],
+    ["d.us + 1", x(["null", long("timestamp-millis")]), /x/],
+    ["d.us + 1", x(["null", "long"]), 1_700_000_001_623_001],
+    ["int(d.us)", x(long("timestamp-millis")), 1_700_000_001_623_000],
+    ["d.us + 1", proto("google.protobuf.Timestamp"), { seconds: 1_700_000_001, nanos: 623_001_000 }],
+    ["d.us - d.ms", proto("google.protobuf.Duration"), { seconds: 1, nanos: 500_000_000 }]
+  ])("%s through a template into a schema: %#", (expression, target, expected) => {
+    const frame = frameFor(target)
+    frame.output = { d: valueOf("d", frame) }
+    for (const payload of [`{"x":\${${expression}}}`, `\${map_put('x', ${expression}, map_new())}\n`]) {
+      const render = () => new Action({ to: "queue", queue: "q", schema: "s", payload }, false).render(frame, () => "")
+      if (expected instanceof RegExp) expect(render).toThrow(expected)
+      else expect(target.decode(render().content.payload as Buffer, 0, false), payload).toEqual({ x: expected })
+    }
+  })
 
-    it.each([
-      ["${ms + 1}", "1700000000124000000"],
-      ["${ms * 1000000 + 7}", "1700000000123000007"]
-    ])("in the InfluxDB timestamp %s", (timestamp, expected) => {
-      const frame = frameFor(isText)
-      frame.output = valueOf("d", frame) as Record<string, unknown>
-      expect(compileLines("influxdb", `m v=\${ms + 1} ${timestamp}`)(frame, "")).toBe(`m v=1700000000124 ${expected}\n`)
-    })
+  it.each([
+    ["${ms + 1}", "1700000000124000000"],
+    ["${ms * 1000000 + 7}", "1700000000123000007"]
+  ])("in the InfluxDB timestamp %s", (timestamp, expected) => {
+    const frame = frameFor()
+    frame.output = valueOf("d", frame) as Record<string, unknown>
+    expect(compileLines("influxdb", `m v=\${ms + 1} ${timestamp}`)(frame, "")).toBe(`m v=1700000000124 ${expected}\n`)
   })
 })
 

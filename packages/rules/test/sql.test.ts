@@ -11,6 +11,7 @@ import { RuleError } from "../src/core/Values.js"
 const environment: Environment = {
   nowMs: () => 1_650_874_276_123,
   random: () => 0.5,
+  schemaSteps: () => 0,
   decode: (payload, use) => ({ text: String(payload), ...use }),
   encode: (value, { subject }) => Buffer.from(`${subject}:${JSON.stringify(value)}`)
 }

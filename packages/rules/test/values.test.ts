@@ -8,7 +8,8 @@ import { tryRule } from "../src/core/tryRule.js"
 
 const environment = {
   nowMs: () => 0,
-  decode: () => ({ nan: Number.NaN, low: Number.NEGATIVE_INFINITY })
+  decode: () => ({ nan: Number.NaN, low: Number.NEGATIVE_INFINITY }),
+  schemaSteps: () => 0
 } as unknown as Environment
 
 const tried = (fields: string, payload: string | Buffer, actions: ReadonlyArray<RuleAction> = []) =>

@@ -94,11 +94,6 @@ it.each([
   expect(httpObjection({ status, headers }, text, String)).toMatchObject(expected)
 })
 
-it("a 413 with Retry-After is a refusal for a cluster that keeps the earlier pauses", () => {
-  const response = { status: 413, headers: new Map([["retry-after", "3"]]) }
-  expect(httpObjection(response, "", String, true)).toMatchObject({ summary: "the server answered 413" })
-})
-
 it("a server's text does not reveal the webhook's secrets", () => {
   const quoted = quoterOf({ type: "webhook", url: "http://u:p%40w@h/T0KEN-1/${key}?k=a%2Bbcdef", headers: { a: "Bot t0ken-2" } })
   expect(quoted(`no /T0KEN-1/x?k=a+bcdef\nfor p@w ${btoa("u:p@w")} t0ken-2`)).toBe("no /***/x?k=*** for *** *** ***")

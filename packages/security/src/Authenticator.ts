@@ -8,7 +8,7 @@ import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdenti
 import * as Context from "effect/Context"
 import * as Data from "effect/Data"
 import type * as Effect from "effect/Effect"
-import type { FollowRights } from "./login/Rights.js"
+import type { FollowRights } from "./core/RightsChange.js"
 
 /** Called for each step of a login, with the name of the component and a description. The text contains no secrets. */
 export type Explain = (by: string, text: string) => void
@@ -109,7 +109,7 @@ export interface AuthenticatorService {
   readonly open: () => boolean
   /**
    * True if anonymous clients are accepted and no client can log in, because there are no users and no other logins. Unlike an open broker,
-   * such a broker can be reached from other machines. It is false below compatibility level 3, and if the member is absent.
+   * such a broker can be reached from other machines. It is false if `auth.anonymousManagement` is off, and if the member is absent.
    */
   readonly isAnonymousOnly?: () => boolean
   /**

@@ -5,7 +5,7 @@
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
 import * as Context from "effect/Context"
 import type { Principal } from "./Authenticator.js"
-import type { FollowRights } from "./login/Rights.js"
+import type { FollowRights } from "./core/RightsChange.js"
 
 export interface Subject {
   readonly principal: Principal

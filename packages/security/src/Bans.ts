@@ -16,7 +16,7 @@ import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
 import { type BanEntry, type BanSubject, BanTable } from "./bans/core/BanTable.js"
 import { Listeners } from "./core/Listeners.js"
-import type { FollowRights, RightsChange } from "./login/Rights.js"
+import type { FollowRights, RightsChange } from "./core/RightsChange.js"
 
 export interface BanQuestion extends BanSubject {
   readonly tenant: string

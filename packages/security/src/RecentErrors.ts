@@ -11,8 +11,6 @@ import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
 import { type ClientError, type ClientErrors, ErrorTable } from "./audit/core/ErrorTable.js"
 
-export type { ClientError, ClientErrors } from "./audit/core/ErrorTable.js"
-
 export interface ErringClient {
   readonly tenant: string
   readonly clientId: string

@@ -18,23 +18,28 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { Audit } from "./Audit.js"
 import { AuthenticationFailed, type Credentials } from "./Authenticator.js"
-import type { FollowRights } from "./login/Rights.js"
+import type { FollowRights } from "./core/RightsChange.js"
 
 export interface TenancyService {
   /** The credentials as the tenant's authenticator is to see them. Refusals (`not-authorized`) are recorded. */
   locate(credentials: Credentials): Credentials | AuthenticationFailed
-  /** The tenant that `locate` would choose, or the listener's if it would refuse. Records nothing. Absent: the listener's. */
-  readonly tenantOf?: (credentials: Pick<Credentials, "tenant" | "username">) => string
+  /** The tenant that `locate` would choose, or the listener's if it would refuse. Records nothing. */
+  readonly tenantOf: (credentials: Pick<Credentials, "tenant" | "username">) => string
   /** Whether clients of that tenant may be here. */
-  readonly exists?: (tenant: string) => boolean
+  readonly exists: (tenant: string) => boolean
   /** Tells which tenants are gone. */
-  readonly onChange?: FollowRights
+  readonly onChange: FollowRights
 }
 
 export class Tenancy extends Context.Service<Tenancy, TenancyService>()("@effectmq/security/Tenancy") {}
 
 /** Every client is in the tenant of its listener. */
-export const layerNone: Layer.Layer<Tenancy> = Layer.succeed(Tenancy, { locate: (credentials) => credentials })
+export const layerNone: Layer.Layer<Tenancy> = Layer.succeed(Tenancy, {
+  locate: (credentials) => credentials,
+  tenantOf: ({ tenant }) => tenant,
+  exists: () => true,
+  onChange: () => () => {}
+})
 
 export interface TenancyOptions {
   /** Whether a client may ask for a tenant by its user name; default true. */

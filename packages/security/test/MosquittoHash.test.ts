@@ -46,7 +46,7 @@ describe("a password file of Mosquitto", () => {
       for (const imported of [alice, bob, carol]) {
         expect(yield* passwords.verify(bytes("wrong"), imported)).toBe(false)
         expect(yield* passwords.verify(bytes("s3cret"), imported)).toBe(true)
-        const renewed = yield* passwords.renew?.(bytes("s3cret"), { passwordHash: imported }) ?? Effect.succeed(undefined)
+        const renewed = yield* passwords.renew(bytes("s3cret"), { passwordHash: imported })
         const hash = renewed?.passwordHash ?? ""
         expect(parseScrypt(hash)).toBeDefined()
         expect(yield* passwords.verify(bytes("s3cret"), hash)).toBe(true)
@@ -90,7 +90,7 @@ describe("a password file of Mosquitto", () => {
         })
       expect(yield* isKnown("a", hashes[0])).toBe(false)
       expect(yield* isKnown("c", hashes[2])).toBe(true)
-      passwords.forget?.(hashes[2] as string)
+      passwords.forget(hashes[2] as string)
       expect(yield* isKnown("c", hashes[2])).toBe(false)
       live.set({ ...options, rememberedMax: 3 })
       for (const [index, text] of ["a", "b", "c"].entries()) yield* passwords.verify(bytes(text), hashes[index] as string)

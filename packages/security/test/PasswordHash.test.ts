@@ -42,7 +42,7 @@ describe("PasswordHash", () => {
       const scram = yield* before.scramVerifier(password)
       if (scram === undefined) throw new Error("no verifier")
       const old = { passwordHash: yield* before.hash(password), scram }
-      const renewed = yield* now.renew?.(password, old) ?? Effect.void
+      const renewed = yield* now.renew(password, old)
       expect(renewed?.scram).toBe(scram)
       expect(renewed?.passwordHash?.split("$").slice(0, 4)).toEqual([
         "",
@@ -51,9 +51,9 @@ describe("PasswordHash", () => {
         old.passwordHash.split("$")[3]
       ])
       expect(yield* PasswordHash.make(cheap).verify(password, renewed?.passwordHash ?? "")).toBe(true)
-      expect(yield* now.renew?.(password, renewed ?? {}) ?? Effect.void).toBeUndefined()
+      expect(yield* now.renew(password, renewed ?? {})).toBeUndefined()
       scramIterations.set({ ...scramIterations.current, scramIterations: 5000 })
-      const again = yield* now.renew?.(password, renewed ?? {}) ?? Effect.void
+      const again = yield* now.renew(password, renewed ?? {})
       expect(again).toMatchObject({ passwordHash: renewed?.passwordHash, scram: { salt: scram.salt, iterations: 5000 } })
       expect(yield* before.verifyScram(password, again?.scram ?? scram)).toBe(true)
     })
@@ -159,7 +159,7 @@ describe("a tenant's policy", () => {
   const password = Buffer.from("secret")
   const standard = PasswordHash.make({ costLog2: 8 })
   const renewed = (policy: PasswordPolicy, passwordHash: string) =>
-    Effect.runPromise(standard.withPolicy?.(policy).renew?.(password, { passwordHash }) ?? Effect.die("no policies"))
+    Effect.runPromise(standard.withPolicy(policy).renew(password, { passwordHash }))
 
   it("sets the cost of new hashes, and of old ones at their next login", async () => {
     const before = await Effect.runPromise(standard.hash(password))
@@ -184,5 +184,5 @@ it("a copy with its own `verify` has no cached passwords", async () => {
   const passwordHash = await Effect.runPromise(passwords.hash(password))
   await Effect.runPromise(passwords.verify(password, passwordHash))
   const stricter = { ...passwords, verify: () => Effect.succeed(false) }
-  expect([passwords, stricter].map((one) => one.isCached?.(password, { passwordHash }))).toEqual([true, false])
+  expect([passwords, stricter].map((one) => one.isCached(password, { passwordHash }))).toEqual([true, false])
 })

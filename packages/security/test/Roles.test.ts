@@ -14,7 +14,7 @@ import * as AclAuthorizer from "../src/AclAuthorizer.js"
 import * as AuditLog from "../src/AuditLog.js"
 import { Authorizer, type Permissions } from "../src/Authorizer.js"
 import { ValidityClock } from "../src/acl/core/ValidityClock.js"
-import type { RightsChange } from "../src/login/Rights.js"
+import type { RightsChange } from "../src/core/RightsChange.js"
 import { mayHaveAdminRole } from "../src/acl/Roles.js"
 import { rule, TestMetadata } from "./support/TestMetadata.js"
 

@@ -31,6 +31,6 @@ it.live("a password whose client gave up during the hashing needs no hashing at 
     const password = Buffer.from("right")
     const passwordHash = yield* passwords.hash(password)
     yield* Fiber.interrupt(yield* started(passwords.verify(password, passwordHash)))
-    expect(passwords.isCached?.(password, { passwordHash })).toBe(true)
+    expect(passwords.isCached(password, { passwordHash })).toBe(true)
   })
 )

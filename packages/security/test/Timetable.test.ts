@@ -5,7 +5,7 @@ import { finishAtOnce } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { Timetable } from "../src/acl/Timetable.js"
-import type { RightsChange } from "../src/login/Rights.js"
+import type { RightsChange } from "../src/core/RightsChange.js"
 import { rule, TestMetadata } from "./support/TestMetadata.js"
 
 it("decodes only grants with a validity, one in a step, and keeps what changes between steps", () => {

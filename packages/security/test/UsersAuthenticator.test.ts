@@ -59,7 +59,7 @@ const inWorld = (
 const addUser = (metadata: TestMetadata, name: string, password: string, superuser = false) =>
   Effect.gen(function* () {
     const passwordHash = yield* passwords.hash(bytes(password))
-    const scram = yield* passwords.scramSecrets?.(bytes(password)) ?? Effect.succeed({})
+    const scram = yield* passwords.scramSecrets(bytes(password))
     metadata.putUser(name, { passwordHash, superuser, ...scram })
   })
 

@@ -2,7 +2,7 @@
  * `/api/v1/rules` and `/api/v1/connectors`.
  */
 import * as Schema from "effect/Schema"
-import { AnyConnectorOptions, ConnectorOptions, connectorTypes } from "../metadata/Connector.js"
+import { ConnectorOptions } from "../metadata/Connector.js"
 import { type RuleAction, ruleFields } from "../metadata/Rule.js"
 
 const count = Schema.Int.check(Schema.isGreaterThanOrEqualTo(0))
@@ -49,12 +49,8 @@ export const RuleView = Schema.Struct({ name: Schema.String, ...ruleFields, stat
 export type RuleView = typeof RuleView.Type
 
 export const PutConnectorBody = Schema.Union([
-  ...connectorTypes.map((type) => Schema.Struct({ ...type.fields, start }))
+  ...ConnectorOptions.members.map((type) => Schema.Struct({ ...type.fields, start }))
 ]) as unknown as Schema.Codec<ConnectorOptions & { readonly start?: StartAt | undefined }>
-
-export const PutAnyConnectorBody = Schema.Union([
-  ...AnyConnectorOptions.members.map((type) => Schema.Struct({ ...type.fields, start }))
-]) as unknown as Schema.Codec<AnyConnectorOptions & { readonly start?: StartAt | undefined }>
 
 /** Secrets in `options` are replaced by `***`. */
 export const ConnectorView = Schema.Struct({
@@ -66,9 +62,6 @@ export const ConnectorView = Schema.Struct({
   status: JobStatus
 })
 export type ConnectorView = typeof ConnectorView.Type
-
-export const AnyConnectorView = Schema.Struct({ ...ConnectorView.fields, options: AnyConnectorOptions })
-export type AnyConnectorView = typeof AnyConnectorView.Type
 
 export const TryRuleBody = Schema.Struct({
   /** A stored rule, or else `sql` and `actions`. */

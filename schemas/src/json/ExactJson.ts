@@ -118,6 +118,7 @@ const verbatimNumberOf = (token: string): ExactNumber => {
   return typeof value === "number" && String(value) !== token ? new VerbatimNumber(token) : value
 }
 
+/** A reviver with `context.source` could replace this scanner, but takes 1.6 to 9 times as long and overflows the stack on deep nesting. */
 const withPlaceholders = (text: string, numbers: Array<ExactNumber>, read: typeof numberOf): string => {
   let [result, copied] = ["", 0]
   for (let at = 0; at < text.length; at++) {

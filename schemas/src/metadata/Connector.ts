@@ -1,7 +1,6 @@
 /**
  * A connector: it takes a stored topic to another system, or brings messages from there.
  */
-import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 import { definitionKind } from "./Definition.js"
 import { KafkaLogin, oauthFields, saslMechanisms } from "./KafkaLogin.js"
@@ -162,65 +161,17 @@ const KafkaBridge = Schema.Struct({
   ...common
 })
 
-/** The types of release 0.6.0. Programs may switch over this union, so it does not grow: `AnyConnectorOptions` has all types. */
-export const ConnectorOptions = Schema.Union([Webhook, MqttBridge, Shovel, Parquet])
+export const ConnectorOptions = Schema.Union([Webhook, MqttBridge, Shovel, Parquet, Postgres, KafkaBridge])
 export type ConnectorOptions = typeof ConnectorOptions.Type
-
-export const AnyConnectorOptions = Schema.Union([Webhook, MqttBridge, Shovel, Parquet, Postgres, KafkaBridge])
-export type AnyConnectorOptions = typeof AnyConnectorOptions.Type
-export type OptionsOf<Type extends AnyConnectorOptions["type"]> = Extract<AnyConnectorOptions, { readonly type: Type }>
-
-export const connectorTypes = [Webhook, MqttBridge, Shovel, Parquet] as const
-
-export const Connector = Schema.Struct({ options: ConnectorOptions, ...runFields })
-export type Connector = typeof Connector.Type
+export type OptionsOf<Type extends ConnectorOptions["type"]> = Extract<ConnectorOptions, { readonly type: Type }>
 
 /** A shovel as RabbitMQ's tools have defined it, and expect to read it back. `value` is JSON text. */
 const ShovelParameter = Schema.Struct({ tenant: Schema.String, name: Schema.String, value: Schema.String })
 
-export const AnyConnector = Schema.Struct({ options: AnyConnectorOptions, ...runFields, parameter: optional(ShovelParameter) })
-export type AnyConnector = typeof AnyConnector.Type
+export const Connector = Schema.Struct({ options: ConnectorOptions, ...runFields, parameter: optional(ShovelParameter) })
+export type Connector = typeof Connector.Type
 
-const connectorLimits = { countMax: 1000, valueLengthMax: 256 * 1024 }
-
-export const anyConnectors = definitionKind("connector", AnyConnector, connectorLimits)
-
-/** @deprecated Use `anyConnectors`. This cannot read a connector of a type that is newer than release 0.6.0. */
-export const connectors = definitionKind("connector", Connector, connectorLimits)
-
-/** The first release that knows the types `postgres` and `kafka`, and batched webhooks. */
-export const sinksSince = versionOf("database-connectors")
-
-/** Whether a node of release 0.6.0 can run it. */
-export const isKnownToFirstRelease = (options: AnyConnectorOptions): boolean =>
-  options.type === "webhook" ? options.batch === undefined : options.type !== "postgres" && options.type !== "kafka"
-
-const needsRoles = ({ iceberg, s3 }: OptionsOf<"parquet">): boolean =>
-  s3 !== undefined &&
-  (s3.sessionToken !== undefined ||
-    s3.usesNodeIdentity === true ||
-    s3.bucket === "" ||
-    iceberg?.signingName !== undefined ||
-    iceberg?.usesVendedCredentials === true)
-
-/** The release that all nodes need for these options, if release 0.6.0 is not enough. */
-export const releaseNeededBy = (options: AnyConnectorOptions): string | undefined => {
-  if (options.type === "webhook" && (options.documentId ?? options.tombstones) !== undefined)
-    return versionOf("connector-deletions")
-  if (options.type === "shovel" && options.attemptsMax !== undefined) return versionOf("connector-deletions")
-  if (options.type === "parquet" && needsRoles(options)) return versionOf("connector-roles")
-  if (options.type === "parquet" && options.iceberg !== undefined) return versionOf("iceberg")
-  return isKnownToFirstRelease(options) ? undefined : sinksSince
-}
-
-/** Whether release 0.9.0 would misread these options, whose secrets are resolved. They need the compatibility change `connector-options`. */
-export const needsConnectorOptions = (options: AnyConnectorOptions): boolean => {
-  if (options.type === "kafka")
-    return options.mechanism === "OAUTHBEARER" || (options.tokenUrl ?? options.iamRegion ?? options.tls) !== undefined
-  if (options.type !== "parquet") return false
-  const credential = options.iceberg?.credential
-  return options.azure !== undefined || (credential !== undefined && credential.indexOf(":") < 1)
-}
+export const connectors = definitionKind("connector", Connector, { countMax: 1000, valueLengthMax: 256 * 1024 })
 
 export const ownTopicPrefix = "connector."
 
@@ -233,7 +184,7 @@ export const ownDeadLetterTopicOf = (connector: string): string => `${ownTopicOf
 export const connectorSetting = "effectmq.connector"
 
 /** The topic that it sends; undefined for one that only brings messages or moves those of a queue. */
-export const sentTopicOf = (name: string, options: AnyConnectorOptions): string | undefined => {
+export const sentTopicOf = (name: string, options: ConnectorOptions): string | undefined => {
   if (options.type === "kafka" && options.intoTopic !== undefined) return undefined
   if (options.type === "shovel" && options.from !== undefined) return undefined
   if (options.type === "mqtt" && (options.subscribe ?? []).length > 0 && options.filter === undefined) return undefined

@@ -50,14 +50,13 @@ export class CommitFailed extends Schema.TaggedError<CommitFailed>()("CommitFail
   pauseMs: Schema.Number
 }) {}
 
+/** Only nodes of release 0.10.0 call this, for a proposal whose files are all stored and unmixed. */
 const Commit = Rpc.make("Commit", {
   payload: Proposal.fields,
   /** `outdated`: the table has changed since the files were written, so they will never be committed. */
   success: Schema.Literals(["committed", "outdated"]),
   error: CommitFailed
 })
-
-export class IcebergRpcs extends RpcGroup.make(Commit) {}
 
 export const DataPart = Schema.Struct({
   ...DataFile.fields,
@@ -73,4 +72,4 @@ export type PartsProposal = typeof PartsProposal.Type
 
 const CommitParts = Rpc.make("CommitParts", { payload: PartsProposal.fields, success: Commit.successSchema, error: CommitFailed })
 
-export class IcebergPartRpcs extends RpcGroup.make(Commit, CommitParts) {}
+export class IcebergRpcs extends RpcGroup.make(Commit, CommitParts) {}

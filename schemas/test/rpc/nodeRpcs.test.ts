@@ -11,7 +11,7 @@ import { expect, it } from "vitest"
 import { AdminRpcs, adminChannel, TraceRpcs, traceChannel } from "../../src/rpc/AdminRpcs.js"
 import { BackupRpcs, backupChannel } from "../../src/rpc/BackupRpcs.js"
 import { ClaimRpcs, claimsChannel } from "../../src/rpc/ClientClaims.js"
-import { IcebergPartRpcs, icebergChannelOf } from "../../src/rpc/IcebergRpcs.js"
+import { IcebergRpcs, icebergChannelOf } from "../../src/rpc/IcebergRpcs.js"
 import { KafkaForwardRpcs, kafkaForwardChannel } from "../../src/rpc/KafkaForwardRpcs.js"
 import { KafkaTraceRpcs, kafkaTraceChannel } from "../../src/rpc/KafkaTraceRpcs.js"
 import { LoadRpcs, loadChannel } from "../../src/rpc/LoadRpcs.js"
@@ -32,7 +32,7 @@ const groupsByChannel = {
   [shareChannel]: ShareRpcs,
   [transactionChannel]: TransactionRpcs,
   [ticketChannel]: TicketRpcs,
-  [icebergChannelOf("run")]: IcebergPartRpcs,
+  [icebergChannelOf("run")]: IcebergRpcs,
   [kafkaForwardChannel]: KafkaForwardRpcs
 }
 

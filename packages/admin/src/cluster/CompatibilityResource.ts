@@ -16,7 +16,7 @@ import {
   previousLevel,
   previousRelease
 } from "@effectmq/schemas/metadata/CompatibilityLevel"
-import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
+import { connectors } from "@effectmq/schemas/metadata/Connector"
 import * as Effect from "effect/Effect"
 import { AdminError, audited, badRequest, ofMetadata, ok } from "../http/AdminRequest.js"
 import { handle } from "../http/handle.js"
@@ -34,7 +34,7 @@ const openNotesOf = (image: Image): ReadonlyArray<MigrationNote> =>
     .filter(({ revision, tenant, value: { pausedConnector } }) =>
       pausedConnector === undefined
         ? !isFinalized(image)
-        : image.definitions.setOf(anyConnectors.kind, tenant).byName.get(pausedConnector)?.revision === revision
+        : image.definitions.setOf(connectors.kind, tenant).byName.get(pausedConnector)?.revision === revision
     )
     .map(({ tenant, value }) => ({ tenant, ...value }))
 

@@ -3,7 +3,7 @@
  */
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { anyConnectors, sentTopicOf } from "@effectmq/schemas/metadata/Connector"
+import { connectors, sentTopicOf } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 
 /** `stream`: the queue under which AMQP has the topic. */
@@ -14,7 +14,7 @@ export const isForwarded = (image: Image, tenant: string, topic: string, stream:
   )
   return (
     Definitions.list(image, rules, tenant).some(({ value }) => sources.some((source) => value.sql.includes(source))) ||
-    Definitions.list(image, anyConnectors, tenant).some(
+    Definitions.list(image, connectors, tenant).some(
       ({ name, value: { options } }) =>
         sentTopicOf(name, options) === topic ||
         (options.type === "shovel" && options.from?.url === undefined && options.from?.queue === stream)

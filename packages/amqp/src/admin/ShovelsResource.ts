@@ -12,7 +12,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import type { AmqpShovel } from "@effectmq/schemas/admin/AmqpCluster"
 import { parseWithBigInts } from "@effectmq/schemas/json/ExactJson"
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
-import { anyConnectors, type ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import { connectors, type ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { hostOfTenant, tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import * as Effect from "effect/Effect"
 import { newRun, putShovel, shovelOf } from "./import/importShovels.js"
@@ -29,7 +29,7 @@ const valueOfEnd = (side: "src" | "dest", { exchange, queue, routingKey, url }: 
 })
 
 const allShovels = Effect.zipWith(Metadata, tenantOfRoot, (metadata, root) =>
-  Definitions.list(metadata.image(), anyConnectors).flatMap((stored) => {
+  Definitions.list(metadata.image(), connectors).flatMap((stored) => {
     const { options, parameter } = stored.value
     if (options.type !== "shovel" || options.from === undefined) return []
     const vhost = hostOfTenant(stored.tenant, root)
@@ -88,7 +88,7 @@ const put = handle(amqpRoutes, "PUT /amqp-shovels/:name", function* (request) {
   if (!(yield* Metadata).image().tenantsById.has(runsIn)) return yield* badRequest(`there is no virtual host ${shovel.host}`)
   yield* putShovel(runsIn, { tenant: tenantId, name, value }, shovel.options, () => false)
   if (known !== undefined && known.tenant !== runsIn)
-    yield* change(known.tenant, Definitions.remove(anyConnectors, known.name, known.revision))
+    yield* change(known.tenant, Definitions.remove(connectors, known.name, known.revision))
   yield* audited(tenantId, "amqp-shovel-put", name)
   return done
 })
@@ -99,7 +99,7 @@ const existing = Effect.flatMap(target, ({ known, name, tenantId }) =>
 
 const remove = handle(amqpRoutes, "DELETE /amqp-shovels/:name", function* () {
   const { known, name, tenantId } = yield* existing
-  yield* change(known.tenant, Definitions.remove(anyConnectors, known.name, known.revision))
+  yield* change(known.tenant, Definitions.remove(connectors, known.name, known.revision))
   yield* audited(tenantId, "amqp-shovel-delete", name)
   return done
 })
@@ -108,7 +108,7 @@ const remove = handle(amqpRoutes, "DELETE /amqp-shovels/:name", function* () {
 const restart = handle(amqpRoutes, "POST /amqp-shovels/:name/restart", function* () {
   const { known, name, tenantId } = yield* existing
   const value = { ...known.value, options: { ...known.value.options, isPaused: false }, run: newRun() }
-  yield* change(known.tenant, Definitions.put(anyConnectors, known.name, value, known.revision))
+  yield* change(known.tenant, Definitions.put(connectors, known.name, value, known.revision))
   yield* audited(tenantId, "amqp-shovel-restart", name)
   return done
 })

@@ -9,7 +9,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
 import { amqpLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import { amqpLimits, amqpParameters } from "@effectmq/schemas/metadata/AmqpLimits"
-import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
+import { connectors } from "@effectmq/schemas/metadata/Connector"
 import { samePassword } from "@effectmq/security/passwords/core/LoginProof"
 import { tableToJson } from "../codec/JsonTable.js"
 import { fromStored } from "../MetadataDefinitions.js"
@@ -60,7 +60,7 @@ const parameterEvents = (delta: Delta, events: EventSink, vhostOf: VhostOf): voi
   const changeTo = (after: unknown) => (after === undefined ? "cleared" : "set")
   for (const { after, name } of Definitions.changesOf(delta, amqpParameters))
     events.publish(`parameter.${changeTo(after)}`, { component: "global", name })
-  for (const { after, before, name, tenant } of Definitions.changesOf(delta, anyConnectors)) {
+  for (const { after, before, name, tenant } of Definitions.changesOf(delta, connectors)) {
     const { options, parameter } = (after ?? before)?.value ?? {}
     if (options?.type !== "shovel") continue
     const vhost = vhostOf(parameter?.tenant ?? tenant)

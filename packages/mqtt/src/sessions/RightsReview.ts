@@ -12,7 +12,8 @@
  */
 import type { Slices } from "@effectmq/messaging/scheduling/Slices"
 import { makeSlicesOf } from "@effectmq/messaging/scheduling/makeSlices"
-import type { Rights, RightsChange } from "@effectmq/security/login/Rights"
+import type { RightsChange } from "@effectmq/security/core/RightsChange"
+import type { Rights } from "@effectmq/security/login/Rights"
 import type { Session } from "./core/Session.js"
 import type { SessionOwner } from "./SessionTable.js"
 import type { SessionRegistry } from "./SessionRegistry.js"

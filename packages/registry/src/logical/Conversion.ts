@@ -165,7 +165,7 @@ const timestamp = message(
       ? new TimeValue("timestamp", BigInt(seconds) * secondNs + BigInt(nanos), 9)
       : undefined,
   (value) => {
-    // A number counts milliseconds, which is how `TimeValue.json` writes a timestamp.
+    // A number counts milliseconds, as a timestamp in JSON usually does.
     const ms = isExactNumber(value) ? integerOf(value) : undefined
     const time = timeAs(ms === undefined ? value : new TimeValue("timestamp", ms, 3), "timestamp", 9)
     if (!isInProtobufYears(time)) return undefined
@@ -259,7 +259,7 @@ const jsonValue = {
     "a JSON value",
     (_: unknown, ...kinds: Array<unknown>) => meaningOf(kinds.find((kind) => kind !== null) ?? null),
     (given) => {
-      const value = given instanceof TimeValue ? given.json : given
+      const value = given instanceof TimeValue ? given.text : given
       if (value === null) return { null_value: "NULL_VALUE" }
       if (isExactNumber(value)) return { number_value: value }
       if (typeof value === "string") return { string_value: value }

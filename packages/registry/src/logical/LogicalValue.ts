@@ -18,8 +18,8 @@ export class LogicalValue {
 export const meaningOf = (given: unknown): unknown =>
   given instanceof LogicalValue ? (given.value === undefined ? given.base : given.value) : given
 
-/** Returns what stands for a decoded value in JSON. It does not look into arrays and maps. */
+/** Returns what stands for a decoded value in JSON. A time is text, because a number would not show its unit. It does not look into arrays and maps. */
 export const jsonValueOf = (given: unknown): unknown => {
   const value = meaningOf(given)
-  return value instanceof TimeValue ? value.json : value
+  return value instanceof TimeValue ? value.text : value
 }

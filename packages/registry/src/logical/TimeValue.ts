@@ -1,7 +1,6 @@
 /**
  * A date, a time of day, a timestamp or a duration of a schema. It counts the units of its type, in the proleptic Gregorian calendar.
  */
-import { narrowed } from "@effectmq/schemas/json/ExactJson"
 
 export type TimeKind = "date" | "time" | "timestamp" | "local-timestamp" | "duration"
 
@@ -117,33 +116,7 @@ export class TimeValue {
     return this.kind === "time" ? clock : `${date}T${clock}${this.kind === "timestamp" ? "Z" : ""}`
   }
 
-  /** A `timestamp-millis` is a number, unless it was decoded with `hasTextTimestamps`. Any other count is text, because it would be misread. */
-  get json(): unknown {
-    return this.kind === "timestamp" && this.scale === 3 ? narrowed(this.units) : this.text
-  }
-
   toString(): string {
     return this.text
-  }
-}
-
-/** A time whose JSON form is always text. A number would not show its unit. */
-export class TextTime extends TimeValue {
-  override get json(): string {
-    return this.text
-  }
-}
-
-/** A time whose JSON form is the integer or the message of its payload. See `DecodeOptions.keepsBaseForms`. */
-export class BaseTime extends TimeValue {
-  constructor(
-    { kind, scale, units }: TimeValue,
-    private readonly base: unknown
-  ) {
-    super(kind, units, scale)
-  }
-
-  override get json(): unknown {
-    return this.base
   }
 }

@@ -8,8 +8,7 @@ import type { Conversion } from "./Conversion.js"
 import { Decimal } from "./Decimal.js"
 import { LogicalValue, meaningOf } from "./LogicalValue.js"
 import { timeMeaningOf } from "./TimeCount.js"
-import { BaseTime, TextTime, TimeValue } from "./TimeValue.js"
-import type { DecodeOptions } from "../ParsedSchema.js"
+import { TimeValue } from "./TimeValue.js"
 import { isFields, Steps } from "../payloads/values.js"
 
 /** Converts the logical values of one payload, in bounded work: a decimal of three bytes can have hundreds of digits. */
@@ -18,26 +17,18 @@ export class LogicalReader {
 
   constructor(
     payloadBytes: number,
-    private readonly room: DecodingRoom | undefined,
-    private readonly forms: Pick<DecodeOptions, "hasTextTimestamps" | "keepsBaseForms"> = {}
+    private readonly room: DecodingRoom | undefined
   ) {
     this.steps = new Steps(payloadStepsMax(payloadBytes), "the payload holds too many values for its size")
   }
 
   /** An integer or a message without a meaning stays as it is. Bytes do not, because they could pass for text or for another number. */
   read(name: string, conversion: Conversion, base: unknown): unknown {
-    const read = conversion.read(base)
-    if (this.forms.keepsBaseForms === true && name.startsWith("google.") && !(read instanceof TimeValue)) return base
-    const value = read instanceof TimeValue ? this.inItsForm(read, base) : read
+    const value = conversion.read(base)
     const digits = value instanceof Decimal ? value.text.length : 0
     this.steps.take(4 + (digits >> 3))
     this.room?.take(valueBytes.logical + digits)
     return value === undefined && !(base instanceof Uint8Array) ? base : new LogicalValue(name, value, base)
-  }
-
-  private inItsForm(time: TimeValue, base: unknown): TimeValue {
-    if (this.forms.hasTextTimestamps === true) return new TextTime(time.kind, time.units, time.scale)
-    return this.forms.keepsBaseForms === true ? new BaseTime(time, base) : time
   }
 }
 

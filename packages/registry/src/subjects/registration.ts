@@ -3,7 +3,6 @@
  * not effects throw `RegistryError` or `InvalidSchema`.
  */
 import { createHash } from "node:crypto"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { clusterMirrors, followsSchemas, schemaIdsLeftToSource } from "@effectmq/schemas/metadata/ClusterMirror"
 import {
@@ -164,7 +163,6 @@ export const problemsOf = (
       if (problems.length > 0) return problems
       stepsBefore = steps
     }
-    if (!hasChange(catalog.image, "optional-properties")) return []
     const latest = live.at(-1)
     const hasPolicy = compatibilityPolicy !== undefined || isLenient === true
     if (hasPolicy || latest === undefined || versions[0].version !== latest.version) return []

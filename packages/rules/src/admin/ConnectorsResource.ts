@@ -7,27 +7,22 @@ import { callerMay } from "@effectmq/admin/callers/CallerRights"
 import { handle } from "@effectmq/admin/http/handle"
 import * as TopicShards from "@effectmq/admin/topics/TopicShards"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
-import { identityOf, isEveryNodeAtLeast, topicOf } from "@effectmq/metadata/core/image/Image"
+import { identityOf, topicOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { activeMirrorOf } from "@effectmq/metadata/core/image/MirroredTopics"
-import { type AnyConnectorView, PutAnyConnectorBody } from "@effectmq/schemas/admin/Rules"
+import { type ConnectorView, PutConnectorBody } from "@effectmq/schemas/admin/Rules"
 import { ruleRoutes } from "@effectmq/schemas/admin/routes/ruleRoutes"
-import { changes } from "@effectmq/schemas/config/Compatibility"
 import {
-  type AnyConnector,
-  type AnyConnectorOptions,
-  anyConnectors,
-  needsConnectorOptions,
+  type Connector,
+  type ConnectorOptions,
+  connectors,
   ownDeadLetterTopicOf,
   ownTopicOf,
-  releaseNeededBy,
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
-import { releasedVersionOf } from "@effectmq/schemas/Version"
 import { unmarkedCopyStateOf } from "@effectmq/security/acl/core/connectorTopics"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -41,14 +36,14 @@ import { createOwnTopic, createTopic, existingTopic, isConnectors, runOf } from 
 /** The run is part of a bridge's client id. */
 const runBytes = 6
 
-const viewOf = ({ name, tenant, value }: Definitions.Defined<AnyConnector>) =>
-  Effect.zipWith(NodeRules, callerMay(tenant), ({ tallies }, may): AnyConnectorView => {
+const viewOf = ({ name, tenant, value }: Definitions.Defined<Connector>) =>
+  Effect.zipWith(NodeRules, callerMay(tenant), ({ tallies }, may): ConnectorView => {
     const options = withoutSecrets(value.options)
     return { name, ...connectorInWords(options), options, status: tallies.of("connector", tenant, name).status(may) }
   })
 
 const conflict = (message: string) => Effect.fail(new AdminError({ status: 409, error: "Conflict", message }))
-const hasOwnTopic = (name: string, options: AnyConnectorOptions) => sentTopicOf(name, options) === ownTopicOf(name)
+const hasOwnTopic = (name: string, options: ConnectorOptions) => sentTopicOf(name, options) === ownTopicOf(name)
 
 const refuseIfUsed = (tenantId: string, name: string) =>
   Effect.flatMap(Metadata, (metadata) => {
@@ -71,7 +66,7 @@ const refuseIfTaken = (tenantId: string, name: string) =>
 /** Schema's own messages repeat the values, which may be secrets. */
 const decodeBody = (given: unknown) =>
   Effect.mapError(
-    Schema.decodeUnknownEffect(PutAnyConnectorBody, { onExcessProperty: "error", reportInput: true })(given),
+    Schema.decodeUnknownEffect(PutConnectorBody, { onExcessProperty: "error", reportInput: true })(given),
     (error) => {
       const paths = new Set(issuesOf(error).map(({ path }) => path.join(".") || "the body"))
       return badRequest(`missing, unknown or not valid: ${[...paths].join(", ")}`)
@@ -79,19 +74,11 @@ const decodeBody = (given: unknown) =>
   )
 
 const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
-  const { before, keepsPause, name, tenantId } = yield* target(anyConnectors)
+  const { before, keepsPause, name, tenantId } = yield* target(connectors)
   const { start, ...given } = yield* decodeBody(yield* body(Schema.Unknown))
   const options = keepsPause && before !== undefined ? { ...given, isPaused: before.value.options.isPaused } : given
-  const release = releaseNeededBy(options)
-  if (release !== undefined && !isEveryNodeAtLeast((yield* Metadata).image(), release)) {
-    return yield* conflict(
-      `an older node could not read this connector: upgrade all nodes to ${releasedVersionOf(release)} first`
-    )
-  }
   const engine = yield* (yield* NodeRules).load
-  const resolved = yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))
-  if (needsConnectorOptions(resolved) && !hasChange((yield* Metadata).image(), "connector-options"))
-    return yield* conflict(`this connector needs compatibility level ${changes["connector-options"].level}`)
+  yield* Effect.mapError(engine.checkConnector(options), ({ message }) => badRequest(message))
   yield* checkUser(tenantId, options.user)
   if (options.type === "parquet" && options.schema !== undefined && !engine.hasSubject(tenantId, options.schema)) {
     return yield* Effect.fail(badRequest(`the registry has no subject ${options.schema}`))
@@ -109,33 +96,32 @@ const putConnector = handle(ruleRoutes, "PUT /connectors/:name", function* () {
   if (before === undefined && options.deadLetterTopic === undefined) yield* refuseIfTaken(tenantId, deadLetterTopic)
   if (options.deadLetterTopic !== undefined) yield* createTopic(tenantId, options.deadLetterTopic)
   if (options.type === "kafka" && options.intoTopic !== undefined) {
-    const followsSource = hasChange((yield* Metadata).image(), "copied-topic-layout")
-    yield* createTopic(tenantId, options.intoTopic, followsSource ? { settings: copyMarksOf(name) } : {})
+    yield* createTopic(tenantId, options.intoTopic, { settings: copyMarksOf(name) })
   }
   if (hasOwnTopic(name, options)) {
     if (!hadOwnTopic) yield* refuseIfTaken(tenantId, ownTopicOf(name))
     if (options.filter !== undefined) yield* refuseIfUsed(tenantId, name)
     yield* createOwnTopic(tenantId, ownTopicOf(name), name, options.filter)
   }
-  yield* write(tenantId, Definitions.put(anyConnectors, name, { options, ...run }, before?.revision ?? 0))
-  const view = yield* viewOf(yield* found(anyConnectors, tenantId, name))
+  yield* write(tenantId, Definitions.put(connectors, name, { options, ...run }, before?.revision ?? 0))
+  const view = yield* viewOf(yield* found(connectors, tenantId, name))
   yield* audited(tenantId, "connector-put", name, options.type)
   return ok(view)
 })
 
 const pause = (isPaused: boolean) =>
   Effect.gen(function* () {
-    const { name, revision, tenant: tenantId, value } = yield* named(anyConnectors)
-    yield* write(tenantId, Definitions.put(anyConnectors, name, { ...value, options: { ...value.options, isPaused } }, revision))
+    const { name, revision, tenant: tenantId, value } = yield* named(connectors)
+    yield* write(tenantId, Definitions.put(connectors, name, { ...value, options: { ...value.options, isPaused } }, revision))
     yield* audited(tenantId, isPaused ? "connector-pause" : "connector-resume", name)
     return done
   })
 
 const deleteConnector = handle(ruleRoutes, "DELETE /connectors/:name", function* () {
-  const { name, revision, tenant: tenantId, value } = yield* named(anyConnectors)
+  const { name, revision, tenant: tenantId, value } = yield* named(connectors)
   const own = topicOf((yield* Metadata).image(), tenantId, ownTopicOf(name))
   yield* refuseIfUsed(tenantId, name)
-  yield* write(tenantId, Definitions.remove(anyConnectors, name, revision))
+  yield* write(tenantId, Definitions.remove(connectors, name, revision))
   yield* audited(tenantId, "connector-delete", name)
   if (own === undefined || !hasOwnTopic(name, value.options)) return done
   const command = { _tag: "DeleteTopic", ...(yield* stamp), ...identityOf(own) } as const
@@ -146,16 +132,16 @@ const deleteConnector = handle(ruleRoutes, "DELETE /connectors/:name", function*
 })
 
 const listConnectors = handle(ruleRoutes, "GET /connectors", function* () {
-  return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), anyConnectors, yield* tenant), viewOf))
+  return ok(yield* Effect.forEach(Definitions.list((yield* Metadata).image(), connectors, yield* tenant), viewOf))
 })
 
-const showHistory = Effect.zipWith(NodeRules, named(anyConnectors), ({ tallies }, connector) =>
+const showHistory = Effect.zipWith(NodeRules, named(connectors), ({ tallies }, connector) =>
   ok(tallies.connectorHistories.of(connector.tenant, connector.name, agreedNowMs()))
 )
 
 export const handlers = [
   listConnectors,
-  handle(ruleRoutes, "GET /connectors/:name", () => Effect.map(Effect.flatMap(named(anyConnectors), viewOf), ok)),
+  handle(ruleRoutes, "GET /connectors/:name", () => Effect.map(Effect.flatMap(named(connectors), viewOf), ok)),
   handle(ruleRoutes, "GET /connectors/:name/history", () => showHistory),
   putConnector,
   deleteConnector,

@@ -8,7 +8,7 @@ import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RuleView } from "@effectmq/schemas/admin/Rules"
 import { ruleRoutes } from "@effectmq/schemas/admin/routes/ruleRoutes"
-import { anyConnectors, ownTopicOf, sentTopicOf } from "@effectmq/schemas/metadata/Connector"
+import { connectors, ownTopicOf, sentTopicOf } from "@effectmq/schemas/metadata/Connector"
 import { type Rule, type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -38,11 +38,11 @@ const checkAction = (tenantId: string, action: RuleAction, hasSubject: (subject:
       return yield* Effect.fail(badRequest(`the registry has no subject ${action.schema}`))
     }
     if (action.to !== "connector") return []
-    const { name, revision, value } = yield* Effect.mapError(found(anyConnectors, tenantId, action.connector), ({ message }) =>
+    const { name, revision, value } = yield* Effect.mapError(found(connectors, tenantId, action.connector), ({ message }) =>
       badRequest(message)
     )
     if (sentTopicOf(name, value.options) === ownTopicOf(name) && value.options.filter === undefined) {
-      return [Definitions.unchanged(anyConnectors, name, revision)]
+      return [Definitions.unchanged(connectors, name, revision)]
     }
     return yield* Effect.fail(badRequest(`the connector ${name} has a source of its own`))
   })

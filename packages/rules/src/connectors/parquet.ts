@@ -3,14 +3,13 @@
  *
  *     _format                                                        1 if the target has files of release 0.6.0, else 2
  *     _ranges/<topic>-<id>-<partition>/<from>                        the end of the batch that begins at that offset
- *     _evidence/<topic>-<id>-<partition>/<from>                      the `Evidence` for that end. Release 0.7.0 writes none.
+ *     _evidence/<topic>-<id>-<partition>/<from>                      the `Evidence` for that end. Files of release 0.7.0 have none.
  *     date=2026-01-31/hour=09/<topic>-<id>-<partition>-<from>.parquet   that batch's records of that hour
  *
  * A range is created before its evidence and its files, and only once. So a node that writes from an offset, after a crash or beside a deposed owner, writes
  * the same records under the same names, and passes over the files that exist.
  */
 import * as FileEncoder from "@effectmq/export/FileEncoder"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
@@ -154,7 +153,6 @@ export const parquet = (job: Job, options: OptionsOf<"parquet">) =>
           tenant: job.tenant,
           topic,
           keepsBaseTypes: keepsBaseTypes === true,
-          keepsBaseForms: !hasChange(metadata.image(), "logical-types"),
           // Readers put a folder's value in the place of a column of the same name.
           reservedNames: partitionBy === "hour" ? ["date", "hour"] : ["date"],
           ...(schema !== undefined && { subject: schema })

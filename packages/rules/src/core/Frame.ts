@@ -32,13 +32,7 @@ export interface Environment {
   decode(payload: Buffer, use: SchemaUse, headers: ReadonlyArray<RecordHeader>): unknown
   encode(value: unknown, use: SchemaUse & { readonly subject: string }): Buffer
   /** Grows by the steps that each call of `decode` and `encode` takes. */
-  schemaSteps?(): number
-  /** Whether a JSON template writes all text as a string, as it does at compatibility level 1. Absent: it does not. */
-  quotesAllText?(): boolean
-  /** Whether a time that is computed is written as text, as it is from compatibility level 5 on. Absent: it is written as a number. */
-  writesTimesAsText?(): boolean
-  /** Whether a tombstone counts as a record with empty fields, as it does below compatibility level 5. Absent: it does not. */
-  ignoresTombstones?(): boolean
+  schemaSteps(): number
 }
 
 /** `lines` has each output of a jq program as JSON, on a line of its own. */

@@ -63,10 +63,6 @@ const jsonOf = (value: unknown, frame: Frame, spelling: Spelling): string => {
   return isJson(value) ? value : toJson(value, frame)
 }
 
-/** Writes a value that stands outside quotes in a JSON template. */
-const outsideString = (value: unknown, frame: Frame, spelling: Spelling): string =>
-  (frame.environment.quotesAllText?.() === true ? toJson : jsonOf)(value, frame, spelling)
-
 /** Between the quotes of a JSON string. Binary data is written in Base64, as it is elsewhere in JSON. */
 const inString = (value: unknown, frame: Frame, spelling: Spelling): string =>
   (Buffer.isBuffer(value) ? toJson(value, frame) : JSON.stringify(toText(value ?? "", frame, spelling))).slice(1, -1)
@@ -150,7 +146,7 @@ export class Template {
     }
     if (this.isJson) {
       return Buffer.from(
-        this.fill(frame, (value, { isInString }) => (isInString ? inString : outsideString)(value, frame, this.spelling))
+        this.fill(frame, (value, { isInString }) => (isInString ? inString : jsonOf)(value, frame, this.spelling))
       )
     }
     const parts = this.placeholders.flatMap(({ text, value }, at) => {
@@ -176,7 +172,7 @@ export class Template {
     const write = (value: unknown, { isInString, isJsonValue }: Placeholder): string =>
       isJsonValue && (value instanceof TimeCount || typeof unwrapped(value) === "object")
         ? json.write(value)
-        : (isInString ? inString : outsideString)(unwrapped(value), frame, this.spelling)
+        : (isInString ? inString : jsonOf)(unwrapped(value), frame, this.spelling)
     return json.parse(this.fill(frame, write, "typed"))
   }
 

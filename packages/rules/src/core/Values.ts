@@ -65,7 +65,7 @@ export const operandOf = (given: unknown): unknown => {
 
 const jsonValueOf = (given: unknown): unknown => {
   const value = unwrapped(given)
-  return value instanceof TimeValue ? value.json : value
+  return value instanceof TimeValue ? value.text : value
 }
 
 export class Budget implements JsonReplacer {

@@ -11,7 +11,7 @@
  */
 import { LogicalValue } from "@effectmq/registry/logical/LogicalValue"
 import { isUnitCertain, TimeCount, type TimeUnit, timeMeaningOf } from "@effectmq/registry/logical/TimeCount"
-import { TextTime, TimeValue } from "@effectmq/registry/logical/TimeValue"
+import { TimeValue } from "@effectmq/registry/logical/TimeValue"
 import { isExactNumber } from "@effectmq/schemas/json/ExactJson"
 import { product } from "./arithmetic.js"
 import type { Frame } from "./Frame.js"
@@ -30,15 +30,15 @@ export const unitOf = (given: unknown): TimeUnit | undefined => {
 
 const isOriginal = ({ originalUnitNs, unitNs }: TimeUnit): boolean => unitNs === originalUnitNs
 
-/** Where times are written as text, a result in the unit of its type is a time again. Any other result is written as its number. */
+/** A result in the unit of its type is a time again. Any other result is written as its number. */
 export const withUnit = (result: unknown, unit: TimeUnit | undefined, frame: Frame): unknown => {
   if (unit === undefined || !isExactNumber(result)) return result
   const count = new TimeCount(result, unit)
   const { kind, unitNs } = unit
-  if (kind === "duration" || !isOriginal(unit) || frame.environment.writesTimesAsText?.() !== true) return count
+  if (kind === "duration" || !isOriginal(unit)) return count
   frame.charge(16)
   const time = count.time?.as(kind, kind === "date" ? 0 : 9 - Math.round(Math.log10(unitNs)))
-  return time === undefined ? count : new LogicalValue("time", new TextTime(kind, time.units, time.scale), result)
+  return time === undefined ? count : new LogicalValue("time", time, result)
 }
 
 const unitOfSum = (isSum: boolean, left: TimeUnit | undefined, right: TimeUnit | undefined): TimeUnit | undefined => {

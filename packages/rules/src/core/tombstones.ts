@@ -56,5 +56,5 @@ export const selectionOf = (fields: ReadonlyArray<Selected>): Selection => ({
 })
 
 /** Whether the input is a tombstone that a rule may pass on. Only a record of a stored topic can be one. */
-export const isTombstone = ({ environment, input }: Frame): boolean =>
-  input.field("offset") !== undefined && input.field("payload") === undefined && environment.ignoresTombstones?.() !== true
+export const isTombstone = ({ input }: Frame): boolean =>
+  input.field("offset") !== undefined && input.field("payload") === undefined

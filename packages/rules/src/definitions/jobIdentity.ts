@@ -2,7 +2,7 @@
  * The ids by which two sites recognise the same rule or connector. They must stay the same between releases.
  */
 import { createHash } from "node:crypto"
-import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
+import type { ConnectorOptions } from "@effectmq/schemas/metadata/Connector"
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
 import { stableJson } from "@effectmq/schemas/json/StableJson"
 import { connectorInWords } from "./core/connectorInWords.js"
@@ -28,7 +28,7 @@ const choicesIn = (url: string, isChoice: (name: string) => boolean): ReadonlyAr
   [...new URLSearchParams(/\?.*/s.exec(url)?.[0])].flatMap(([name, value]) => (isChoice(name) ? [`${name}=${value}`] : [])).sort()
 
 /** Everything that decides where the records end up. */
-const targetOf = (options: AnyConnectorOptions): ReadonlyArray<string | undefined> => {
+const targetOf = (options: ConnectorOptions): ReadonlyArray<string | undefined> => {
   const address = withoutLogin(connectorInWords(withoutSecrets(options)).target)
   switch (options.type) {
     case "webhook":
@@ -53,14 +53,14 @@ const targetOf = (options: AnyConnectorOptions): ReadonlyArray<string | undefine
 }
 
 /** The positions in an Iceberg table do not depend on the connector's name. */
-export const sharedIdOfConnector = (name: string, options: AnyConnectorOptions): string =>
+export const sharedIdOfConnector = (name: string, options: ConnectorOptions): string =>
   digestOf(options.type, options.type === "parquet" && options.iceberg !== undefined ? "" : name, ...targetOf(options))
 
 /** A connector whose target has its position reports a second position under this id, which waits for the copy of its dead letters. */
 export const deadLettersIdOf = (sharedId: string | undefined): string => digestOf("dead letters", sharedId)
 
 /** Identifies the part of a connector that reads another system. It is undefined if there is no such part. */
-export const inboundIdOf = (name: string, options: AnyConnectorOptions): string | undefined => {
+export const inboundIdOf = (name: string, options: ConnectorOptions): string | undefined => {
   const sharedId = sharedIdOfConnector(name, options)
   if (options.type === "mqtt") {
     const { clientId, localPrefix = "", subscribe = [] } = options
@@ -79,12 +79,12 @@ const isRelative = (address = ""): boolean =>
   !/^(s3|az):\/\//.test(address) && (relativeHost.test(address) || /\$\{(env|file):|\*\*\*/.test(address))
 
 /** Whether the same address can name another target at each site: a folder, a local host name, or a reference to a secret. */
-export const hasRelativeTarget = (options: AnyConnectorOptions): boolean =>
+export const hasRelativeTarget = (options: ConnectorOptions): boolean =>
   (options.type === "parquet" && options.iceberg === undefined && options.folder !== undefined) ||
   targetOf(options).some(isRelative)
 
 /** Whether the address that an inbound connector reads can name another system at each site. */
-export const hasRelativeSource = (options: AnyConnectorOptions): boolean => {
+export const hasRelativeSource = (options: ConnectorOptions): boolean => {
   const { source, target } = connectorInWords(withoutSecrets(options))
   return isRelative(withoutLogin(options.type === "mqtt" ? target : source))
 }

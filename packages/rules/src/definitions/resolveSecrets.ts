@@ -3,12 +3,12 @@
  */
 import { readSecret } from "@effectmq/admin/config/readSecret"
 import type { Settings } from "@effectmq/schemas/config/Settings"
-import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
+import type { ConnectorOptions } from "@effectmq/schemas/metadata/Connector"
 import * as Effect from "effect/Effect"
 import { referencesIn, withSecrets } from "./core/secrets.js"
 import { Outage } from "../Connector.js"
 
-export const resolveSecrets = (settings: Settings, options: AnyConnectorOptions): Effect.Effect<AnyConnectorOptions, Outage> =>
+export const resolveSecrets = (settings: Settings, options: ConnectorOptions): Effect.Effect<ConnectorOptions, Outage> =>
   Effect.gen(function* () {
     const valuesByText = new Map<string, string>()
     for (const reference of referencesIn(options)) {

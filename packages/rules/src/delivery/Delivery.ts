@@ -4,7 +4,7 @@
  * Invariants
  * - A record that the sink has classified is never sent again. The others are sent in their order.
  * - A refused record is settled only after its dead letter is stored, and no later request is sent before that.
- * - No request of the connector starts on this node before a pause that the target has asked for is over, unless the sink `pausesOnePartition`.
+ * - No request of the connector starts on this node before a pause that the target has asked for is over.
  */
 import * as Effect from "effect/Effect"
 import { BadRecordSearch } from "./core/BadRecordSearch.js"
@@ -114,7 +114,7 @@ export class Delivery<A> {
       const objection = yield* Effect.catch(this.job.watched(this.options.send(offered, this.outcomes)), Effect.succeed)
       const open = offered.filter((record) => !this.classified.has(record))
       this.search.passed(offered.length - open.length, objection === undefined && this.refusals.size > 0)
-      if (objection instanceof Outage && this.options.pausesOnePartition?.() !== true) this.job.pauseTarget(objection.pauseMs)
+      if (objection instanceof Outage) this.job.pauseTarget(objection.pauseMs)
       if (objection instanceof Refusal) this.narrow(open, objection)
       else if (objection instanceof ErrorResponse) this.countError(open, objection)
       yield* this.settleRefused()
@@ -125,7 +125,7 @@ export class Delivery<A> {
 
   private nextRecords(): ReadonlyArray<A> {
     const { classified, records } = this
-    const size = this.options.sendsSingly?.() === true ? 1 : this.search.size
+    const size = this.options.sendsSingly === true ? 1 : this.search.size
     if (classified.size === 0 && size >= records.length) return records
     const next: Array<A> = []
     for (let at = this.leadingCount; at < records.length && next.length < size; at++) {

@@ -42,7 +42,6 @@ export const deliverBatch = (job: Job, sink: Sink, batch: Batch, reader: BatchRe
     attemptsMax: sink.attemptsMax,
     classifiedTogether: sink.classifiedTogether,
     sendsSingly: sink.sendsSingly,
-    pausesOnePartition: sink.pausesOnePartition,
     inTurn: sink.inTurn,
     // A rule limits its outputs itself, and a sink with `turns` its batches.
     withRoom:

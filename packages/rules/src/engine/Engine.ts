@@ -4,16 +4,15 @@
 import type { Arrival } from "@effectmq/admin/Protocol"
 import type { ActiveGroup } from "@effectmq/cluster/ShardGroups"
 import type { MessagingService } from "@effectmq/messaging/Messaging"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { topicOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { withHeaderFrame } from "@effectmq/registry/payloads/Frame"
 import { SchemaCodecs } from "@effectmq/registry/SchemaCodecs"
 import type { TryRuleBody } from "@effectmq/schemas/admin/Rules"
 import {
-  type AnyConnector as Stored,
-  type AnyConnectorOptions,
-  anyConnectors,
+  type Connector as Stored,
+  type ConnectorOptions,
+  connectors,
   ownDeadLetterTopicOf,
   sentTopicOf
 } from "@effectmq/schemas/metadata/Connector"
@@ -27,6 +26,7 @@ import { RuleError } from "../core/Values.js"
 import { tryRule, tryRuleWithJq } from "../core/tryRule.js"
 import { attempt, Outage, outageOf } from "../Connector.js"
 import { azureCredentialsFor, credentialsFor, nodeIdentity } from "../connectors/openBucket.js"
+import type { Placement } from "../connectors/Placement.js"
 import { Job, type JobHost } from "../jobs/Job.js"
 import { inboundIdOf, sharedIdOfConnector, sharedIdOfRule } from "../definitions/jobIdentity.js"
 import { runJq } from "../jq/runJq.js"
@@ -36,7 +36,7 @@ import { reportJobs } from "./reportJobs.js"
 import { resolveSecrets } from "../definitions/resolveSecrets.js"
 import { RunningRule } from "../evaluation/RunningRule.js"
 import { awaitedMirrorOf, inboundAwaitedMirrorOf } from "../jobs/secondSite.js"
-import { type Placement, serveGroup, type Work, type WorkList } from "./serveGroup.js"
+import { serveGroup, type Work, type WorkList } from "./serveGroup.js"
 import type { JobKind } from "../jobs/Tallies.js"
 import { tryReaders } from "./tryReaders.js"
 
@@ -58,7 +58,7 @@ const workOfRule = (host: JobHost, { name, revision, tenant, value }: Definition
 }
 
 /** Each adapter is loaded, with its client library, when it is first used. */
-const open = (job: Job, options: AnyConnectorOptions, placement: Placement): ReturnType<Work["open"]> => {
+const open = (job: Job, options: ConnectorOptions, placement: Placement): ReturnType<Work["open"]> => {
   switch (options.type) {
     case "webhook":
       return Effect.map(
@@ -101,7 +101,7 @@ const open = (job: Job, options: AnyConnectorOptions, placement: Placement): Ret
 }
 
 /** With the secrets that it refers to. Their values can change, and differ between nodes, so they are checked each time. */
-const usable = ({ nodeSettings }: JobHost, options: AnyConnectorOptions): Effect.Effect<AnyConnectorOptions, Outage> =>
+const usable = ({ nodeSettings }: JobHost, options: ConnectorOptions): Effect.Effect<ConnectorOptions, Outage> =>
   Effect.flatMap(resolveSecrets(nodeSettings, options), (resolved) => {
     const problem = connectorProblem(resolved)
     if (problem !== undefined) return Effect.fail(new Outage(problem))
@@ -112,7 +112,7 @@ const usable = ({ nodeSettings }: JobHost, options: AnyConnectorOptions): Effect
     return s3 === undefined ? Effect.succeed(resolved) : Effect.as(credentialsFor(nodeSettings, s3), resolved)
   })
 
-const feedOf = (options: AnyConnectorOptions): Work["feed"] => {
+const feedOf = (options: ConnectorOptions): Work["feed"] => {
   if (options.type === "kafka") return options.intoTopic === undefined ? undefined : "remote"
   if (options.type === "mqtt") return (options.subscribe ?? []).length > 0 ? "remote" : undefined
   if (options.type !== "shovel" || options.from === undefined) return undefined
@@ -172,15 +172,10 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
           codecs.decode(tenant, withHeaderFrame(payload, headers), {
             ...use,
             isExact: true,
-            hasLogicalValues: hasBaseTypes !== true,
-            keepsBaseForms: !hasChange(metadata.image(), "logical-types"),
-            hasTextTimestamps: true
+            hasLogicalValues: hasBaseTypes !== true
           }),
         encode: (value, use) => codecs.encode(tenant, value, use),
-        schemaSteps: () => codecs.stepsTaken,
-        quotesAllText: () => !hasChange(metadata.image(), "json-templates"),
-        writesTimesAsText: () => true,
-        ignoresTombstones: () => !hasChange(metadata.image(), "tombstones")
+        schemaSteps: () => codecs.stepsTaken
       })
     }
     const byKey = new Map<string, Work>()
@@ -204,7 +199,7 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
       }
     const stops = [
       Definitions.follow(metadata, rules, follower("rule", workOfRule)),
-      Definitions.follow(metadata, anyConnectors, follower("connector", workOfConnector))
+      Definitions.follow(metadata, connectors, follower("connector", workOfConnector))
     ]
     yield* Effect.addFinalizer(() => Effect.sync(() => stops.map((stop) => stop())))
     const works: WorkList = {
@@ -231,10 +226,9 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
         tryReaders(
           [...byKey.values()].filter(({ job }) => job.tenant === tenant),
           arrival,
-          (name) => Definitions.get(metadata.image(), anyConnectors, tenant, name)?.value.options
+          (name) => Definitions.get(metadata.image(), connectors, tenant, name)?.value.options
         ),
-      /** Succeeds with the options whose secrets are resolved. */
-      checkConnector: (options: AnyConnectorOptions) => usable(host, options),
+      checkConnector: (options: ConnectorOptions) => Effect.asVoid(usable(host, options)),
       hasSubject: (tenant: string, subject: string) => codecs.has(tenant, subject),
       tryRule: (tenant: string, rule: CompiledRule, sample: TryRuleBody) =>
         rule.query.usesJq

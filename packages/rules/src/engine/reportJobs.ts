@@ -8,7 +8,7 @@ import { topicsWhere, topicsWithFilter } from "@effectmq/metadata/core/image/top
 import { streamTopicOf, streamTopicsOf } from "@effectmq/metadata/core/placement/withStreams"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { activeMirrorOf, copiedHistoryOf, mirrorStateOf } from "@effectmq/metadata/core/image/MirroredTopics"
-import { anyConnectors, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
+import { connectors, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import { type RuleAction, rules } from "@effectmq/schemas/metadata/Rule"
 import { filterRulesId, type JobPosition, type JobReport, unknownOffset } from "@effectmq/schemas/metadata/SourceJob"
 import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
@@ -79,7 +79,7 @@ const awaitedPositionsOf = (image: Image, topic: Topic | undefined, sharedId: st
 
 const reportInbound = (image: Image, { into, job }: Work, outputs: ReadonlyArray<string>): ReadonlyArray<JobReport> => {
   const { name, settings, tenant } = job
-  const options = Definitions.get(image, anyConnectors, tenant, name)?.value.options
+  const options = Definitions.get(image, connectors, tenant, name)?.value.options
   if (settings.inboundId === undefined || options === undefined) return []
   const common = {
     id: settings.inboundId,
@@ -106,7 +106,7 @@ const reportInbound = (image: Image, { into, job }: Work, outputs: ReadonlyArray
 /** Whether the action feeds a target that otherwise gets each record once, and that would store a repeated output as another row. */
 const appendsRows = (image: Image, tenant: string, action: RuleAction): boolean => {
   const options =
-    action.to === "connector" ? Definitions.get(image, anyConnectors, tenant, action.connector)?.value.options : undefined
+    action.to === "connector" ? Definitions.get(image, connectors, tenant, action.connector)?.value.options : undefined
   return options?.type === "parquet" || (options?.type === "postgres" && options.upsertKeys === undefined)
 }
 
@@ -118,7 +118,7 @@ const reportReader = (
   readTopics: ReadonlySet<string>
 ): ReadonlyArray<JobReport> => {
   const { kind, name, settings, tenant } = job
-  const options = kind === "connector" ? Definitions.get(image, anyConnectors, tenant, name)?.value.options : undefined
+  const options = kind === "connector" ? Definitions.get(image, connectors, tenant, name)?.value.options : undefined
   const type = options?.type
   const { actions = [], sql = "" } = (rule && Definitions.get(image, rules, tenant, name)?.value) ?? {}
   const rowsCaution = actions.some((action) => appendsRows(image, tenant, action)) ? cautions.rows : undefined

@@ -24,6 +24,7 @@ import * as Queue from "effect/Queue"
 import * as Schedule from "effect/Schedule"
 import type { Scope } from "effect/Scope"
 import { type Connector, type Outage, outageOf } from "../Connector.js"
+import type { Placement } from "../connectors/Placement.js"
 import { CopyTarget } from "../positions/CopyTarget.js"
 import { filterRules, finishHandover } from "../evaluation/filterHandover.js"
 import { FilterTaker } from "../evaluation/FilterTaker.js"
@@ -34,13 +35,6 @@ import { type LogLife, lifeKey } from "../positions/LogLife.js"
 import { haveMirrorsChanged, inboundHandoverOf, sourceJobOf } from "../jobs/secondSite.js"
 import { showAwaitedLag } from "./showAwaitedLag.js"
 import { type Placed, type Share, shareOf, signatureOf } from "./shareOf.js"
-
-export interface Placement {
-  readonly groupId: number
-  readonly isHome: boolean
-  readonly copyTarget?: CopyTarget | undefined
-  isLeft(): boolean
-}
 
 /** A rule or a connector as it is defined now. */
 export interface Work extends Placed {

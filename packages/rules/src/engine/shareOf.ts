@@ -4,7 +4,6 @@
  * A feed's home is the group of its virtual host if it consumes a local queue, else that of its topic's first partition, else the
  * group that runs the cluster's single jobs. The copy of a Kafka topic runs in every group that has one of the local partitions.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { runsSingleJobs } from "@effectmq/metadata/core/placement/Groups"
 import { type Image, topicOf } from "@effectmq/metadata/core/image/Image"
 import { has, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
@@ -43,7 +42,7 @@ export const shareOf = (image: Image, groupId: number, { feed, into, job, rule, 
   const ownPartitionsOf = (topic: Topic) => [...Array(topic.partitions).keys()].filter((at) => has(image, groupId, topic, at))
   const isWaiting = inboundAwaitedMirrorOf(image, job.tenant, job.settings ?? {}, into) !== undefined
   const copied = into === undefined || isWaiting ? undefined : topicOf(image, job.tenant, into)
-  if (copied !== undefined && clusterHas(image, "divided-copies")) {
+  if (copied !== undefined) {
     const own = ownPartitionsOf(copied)
     return { partitions: [], isHome: own.length > 0, copy: { topic: copied, partitions: own } }
   }

@@ -3,7 +3,7 @@
  */
 import type { Arrival, ReaderTrial } from "@effectmq/admin/Protocol"
 import { matchesFilter } from "@effectmq/messaging/topics/core/TopicFilter"
-import { type AnyConnectorOptions, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
+import { type ConnectorOptions, ownTopicOf } from "@effectmq/schemas/metadata/Connector"
 import { chainHeader } from "../core/Chain.js"
 import { messageOf } from "../core/CompiledRule.js"
 import { StoredInput } from "../core/Inputs.js"
@@ -34,13 +34,13 @@ const run = (rule: RunningRule, { fields, headers, payload }: Arrival): Outcome 
   }
 }
 
-const shovels = (options: AnyConnectorOptions | undefined, queue: string): boolean =>
+const shovels = (options: ConnectorOptions | undefined, queue: string): boolean =>
   options?.type === "shovel" && options.from?.url === undefined && options.from?.queue === queue
 
 export const tryReaders = (
   works: ReadonlyArray<Work>,
   arrival: Arrival,
-  optionsOf: (connector: string) => AnyConnectorOptions | undefined
+  optionsOf: (connector: string) => ConnectorOptions | undefined
 ): ReadonlyArray<ReaderTrial> =>
   works.flatMap(({ job: { kind, name, settings }, rule, topics }): ReadonlyArray<ReaderTrial> => {
     const { isPaused, user } = settings

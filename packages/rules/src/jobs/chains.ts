@@ -6,7 +6,7 @@ import { headerBytes } from "@effectmq/messaging/messages/MessageHeaders"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
-import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
+import { connectors } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { userHeaderFromStored } from "@effectmq/schemas/record/Headers"
 import * as Effect from "effect/Effect"
@@ -46,7 +46,7 @@ const mayContinue = (image: Image, { cause, clientId, isFromBroker, tenant }: In
   if (cause === "dead-letter") return true
   if (isFromBroker !== true) return false
   if (!clientId.startsWith(connectorPrefix)) return clientId.startsWith("$rule/")
-  const options = Definitions.get(image, anyConnectors, tenant, clientId.slice(connectorPrefix.length))?.value.options
+  const options = Definitions.get(image, connectors, tenant, clientId.slice(connectorPrefix.length))?.value.options
   return options?.type === "shovel" && options.from?.url === undefined
 }
 

@@ -5,13 +5,10 @@
  * A target that stores positions therefore gets each copied record once, even if the source still runs or comes back.
  * An uncopied output that a rule writes again is a new record here, so the target can get it from both sites.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { type Image, topicOf } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
-import { activeMirrorOf, holdsAllJobs, holdsJobs, mirrorStateOf } from "@effectmq/metadata/core/image/MirroredTopics"
+import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/core/image/MirroredTopics"
 import { clusterMirrors, mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
-import { compatibilityLevel } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { choosesTopic } from "@effectmq/schemas/metadata/MirrorPatterns"
 import type { RuleAction } from "@effectmq/schemas/metadata/Rule"
 import { type JobPosition, type SourceJob, sourceJobName, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
@@ -37,7 +34,7 @@ export interface Handover extends JobPosition {
  */
 export const writesOnlyOwnTopics = (image: Image, input: Topic, job: Identity): boolean => {
   const { actions = [], deadLetterTopic, sharedId = "" } = job
-  if (actions.length === 0 || (holdsAllJobs(image) && !hasChange(image, "own-topic-rules"))) return false
+  if (actions.length === 0) return false
   const { tenant } = input
   const mirrorId = mirrorStateOf(image, input)?.mirrorId ?? ""
   const hasUnreadOutputs = (topic: string) =>
@@ -74,7 +71,7 @@ const isUnasked = (image: Image, topic: Topic, job: Identity): boolean => {
   const mirror = activeMirrorOf(image, topic)
   if (mirror === undefined || mirrorStateOf(image, topic)?.hasOwnFilter === true) return false
   if ((mirror.value.jobsAskedAtVersion ?? 0) >= Math.max(job.revision ?? 0, topic.topicId)) return false
-  return clusterHas(image, "source-jobs") && holdsJobs(image, mirror.value) && !writesOnlyOwnTopics(image, topic, job)
+  return !writesOnlyOwnTopics(image, topic, job)
 }
 
 /** The name of the mirror that keeps the job from reading the topic now. */
@@ -106,8 +103,7 @@ export const inboundAwaitedMirrorOf = (
     return topic && awaitedMirrorOf(image, topic, { sharedId: inboundId, revision })
   }
   return siteMirrorsOf(image, tenant).find(
-    ({ value: { id, jobsAskedAtVersion = 0 } }) =>
-      runsAtSource(image, tenant, id, inboundId) || (jobsAskedAtVersion < revision && clusterHas(image, "source-jobs"))
+    ({ value: { id, jobsAskedAtVersion = 0 } }) => runsAtSource(image, tenant, id, inboundId) || jobsAskedAtVersion < revision
   )?.name
 }
 
@@ -117,7 +113,7 @@ const handoverIdOf = (mirrorId: string): number => Number.parseInt(digestOf(mirr
 export const inboundHandoverOf = (image: Image, topic: Topic, inboundId: string | undefined) => {
   const positions = sourceJobOf(image, topic, { sharedId: inboundId })?.positions
   const state = mirrorStateOf(image, topic)
-  if (state?.seals === undefined || state.unchecked !== undefined || !clusterHas(image, "source-jobs")) return undefined
+  if (state?.seals === undefined || state.unchecked !== undefined) return undefined
   return { id: handoverIdOf(state.mirrorId), positions }
 }
 
@@ -149,6 +145,6 @@ export const isHandledAtSource = (
 }
 
 export const haveMirrorsChanged = (before: Image, after: Image): boolean =>
-  [clusterMirrors, mirroredTopics, sourceJobs, compatibilityLevel].some(
+  [clusterMirrors, mirroredTopics, sourceJobs].some(
     ({ kind }) => before.definitions.ofKind(kind) !== after.definitions.ofKind(kind)
   )

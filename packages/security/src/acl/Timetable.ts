@@ -15,7 +15,7 @@ import type { Validity } from "@effectmq/schemas/metadata/Validity"
 import { changeOfRule, narrowMax } from "./core/aclChanges.js"
 import { Listeners } from "../core/Listeners.js"
 import { ValidityClock } from "./core/ValidityClock.js"
-import type { RightsChange } from "../login/Rights.js"
+import type { RightsChange } from "../core/RightsChange.js"
 
 const pollMs = 100
 

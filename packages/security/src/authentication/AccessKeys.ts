@@ -12,7 +12,7 @@ import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { type AccessKey, accessKeys } from "@effectmq/schemas/metadata/AccessKey"
 import type { User } from "@effectmq/schemas/metadata/User"
 import { passwordProof, stillProves } from "../passwords/core/LoginProof.js"
-import type { RightsChange } from "../login/Rights.js"
+import type { RightsChange } from "../core/RightsChange.js"
 
 /** The id begins with the tenant, since a client sends nothing else. */
 export const generate = (user: User, nowMs: number): { readonly id: string; readonly key: AccessKey } => {

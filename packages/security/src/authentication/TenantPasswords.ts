@@ -4,12 +4,12 @@
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { type PasswordPolicy, passwordPolicies, passwordPolicyName } from "@effectmq/schemas/metadata/PasswordPolicy"
-import type { PasswordHashService } from "../PasswordHash.js"
+import type { PasswordHasher, PasswordHashService } from "../PasswordHash.js"
 
 export const passwordPolicyOf = (image: Image, tenant: string): PasswordPolicy | undefined =>
   Definitions.get(image, passwordPolicies, tenant, passwordPolicyName)?.value
 
-export const passwordsOf = (passwords: PasswordHashService, image: Image, tenant: string): PasswordHashService => {
+export const passwordsOf = (passwords: PasswordHashService, image: Image, tenant: string): PasswordHasher => {
   const policy = passwordPolicyOf(image, tenant)
-  return (policy && passwords.withPolicy?.(policy)) ?? passwords
+  return policy === undefined ? passwords : passwords.withPolicy(policy)
 }

@@ -1,7 +1,6 @@
 /**
- * Makes the secrets of users anew that have become cheap to guess, behind a login that knew the password.
+ * Renews a user's secrets in the background after a login with the password, if they have become cheap to guess.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { sameUser } from "@effectmq/metadata/core/deciders/preconditions"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
@@ -15,7 +14,7 @@ import { passwordsOf } from "./TenantPasswords.js"
 
 export type RenewSecrets = (user: User, password: Uint8Array) => Effect.Effect<void>
 
-/** Where nobody brings a `Controller` they stay as they are. */
+/** Without a `Controller`, the secrets stay as they are. */
 export const renewsSecrets = (
   passwords: PasswordHashService,
   metadata: MetadataService
@@ -24,7 +23,7 @@ export const renewsSecrets = (
     const controller = yield* Effect.serviceOption(Controller)
     const scope = yield* Effect.scope
     const nothing: RenewSecrets = () => Effect.void
-    if (controller._tag === "None" || passwords.renew === undefined) return nothing
+    if (controller._tag === "None") return nothing
     const { submit } = controller.value
     const renewed: RenewSecrets = (known, password) =>
       Effect.gen(function* () {
@@ -35,16 +34,13 @@ export const renewsSecrets = (
         const hasHash = (tenant: string) => userOf(image, tenant, user.name)?.passwordHash === passwordHash
         // The admin API takes accounts with the hash of the account in `default` for one user, so they are renewed together, at that tenant's cost.
         const withCopies = hasHash(defaultTenant)
-        // An older leader would renew one of them alone.
-        if (withCopies && !clusterHas(image, "joint-renewal") && [...image.tenantsById.keys()].filter(hasHash).length > 1) return
         const { renew } = passwordsOf(passwords, image, withCopies ? defaultTenant : user.tenant)
-        if (renew === undefined) return
         const before = {
           passwordHash,
           ...(scram === undefined ? {} : { scram }),
           ...(scram512 === undefined ? {} : { scram512 })
         }
-        const secrets = yield* renew(password, before, clusterHas(metadata.image(), "scram-512"))
+        const secrets = yield* renew(password, before)
         if (secrets === undefined) return
         // The command replaces the whole user, so it must not bring back a role that was revoked during the hashing.
         const guards = { replacing: passwordHash, preconditions: [sameUser(user.tenant, user.name, known)] }

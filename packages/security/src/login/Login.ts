@@ -19,7 +19,8 @@ import type { RateLimiter } from "../rates/core/RateLimiter.js"
 import { checkImmediately } from "../authentication/ImmediateCheck.js"
 import { atTime } from "./atTime.js"
 import { RecordingPermissions } from "../acl/RecordingPermissions.js"
-import { type FollowRights, type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
+import type { FollowRights } from "../core/RightsChange.js"
+import { type Rights, type RightsLoss, type RightsPorts, rightsOf } from "./Rights.js"
 import { Tenancy } from "../Tenancy.js"
 import { none as noQuotas, TenantQuotas, type TenantQuotasService } from "../TenantQuotas.js"
 
@@ -188,7 +189,7 @@ export class Login {
 
   /** The tenant that a client asks for, before it is authenticated. */
   tenantOf(given: Pick<Credentials, "tenant" | "username">): string {
-    return this.ports.tenancy?.tenantOf?.(given) ?? given.tenant
+    return this.ports.tenancy?.tenantOf(given) ?? given.tenant
   }
 
   /** Whether clients of that listener can log in by OAUTHBEARER. */

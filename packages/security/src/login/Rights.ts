@@ -10,18 +10,8 @@
 import type { AuthenticatorService } from "../Authenticator.js"
 import type { AuthorizerService, Subject } from "../Authorizer.js"
 import type { BanQuestion, BansService } from "../Bans.js"
+import type { FollowRights } from "../core/RightsChange.js"
 import type { TenancyService } from "../Tenancy.js"
-
-/** Whose rights may be others now; what is given narrows it. */
-export interface RightsChange {
-  /** undefined: every tenant. */
-  readonly tenant: string | undefined
-  readonly user?: string
-  readonly clientId?: string
-}
-
-/** Called within the change: must be quick and not throw. Returns how to stop that. */
-export type FollowRights = (listener: (change: RightsChange) => void) => () => void
 
 export type RightsLoss =
   /** `untilMs`: wall-clock ms; undefined: for ever. */
@@ -53,7 +43,7 @@ export const findBan = (bans: BansService, subject: BanQuestion, nowMs: number) 
 export const rightsOf = ({ authenticator, authorizer, bans, tenancy }: RightsPorts): Rights => ({
   lossOf: ({ principal, clientId, address }, nowMs) => {
     const { tenant, user } = principal
-    if (tenancy?.exists?.(tenant) === false) return tenantDeleted
+    if (tenancy?.exists(tenant) === false) return tenantDeleted
     const ban = findBan(bans, { tenant, user, clientId, address }, nowMs)
     if (ban !== undefined) return { reason: "banned", untilMs: ban.untilMs }
     if (principal.expiresAtMs !== undefined && nowMs >= principal.expiresAtMs) return loginEnded

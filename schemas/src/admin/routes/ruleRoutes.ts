@@ -23,16 +23,16 @@ export const ruleRoutes = {
   "POST /rules/:name/resume": operator("Resumes it", { query }),
   "GET /connectors": viewer("Connectors, with lag, counters and last errors", {
     query,
-    answer: Schema.Array(Rules.AnyConnectorView)
+    answer: Schema.Array(Rules.ConnectorView)
   }),
-  "GET /connectors/:name": viewer("One connector, without its secrets", { query, answer: Rules.AnyConnectorView }),
+  "GET /connectors/:name": viewer("One connector, without its secrets", { query, answer: Rules.ConnectorView }),
   "GET /connectors/:name/history": viewer("Its lag and traffic in the last half hour", { query, answer: LagHistory }),
   "PUT /connectors/:name": administrator("Creates or replaces a connector", {
     // A connector reaches the node's network, disks, secrets and AWS identity.
     scope: "cluster",
     query,
-    body: Rules.PutAnyConnectorBody,
-    answer: Rules.AnyConnectorView
+    body: Rules.PutConnectorBody,
+    answer: Rules.ConnectorView
   }),
   "DELETE /connectors/:name": administrator("Deletes a connector, and what waits in its own topic", { query }),
   "POST /connectors/:name/pause": operator("Pauses a connector", { query }),

@@ -1,7 +1,7 @@
 /**
  * Connectors with their lag; one of them with its charts, options and errors.
  */
-import type { AnyConnectorView } from "@effectmq/schemas/admin/Rules"
+import type { ConnectorView } from "@effectmq/schemas/admin/Rules"
 import { useState } from "preact/hooks"
 import { call } from "../api.js"
 import { LagCharts } from "../LagCharts.js"
@@ -105,19 +105,15 @@ const Add = ({ done }: { readonly done: () => void }) => {
 }
 
 export const Connectors = ({ item }: { readonly item: string }) => {
-  const connectors = useLive<ReadonlyArray<AnyConnectorView>>(["connectors"])
+  const connectors = useLive<ReadonlyArray<ConnectorView>>(["connectors"])
   const shown = connectors.data?.filter(({ name }) => item === "" || name === item)
   const one = item === "" ? undefined : shown?.[0]
-  const { buttons, state } = jobColumns<AnyConnectorView>(
-    "connector",
-    ({ options }) => options.isPaused === true,
-    connectors.reload
-  )
+  const { buttons, state } = jobColumns<ConnectorView>("connector", ({ options }) => options.isPaused === true, connectors.reload)
   return (
     <>
       {item === "" ? null : <ItemHead place="connectors" all="All connectors" name={item} />}
       <Problem of={connectors} />
-      <Table<AnyConnectorView>
+      <Table<ConnectorView>
         label="Connectors"
         items={shown}
         id={({ name }) => name}

@@ -6,7 +6,7 @@ import { badRequest, readThenWrite } from "@effectmq/admin/http/AdminRequest"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { RabbitDefinitions } from "@effectmq/schemas/admin/RabbitDefinitions"
-import { anyConnectors, type OptionsOf } from "@effectmq/schemas/metadata/Connector"
+import { connectors, type OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import * as Effect from "effect/Effect"
 import { nameIn, type Report, type TenantOf } from "./Report.js"
 
@@ -58,7 +58,7 @@ export const putShovel = (
 ) =>
   Effect.gen(function* () {
     const name = given.name.replace(/[^\w-]/g, "-").slice(0, 100)
-    const { revision = 0, value: before } = Definitions.get((yield* Metadata).image(), anyConnectors, tenant, name) ?? {}
+    const { revision = 0, value: before } = Definitions.get((yield* Metadata).image(), connectors, tenant, name) ?? {}
     const owner = before?.parameter ?? given
     const isShovel = before === undefined || (before.options.type === "shovel" && before.options.from !== undefined)
     if (!isShovel || owner.name !== given.name || owner.tenant !== given.tenant)
@@ -71,7 +71,7 @@ export const putShovel = (
     }
     const isSame = before?.parameter?.value === stored.parameter.value && before.options.isPaused === stored.options.isPaused
     if (!isSame) {
-      yield* Definitions.change(tenant, [Definitions.put(anyConnectors, name, stored, revision)]).pipe(
+      yield* Definitions.change(tenant, [Definitions.put(connectors, name, stored, revision)]).pipe(
         // That message would repeat the URIs.
         Effect.mapError((error) => (error._tag === "InvalidField" ? badRequest("a name in it is empty or too long") : error))
       )

@@ -2,7 +2,7 @@
 import { badRequest, notFound } from "@effectmq/admin/http/AdminRequest"
 import { AmqpArguments } from "@effectmq/schemas/admin/Amqp"
 import { type AmqpParameter, type AmqpShovel, PutAmqpParameterBody } from "@effectmq/schemas/admin/AmqpCluster"
-import type { AnyConnectorView } from "@effectmq/schemas/admin/Rules"
+import type { ConnectorView } from "@effectmq/schemas/admin/Rules"
 import { clusterNameParameter } from "@effectmq/schemas/metadata/AmqpLimits"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
@@ -73,7 +73,7 @@ const deleteParameter = (request: ViewRequest) =>
     deleted(component === "shovel" ? request.host.call("DELETE", shovelPath(request)) : setLimits(request, noLimits))
   )
 
-const statusOf = (request: ViewRequest, shovel: AmqpShovel, node: string, connector: AnyConnectorView | undefined) => {
+const statusOf = (request: ViewRequest, shovel: AmqpShovel, node: string, connector: ConnectorView | undefined) => {
   const value = shownValue(shovel.value)
   const reason = connector === undefined ? undefined : connector.options.isPaused === true ? "paused" : connector.status.problem
   const ends = ["src", "dest"].flatMap((side) =>
@@ -100,10 +100,10 @@ const shovelStatus = (request: ViewRequest) =>
   Effect.gen(function* () {
     const { node } = yield* request.overview
     const shovels = yield* shovelsOf(request)
-    const connectors = new Map<string, AnyConnectorView>()
+    const connectors = new Map<string, ConnectorView>()
     for (const tenant of new Set(shovels.map(({ connector }) => connector.tenant))) {
       const views = yield* unlessMissing(
-        request.call<ReadonlyArray<AnyConnectorView>>("GET", `/connectors?tenant=${escaped(tenant)}`)
+        request.call<ReadonlyArray<ConnectorView>>("GET", `/connectors?tenant=${escaped(tenant)}`)
       )
       for (const view of views ?? []) connectors.set(`${tenant}/${view.name}`, view)
     }

@@ -10,7 +10,7 @@ import type { Image } from "@effectmq/metadata/core/image/Image"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import { holdsJobs, mirrorStateOf } from "@effectmq/metadata/core/image/MirroredTopics"
 import { clusterMirrors, type MirrorDifference } from "@effectmq/schemas/metadata/ClusterMirror"
-import { anyConnectors } from "@effectmq/schemas/metadata/Connector"
+import { connectors } from "@effectmq/schemas/metadata/Connector"
 import { rules } from "@effectmq/schemas/metadata/Rule"
 import { filterRulesId, JobReport, sourceJobName, sourceJobs } from "@effectmq/schemas/metadata/SourceJob"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
@@ -47,7 +47,7 @@ export class JobCopy {
     if (!this.holdsJobsIn(image)) return false
     if (this.newest.version !== image.version) {
       let revision = 0
-      for (const { kind } of [rules, anyConnectors])
+      for (const { kind } of [rules, connectors])
         for (const job of image.definitions.setOf(kind, identity.tenant).byName.values())
           revision = Math.max(revision, job.revision)
       if (revision > 0) for (const { topic } of this.context.copiedTopics().values()) revision = Math.max(revision, topic.topicId)

@@ -3,7 +3,7 @@
  *
  * The checks read the text of a definition. They may name a job whose data never meet the change, but they miss none.
  */
-import type { AnyConnectorOptions } from "@effectmq/schemas/metadata/Connector"
+import type { ConnectorOptions } from "@effectmq/schemas/metadata/Connector"
 import type { Rule } from "@effectmq/schemas/metadata/Rule"
 
 /** What the data had before the migration. */
@@ -38,7 +38,7 @@ export const changesOfRule = ({ actions, sql }: Rule, earlier: Earlier): Readonl
     ...ofDecoding([sql, actions], earlier)
   ].filter((reason) => reason !== false)
 
-const ofType = (options: AnyConnectorOptions, { hasSchemas, level }: Earlier): ReadonlyArray<string | false> => {
+const ofType = (options: ConnectorOptions, { hasSchemas, level }: Earlier): ReadonlyArray<string | false> => {
   switch (options.type) {
     case "webhook":
       return [
@@ -59,7 +59,7 @@ const ofType = (options: AnyConnectorOptions, { hasSchemas, level }: Earlier): R
 
 /** `feeders` are the rules that write to the connector. */
 export const changesOfConnector = (
-  options: AnyConnectorOptions,
+  options: ConnectorOptions,
   feeders: ReadonlyArray<Rule>,
   earlier: Earlier
 ): ReadonlyArray<string> => {

@@ -13,7 +13,7 @@ import {
   migrationNotes,
   previousLevel
 } from "@effectmq/schemas/metadata/CompatibilityLevel"
-import { type AnyConnector, anyConnectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
+import { type Connector, connectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
 import type { DefinitionWrite } from "@effectmq/schemas/metadata/Definition"
 import type { CommandOf } from "@effectmq/schemas/metadata/MetadataCommand"
 import { storedSchemas } from "@effectmq/schemas/metadata/Registry"
@@ -49,17 +49,17 @@ const storedOf = <A>(image: Image, kind: string, tenant: string): ReadonlyArray<
 
 const notesOnJobs = (image: Image, tenant: string, earlier: Earlier): ReadonlyArray<Note> => {
   const ownRules = storedOf<Rule>(image, rules.kind, tenant)
-  const connectors = storedOf<AnyConnector>(image, anyConnectors.kind, tenant)
+  const ownConnectors = storedOf<Connector>(image, connectors.kind, tenant)
   const feeds = ownRules.flatMap(({ value: rule }) =>
     rule.actions.flatMap((action) => (action.to === "connector" ? [{ connector: action.connector, rule }] : []))
   )
   const feedsByConnector = Map.groupBy(feeds, ({ connector }) => connector)
-  const paused = connectors.flatMap(({ name, value }): ReadonlyArray<Note> => {
+  const paused = ownConnectors.flatMap(({ name, value }): ReadonlyArray<Note> => {
     const reasons = changesOfConnector(value.options, feedsByConnector.get(name)?.map(({ rule }) => rule) ?? [], earlier)
     if (reasons.length === 0) return []
     const text = `The connector ${name} is paused, and keeps its position. With this release, ${reasons.join("; ")}.`
     const pause = {
-      kind: anyConnectors.kind,
+      kind: connectors.kind,
       name,
       value: JSON.stringify({ ...value, options: { ...value.options, isPaused: true } })
     }
@@ -75,7 +75,7 @@ const notesOnJobs = (image: Image, tenant: string, earlier: Earlier): ReadonlyAr
     )
   )
   const mirrors =
-    ownRules.length + connectors.length === 0 ? [] : storedOf<{ isPromoted?: boolean }>(image, clusterMirrors.kind, tenant)
+    ownRules.length + ownConnectors.length === 0 ? [] : storedOf<{ isPromoted?: boolean }>(image, clusterMirrors.kind, tenant)
   const ofMirrors = noteOn(
     "mirrors",
     mirrors.filter(({ value }) => value.isPromoted !== true).map(({ name }) => name),

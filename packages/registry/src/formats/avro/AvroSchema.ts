@@ -42,7 +42,7 @@ export class AvroSchema implements ParsedSchema {
 
   decode(payload: Buffer, start: number, isFramed: boolean, options?: DecodeOptions): unknown {
     const room = openDecodingRoom()
-    const logical = options?.hasLogicalValues === true ? new LogicalReader(payload.length, room, options) : undefined
+    const logical = options?.hasLogicalValues === true ? new LogicalReader(payload.length, room) : undefined
     const reader = new AvroReader(payload, start, room, logical)
     return isFramed && this.root.kind === "bytes" ? reader.rest(this.root) : reader.whole(this.root)
   }

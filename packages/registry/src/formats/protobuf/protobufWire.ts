@@ -200,7 +200,7 @@ export const decodeMessage = (
   bytes: Uint8Array,
   hasIndexes: boolean,
   wanted: DescMessage | undefined,
-  { hasLogicalValues, onSkipped, ...forms }: DecodeOptions = {}
+  { hasLogicalValues, onSkipped }: DecodeOptions = {}
 ): Fields => {
   try {
     const reader = new (wire().BinaryReader)(bytes)
@@ -213,7 +213,7 @@ export const decodeMessage = (
     const steps = new Steps(payloadStepsMax(1500 + 4 * bytes.length), "the payload holds too many values for its size")
     const room = openDecodingRoom()
     const message = new Decoder(steps, room, onSkipped).message(type, bytes.subarray(reader.pos), 0)
-    if (hasLogicalValues === true) readWellKnown(type, message, new LogicalReader(bytes.length, room, forms))
+    if (hasLogicalValues === true) readWellKnown(type, message, new LogicalReader(bytes.length, room))
     return message
   } catch (error) {
     throw asPayloadError(error)

@@ -40,8 +40,6 @@ export interface TableAccess {
   readonly warehouse: Warehouse
   /** The catalog deletes the files that no snapshot uses. */
   readonly removesUnusedFiles?: boolean
-  /** Whether the table may get a second partition spec for scattered times. Absent: it may. */
-  mayAddSpec?(): boolean
   /** Reports an error that does not stop the commit. */
   note(error: string): void
 }
@@ -144,7 +142,7 @@ export const commitProposals = (
       const { accepted, changed, verdicts } = judgeProposals(table, proposals)
       if (table === undefined || accepted.length === 0) return verdicts
       const parts = accepted.flatMap(({ files }) => files)
-      if (conflicts === 0 && access.mayAddSpec?.() !== false && mixedSpecOf(table) === undefined && scatteredIn(parts).size > 0) {
+      if (conflicts === 0 && mixedSpecOf(table) === undefined && scatteredIn(parts).size > 0) {
         // If the catalog refuses, each period gets its file.
         yield* Effect.ignore(addMixedSpec(access.catalog, table))
         continue

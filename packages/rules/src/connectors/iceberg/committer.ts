@@ -3,7 +3,6 @@
  * groups into one snapshot. It stores nothing, so any group can take its place at any time.
  */
 import * as Latch from "effect/Latch"
-import { clusterHas } from "@effectmq/schemas/Features"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import { ownerNodeOf } from "@effectmq/metadata/core/placement/Groups"
 import { topicOf } from "@effectmq/metadata/core/image/Image"
@@ -11,7 +10,7 @@ import { ownerOf, sharesPartitions } from "@effectmq/metadata/core/placement/Pla
 import * as NodeRpc from "@effectmq/network/nodes/rpc/NodeRpc"
 import * as NodeRpcPeers from "@effectmq/network/nodes/rpc/NodeRpcPeers"
 import { NodeTransport } from "@effectmq/network/nodes/NodeTransport"
-import { CommitFailed, IcebergPartRpcs, icebergChannelOf, type PartsProposal } from "@effectmq/schemas/rpc/IcebergRpcs"
+import { CommitFailed, IcebergRpcs, icebergChannelOf, type PartsProposal } from "@effectmq/schemas/rpc/IcebergRpcs"
 import * as Clock from "effect/Clock"
 import * as Deferred from "effect/Deferred"
 import * as Effect from "effect/Effect"
@@ -92,9 +91,9 @@ export const joinCommitter = (job: Job, access: TableAccess, groupId: number): E
         Effect.scoped(Effect.andThen(holdReceived(proposal.files), local(proposal))),
         ({ message, pauseMs }) => new CommitFailed({ message, pauseMs })
       )
-    const handlers = yield* Layer.build(IcebergPartRpcs.toLayer({ Commit, CommitParts: Commit }))
-    const peers = yield* Effect.provide(NodeRpc.serve(IcebergPartRpcs, channel), handlers).pipe(
-      Effect.andThen(NodeRpcPeers.peers(IcebergPartRpcs, channel, { callTimeoutMs })),
+    const handlers = yield* Layer.build(IcebergRpcs.toLayer({ Commit, CommitParts: Commit }))
+    const peers = yield* Effect.provide(NodeRpc.serve(IcebergRpcs, channel), handlers).pipe(
+      Effect.andThen(NodeRpcPeers.peers(IcebergRpcs, channel, { callTimeoutMs })),
       Effect.provideService(NodeTransport, transport)
     )
     const propose: Propose = (proposal) =>
@@ -102,12 +101,9 @@ export const joinCommitter = (job: Job, access: TableAccess, groupId: number): E
         const topic = topicOf(image(), job.tenant, proposal.name)
         const home = (topic && sharesPartitions(image()) ? ownerOf(image(), topic, 0) : undefined) ?? groupId
         if (home === groupId) return local(proposal)
-        const hasParts = proposal.files.some(({ isMixed, unstored }) => isMixed === true || unstored !== undefined)
-        // A node has gone back to an earlier release since the batch was encoded.
-        if (hasParts && !clusterHas(image(), "iceberg-parts")) return Effect.succeed("outdated")
         // Within a shard group, the transport's peers are groups.
         const calls = peers.at({ nodeId: home, address: ownerNodeOf(image(), home)?.rpcAddress ?? "" })
-        return Effect.mapError(hasParts ? calls.CommitParts(proposal) : calls.Commit(proposal), (error) =>
+        return Effect.mapError(calls.CommitParts(proposal), (error) =>
           error._tag === "CommitFailed"
             ? new Outage(error.message, error.pauseMs)
             : new Outage(`the committer in shard group ${home} cannot be reached: ${error.message}`)

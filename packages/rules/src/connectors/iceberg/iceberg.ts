@@ -5,12 +5,10 @@
  * ones to the committer, which joins them. No reader sees a file before its commit. A partition has one proposal at a time and stores its files
  * after a failed attempt, so an outage of the catalog takes no memory.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { createHash } from "node:crypto"
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import * as FileEncoder from "@effectmq/export/FileEncoder"
 import { fitsTimestamp, type IcebergField } from "@effectmq/export/IcebergField"
-import { levelOf } from "@effectmq/metadata/core/cluster/compatibility"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { FairQueue, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { IcebergOptions, OptionsOf } from "@effectmq/schemas/metadata/Connector"
@@ -95,11 +93,9 @@ export const iceberg = (
       target.usesVendedCredentials === true ? catalog : undefined
     )
     const removesUnusedFiles = target.signingName === "s3tables" || target.warehouse?.includes(":s3tablescatalog/") === true
-    // Level 10 came with release 0.9.0, which began to add a partition spec for scattered times.
-    const mayAddSpec = () => levelOf(metadata.image()) >= 10
     const propose = yield* joinCommitter(
       job,
-      { catalog, warehouse, removesUnusedFiles, mayAddSpec, note: (error) => job.note(error) },
+      { catalog, warehouse, removesUnusedFiles, note: (error) => job.note(error) },
       groupId
     )
     const load = sharedLoad(catalog)
@@ -108,16 +104,13 @@ export const iceberg = (
     const seenByLog = new Map<string, number | undefined>()
     const pending = new PendingProposals()
     yield* Effect.addFinalizer(() => Effect.sync(() => pending.clear()))
-    const knowsParts = () => clusterHas(metadata.image(), "iceberg-parts")
     let mixFromMs = 0
-    let hasMixedSpec = false
-    const mayMix = () => knowsParts() && (hasMixedSpec || mayAddSpec()) && performance.now() >= mixFromMs
+    const mayMix = () => performance.now() >= mixFromMs
     /** As the table was last seen to be partitioned. */
     let lastPeriodMs = periodMsByTransform[partitionBy]
 
     const periodMsOf = (table: Table) =>
       checked(() => {
-        hasMixedSpec = mixedSpecOf(table) !== undefined
         lastPeriodMs = periodMsByTransform[specOf(table).fields[0]?.transform]
         return lastPeriodMs
       })
@@ -205,7 +198,7 @@ export const iceberg = (
         for (const [period, some] of recordsByPeriod) {
           const isMixed = period === "mixed"
           const file = { ...(yield* encodeFile(batch, layout, isMixed ? null : period, some)), isMixed }
-          files.push(...(knowsParts() && hasRoomFor([...files, file]) ? [file] : yield* storeParts(warehouse, [file])))
+          files.push(...(hasRoomFor([...files, file]) ? [file] : yield* storeParts(warehouse, [file])))
         }
         return files
       })

@@ -28,7 +28,7 @@ import {
   Refusal
 } from "../../Connector.js"
 import type { Job } from "../../jobs/Job.js"
-import type { Placement } from "../../engine/serveGroup.js"
+import type { Placement } from "../Placement.js"
 import { InboundWindow, windowMessagesMax } from "./InboundWindow.js"
 import { limitPackets, mqttLength } from "./limitPackets.js"
 import { Link } from "../Link.js"

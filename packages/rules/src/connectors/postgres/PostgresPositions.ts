@@ -3,7 +3,7 @@
  *
  * Invariant: a transaction locks its partition's position before it writes a row, and moves the position before it commits.
  *
- * Release 0.7.0 creates the table without the column `evidence`. It can use a table that has the column, and leaves the value unchanged.
+ * A table that release 0.7.0 has created lacks the column `evidence`. That release has also moved positions without changing their evidence.
  *
  * Only the table's owner can add that column. Any other user stores the evidence in further rows, whose `connector` begins with `evidence:`.
  * Their `log` holds a letter that gives the order, and a part of the text. This needs no privilege that a position does not need.

@@ -8,7 +8,6 @@
  * - Dead letters are stored before the commit, because the records are skipped after it.
  * - A slow server gets fewer rows in each statement and in each transaction, so that every transaction can finish.
  */
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import pg from "pg"
 import { Frame } from "../../core/Frame.js"
@@ -173,8 +172,7 @@ export const postgresRows = (job: Job, options: OptionsOf<"postgres">, positions
   let growsFromMs = 0
 
   const transactionOf = async ({ client, table }: Connection, records: ReadonlyArray<LogRecord>): Promise<Transaction> => {
-    const mayDelete = keysOf !== undefined && hasChange(job.host.metadata.image(), "upsert-deletes")
-    const hasDeletions = mayDelete && records.some(({ value }) => value === undefined)
+    const hasDeletions = keysOf !== undefined && records.some(({ value }) => value === undefined)
     const access = hasDeletions ? await accessOf(client, options.table) : undefined
     const deletionRefusal = access && refusalToDelete(access)
     return { client, table, options, hasDeletions, hasRowSecurity: access?.hasRowSecurity === true, deletionRefusal }

@@ -3,6 +3,7 @@
  *
  * Invariant: a message is acknowledged at its source only when the destination has confirmed it, or its dead letter is stored.
  */
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import * as Latch from "effect/Latch"
 import type { AmqpProperties, PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { PrefetchRoom } from "@effectmq/runtime/memory/PrefetchRoom"
@@ -16,7 +17,6 @@ import { consumeQueue } from "../../delivery/consumeQueue.js"
 import { Delivery, type DeliveryOptions } from "../../delivery/Delivery.js"
 import type { Job } from "../../jobs/Job.js"
 import { type AmqpConnection, dialAmqp } from "./dialAmqp.js"
-import { inTurnsAfter } from "../inTurnsAfter.js"
 import { Link } from "../Link.js"
 import { type Parcel, parcelOfRecord, propertyByHeader } from "./parcelOfRecord.js"
 import { RemoteIntake } from "./RemoteIntake.js"
@@ -174,8 +174,8 @@ export const shovel = (job: Job, options: OptionsOf<"shovel">) =>
         bytesMax: 4 * 1024 * 1024,
         attemptsMax,
         // AMQP cannot make a publish depend on the one before it. A consumer can make room between the two, so that only the first is nacked.
-        sendsSingly: () => options.prefetch === undefined && true,
-        inTurn: inTurnsAfter(job, "shovel-requests", requestsMax),
+        sendsSingly: options.prefetch === undefined,
+        inTurn: inTurns(requestsMax),
         send: ({ records }, outcomes) => attempt(() => send(records, (record) => parcelOfRecord(record, isKeyed), outcomes))
       },
       feed:

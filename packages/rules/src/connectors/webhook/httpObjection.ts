@@ -52,14 +52,13 @@ export const quoterOf = ({ body = "", headers = {}, url }: OptionsOf<"webhook">)
 export const httpObjection = (
   { headers, status }: HttpHead,
   answer: string,
-  quoted: (text: string) => string,
-  refusesEvery413 = false
+  quoted: (text: string) => string
 ): Refusal | ErrorResponse => {
   const summary = `the server answered ${status}`
   const detail = answer.trim() === "" ? undefined : `${summary}: ${quoted(answer)}`
   const pauseMs = Math.min(retryAfterMsMax, retryAfterMs(headers, Date.now()))
   // With Retry-After, a 413 is temporary (RFC 9110, 15.5.14).
-  const isTemporary = status === 413 && pauseMs > 0 && !refusesEvery413
+  const isTemporary = status === 413 && pauseMs > 0
   const isRefusal = status === 500 ? clickHouseRowError.test(answer) : refusing.has(status) && !isTemporary
   return isRefusal ? new Refusal(summary, detail) : new ErrorResponse(summary, pauseMs, detail, status === 500 && pauseMs === 0)
 }

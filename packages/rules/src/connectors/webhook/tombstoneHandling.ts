@@ -1,6 +1,5 @@
 /** Decides what a webhook does with a record that has no value. */
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
-import type { Environment } from "../../core/Frame.js"
 import { Template } from "../../core/Template.js"
 import { Refusal } from "../../Connector.js"
 
@@ -8,15 +7,15 @@ const notDescribed = new Refusal(
   "a tombstone would look like a record with empty fields: let the body use is_null(payload), or set --tombstones"
 )
 
-/** The returned function gives the current handling, which can change with the compatibility level. */
-export const tombstoneHandling = (
-  { batch, body, documentId, tombstones }: OptionsOf<"webhook">,
-  environment: Environment
-): (() => "delete" | "send" | "skip" | Refusal) => {
-  if (tombstones !== undefined) return () => tombstones
-  if (documentId !== undefined) return () => "delete"
-  if (body === undefined) return () => (batch === undefined ? "send" : notDescribed)
+export const tombstoneHandling = ({
+  batch,
+  body,
+  documentId,
+  tombstones
+}: OptionsOf<"webhook">): "delete" | "send" | "skip" | Refusal => {
+  if (tombstones !== undefined) return tombstones
+  if (documentId !== undefined) return "delete"
+  if (body === undefined) return batch === undefined ? "send" : notDescribed
   const { onlyExpression, payloadUse } = new Template(body)
-  const needsPayload = payloadUse === "fields" || onlyExpression === "payload"
-  return () => (needsPayload && environment.ignoresTombstones?.() !== true ? notDescribed : "send")
+  return payloadUse === "fields" || onlyExpression === "payload" ? notDescribed : "send"
 }

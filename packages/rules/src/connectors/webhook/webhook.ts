@@ -1,9 +1,9 @@
 /**
  * Sends records in HTTP requests, singly or in batches, one request after the other within a partition. Redirects are not followed.
  */
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { isSuccess } from "@effectmq/runtime/http/HttpMessages"
 import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
+import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"
 import { type BatchFormat, type BulkAction, bulkLine, compileLines, contentTypeByFormat } from "./core/batchLines.js"
@@ -28,7 +28,6 @@ import {
 import type { Job } from "../../jobs/Job.js"
 import { bulkFilter, bulkOutage, bulkOutcomes, OnlyCreate } from "./bulkOutcomes.js"
 import { httpObjection, quoterOf } from "./httpObjection.js"
-import { inTurnsAfter } from "../inTurnsAfter.js"
 import { recordId } from "./recordId.js"
 import { tombstoneHandling } from "./tombstoneHandling.js"
 
@@ -68,17 +67,14 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
   const urlTemplate = new Template(options.url)
   const headerTemplates = Object.entries(options.headers ?? {}).map(([name, value]) => [name, new Template(value)] as const)
   const quoted = quoterOf(options)
-  const inTurn = inTurnsAfter(job, "webhook-requests", requestsMax)
-  const hasEarlierPauses = () => !hasChange(job.host.metadata.image(), "webhook-pauses")
-  const limits = { attemptsMax, inTurn, pausesOnePartition: hasEarlierPauses, namesRecords: true }
-  const handling = tombstoneHandling(options, job.environment)
-  const isDeletion = ({ value }: LogRecord) => value === undefined && handling() === "delete"
+  const limits = { attemptsMax, inTurn: inTurns(requestsMax), namesRecords: true }
+  const onTombstone = tombstoneHandling(options)
+  const isDeletion = ({ value }: LogRecord) => value === undefined && onTombstone === "delete"
   const inputOf = (record: LogRecord) => new StoredInput(record.value, record.headers, fieldsOf(record))
   const idOf = (batch: Batch, records: ReadonlyArray<LogRecord>) => recordId(batch.run ?? job.settings.run, batch, records)
 
   /** Classifies the tombstones that cause no request, and returns the other records. */
   const recordsToSend = ({ records }: Batch, outcomes: Outcomes): ReadonlyArray<LogRecord> => {
-    const onTombstone = handling()
     if (onTombstone === "send" || onTombstone === "delete") return records
     const tombstones = records.filter(({ value }) => value === undefined)
     if (onTombstone === "skip") outcomes.skipped(tombstones)
@@ -115,7 +111,7 @@ export const webhook = (job: Job, options: OptionsOf<"webhook">): Connector => {
     const answer = await response.read(bytesMax).catch(() => Buffer.alloc(0))
     if (isSuccess(response) || (body === undefined && alreadyDeleted.has(response.status))) return answer
     const outage = response.status === 400 ? outageOf?.(answer) : undefined
-    return outage ?? httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted, hasEarlierPauses())
+    return outage ?? httpObjection(response, answer.toString("utf8", 0, answerBytesMax), quoted)
   }
 
   const singly = (): Sink => {

@@ -43,9 +43,9 @@ const useOf = (subject: unknown, options: ReadonlyArray<unknown>) => {
 /** The registry limits the steps of one call. This limits the calls of one message, each of which may take thousands of steps for a few bytes. */
 const withSchemaBudget = <A>(frame: Frame, call: () => A): A => {
   if (frame.schemaSteps > schemaStepsMax) fail(`the schemas take more than ${schemaStepsMax} steps for this message`)
-  const before = frame.environment.schemaSteps?.() ?? 0
+  const before = frame.environment.schemaSteps()
   const result = call()
-  frame.schemaSteps += schemaCallSteps + (frame.environment.schemaSteps?.() ?? 0) - before
+  frame.schemaSteps += schemaCallSteps + frame.environment.schemaSteps() - before
   return result
 }
 

@@ -2,13 +2,13 @@
  * Describes the source and the target of a connector. Two sites recognise the same connector by the text of its target, so that text must
  * stay the same between releases.
  */
-import type { AnyConnectorView } from "@effectmq/schemas/admin/Rules"
-import type { AnyConnectorOptions, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import type { ConnectorView } from "@effectmq/schemas/admin/Rules"
+import type { ConnectorOptions, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 
 const endInWords = ({ exchange, queue, url }: ShovelEnd): string =>
   `${queue === undefined ? `exchange ${exchange ?? "of the message"}` : `queue ${queue}`}${url === undefined ? "" : ` at ${url}`}`
 
-export const connectorInWords = (options: AnyConnectorOptions): Pick<AnyConnectorView, "source" | "target"> => {
+export const connectorInWords = (options: ConnectorOptions): Pick<ConnectorView, "source" | "target"> => {
   const source = options.topic !== undefined ? `topic ${options.topic}` : (options.filter ?? "rules")
   switch (options.type) {
     case "webhook":

@@ -3,7 +3,7 @@
  */
 import { isAbsolute } from "node:path"
 import { hasWildcard } from "@effectmq/messaging/topics/core/TopicFilter"
-import type { AnyConnectorOptions, IcebergOptions, OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import type { ConnectorOptions, IcebergOptions, OptionsOf, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { loginProblem } from "@effectmq/schemas/metadata/KafkaLogin"
 import { keyProblem } from "@effectmq/storage/ObjectStore"
 import { azureProblem, ownAzureCredentials } from "@effectmq/storage/objectStores/azure/AzureCredentials"
@@ -177,7 +177,7 @@ const checkKafka = (options: OptionsOf<"kafka">): void => {
   if (intoTopic === undefined && group !== undefined) fail("only a connector that copies a remote topic has a group")
 }
 
-export const connectorProblem = (options: AnyConnectorOptions): string | undefined => {
+export const connectorProblem = (options: ConnectorOptions): string | undefined => {
   try {
     if (JSON.stringify(options).includes(hidden)) fail(`${hidden} is a masked secret: provide it again`)
     if (options.topic !== undefined && options.filter !== undefined) fail("a connector sends a topic or a filter, not both")

@@ -2,7 +2,7 @@
  * The secrets of a connector: passwords, keys, and a webhook's header values, body, path and query. They are never shown, and may be
  * references to a file or a variable of the broker, `${file:NAME}` or `${env:NAME}`.
  */
-import type { AnyConnectorOptions, IcebergOptions, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
+import type { ConnectorOptions, IcebergOptions, ShovelEnd } from "@effectmq/schemas/metadata/Connector"
 import { urlsOfHosts } from "./PostgresUrl.js"
 
 export const hidden = "***"
@@ -21,7 +21,7 @@ const isReference = (text: string): boolean => text.match(references)?.[0] === t
 /** `url`: only its login and query are secret. `secret-url`: its path too. */
 type Field = "url" | "secret-url" | "text"
 
-const mapSecrets = (options: AnyConnectorOptions, map: (text: string, field: Field) => string): AnyConnectorOptions => {
+const mapSecrets = (options: ConnectorOptions, map: (text: string, field: Field) => string): ConnectorOptions => {
   const ofEnd = (end: ShovelEnd): ShovelEnd => ({ ...end, url: end.url && map(end.url, "url") })
   const ofCatalog = ({ catalog, credential, oauthUrl, token, ...rest }: IcebergOptions): IcebergOptions => ({
     ...rest,
@@ -78,13 +78,13 @@ const shownUrl = (text: string, keepsPath: boolean): string => {
 }
 
 /** A value that is only a reference is shown as it is. */
-export const withoutSecrets = (options: AnyConnectorOptions): AnyConnectorOptions =>
+export const withoutSecrets = (options: ConnectorOptions): ConnectorOptions =>
   mapSecrets(options, (text, field) => {
     if (isReference(text)) return text
     return field === "text" ? hidden : shownUrl(text.replace(references, hidden), field === "url")
   })
 
-export const referencesIn = (options: AnyConnectorOptions): ReadonlyArray<SecretReference> => {
+export const referencesIn = (options: ConnectorOptions): ReadonlyArray<SecretReference> => {
   const found = new Map<string, SecretReference>()
   mapSecrets(options, (value) => {
     for (const [text, source, name] of value.matchAll(references))
@@ -95,7 +95,7 @@ export const referencesIn = (options: AnyConnectorOptions): ReadonlyArray<Secret
 }
 
 /** A secret that is only a part of a URL is percent-encoded. */
-export const withSecrets = (options: AnyConnectorOptions, valuesByText: ReadonlyMap<string, string>): AnyConnectorOptions =>
+export const withSecrets = (options: ConnectorOptions, valuesByText: ReadonlyMap<string, string>): ConnectorOptions =>
   mapSecrets(options, (text, field) =>
     text.replace(references, (reference) => {
       const value = valuesByText.get(reference) ?? reference

@@ -5,7 +5,7 @@
 import type { Delta } from "@effectmq/metadata/core/image/Delta"
 import { TenantAcl } from "@effectmq/metadata/core/image/TenantAcl"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
-import type { RightsChange } from "../../login/Rights.js"
+import type { RightsChange } from "../../core/RightsChange.js"
 
 /** Rules that differ, above which everybody in the tenant is looked at. */
 export const narrowMax = 100

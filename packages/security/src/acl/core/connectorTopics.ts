@@ -1,11 +1,10 @@
 /**
  * The topics that belong to connectors: `connector.<name>` and `connector.<name>.dead`. Users may have other topics with such names.
  */
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { type Image, topicOf } from "@effectmq/metadata/core/image/Image"
 import { topicsWhere } from "@effectmq/metadata/core/image/topicSummaries"
 import { activeMirrorOf, mirrorStateOf } from "@effectmq/metadata/core/image/MirroredTopics"
-import { connectorSetting, anyConnectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
+import { connectorSetting, connectors, ownTopicPrefix } from "@effectmq/schemas/metadata/Connector"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 
@@ -21,7 +20,7 @@ const hasMarkedTopic = (image: Image, tenant: string): boolean => markedTopics(i
 
 /**
  * Releases before 0.9.0 neither show nor copy the mark. So a copy from EffectMQ is `suspect` until its source has said that it is ordinary.
- * A copy that such a release has `promoted` has no source to ask, and may be in use. It keeps its rights until the compatibility level is raised.
+ * A copy that such a release has `promoted` has no source to ask, so it always counts as a connector's.
  */
 export const unmarkedCopyStateOf = (image: Image, topic: Topic): "suspect" | "promoted" | undefined => {
   const state = mirrorStateOf(image, topic)
@@ -32,14 +31,12 @@ export const unmarkedCopyStateOf = (image: Image, topic: Topic): "suspect" | "pr
 /** Also before the topic is created, and after its connector is deleted. While there is one, so is a topic that may hold its copies. */
 export const isConnectorTopic = (image: Image, tenant: string, name: string): boolean => {
   if (!mayBeConnectorTopic(name)) return false
-  const { byName } = image.definitions.setOf(anyConnectors.kind, tenant)
+  const { byName } = image.definitions.setOf(connectors.kind, tenant)
   if (holdsCopies(name)) return byName.size > 0 || hasMarkedTopic(image, tenant)
   const topic = topicOf(image, tenant, name)
-  const copyState = topic && unmarkedCopyStateOf(image, topic)
   return (
     byName.has(name.slice(ownTopicPrefix.length).replace(/\.dead$/, "")) ||
     hasConnectorMark(topic) ||
-    copyState === "suspect" ||
-    (copyState === "promoted" && hasChange(image, "promoted-connector-topics"))
+    (topic !== undefined && unmarkedCopyStateOf(image, topic) !== undefined)
   )
 }

@@ -3,7 +3,6 @@
  *
  * The hash has the form of a PHC string, with the salt where `LoginProof` looks for it.
  */
-import { versionOf } from "@effectmq/schemas/Features"
 import { createHash, timingSafeEqual } from "node:crypto"
 
 const hashPrefix = "$device-sha256$"
@@ -12,9 +11,6 @@ const saltBytes = 16
 
 /** What `deviceSecretOf` takes. */
 export const deviceRandomBytes = secretBytes + saltBytes
-
-/** The release that first could check them. */
-export const deviceSecretsSince = versionOf("device-secrets")
 
 const digest = (salt: string, secret: Uint8Array | string): Buffer => createHash("sha256").update(salt).update(secret).digest()
 

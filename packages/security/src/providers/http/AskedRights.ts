@@ -15,7 +15,7 @@ import { FairQueue, type Requester } from "@effectmq/runtime/scheduler/FairQueue
 import { Listeners } from "../../core/Listeners.js"
 import type { Verdict } from "../core/LoginRules.js"
 import type { HttpRequest } from "../core/RequestTemplate.js"
-import type { RightsChange } from "../../login/Rights.js"
+import type { RightsChange } from "../../core/RightsChange.js"
 import { causeText } from "../RemoteLogins.js"
 import { ServiceDown } from "./HttpService.js"
 

@@ -90,7 +90,7 @@ const scalarFor = (holds: Holds, given: unknown, budget: Budget): unknown => {
   const value = meaningFor(holds, given)
   if (value instanceof TimeValue) {
     if (holds === "integer" || holds === "number") return value.units
-    if (holds === "text") return value.json
+    if (holds === "text") return value.text
     // The server would read a time without a zone in the zone of its session.
     return withPostgresYear(holds === "timestamp" && value.isInstant ? (value.as("timestamp", 9) as TimeValue).text : value.text)
   }
