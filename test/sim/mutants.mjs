@@ -416,7 +416,7 @@ export const mutants = {
   },
   "new replicas count before the metadata name them": {
     suite: "journal",
-    path: "packages/cluster/src/groups/Tenure.ts",
+    path: "packages/cluster/src/groups/PrimaryEpoch.ts",
     find: "[group.replicas, proposed.replicas] : [group.replicas]",
     replace: "[group.replicas, proposed.replicas] : [group.target]",
     seed: 12

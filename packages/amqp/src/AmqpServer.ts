@@ -292,7 +292,7 @@ const make = (given: AmqpServerOptions) =>
       changes.isStopping = true
       return Effect.andThen(stopClients(connections), hosts.stopMirrors)
     })
-    groups?.beforeStop?.(stop)
+    groups?.beforeStop(stop)
     yield* Effect.addFinalizer(() => stop)
     const clients = function* (tenant: string): Iterable<AmqpClient> {
       for (const connection of connections) {

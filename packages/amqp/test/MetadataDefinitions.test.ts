@@ -3,7 +3,7 @@
  */
 import { Table } from "@effectmq/metadata/core/image/Table"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
-import { releaseOf } from "@effectmq/schemas/metadata/Forms"
+import { formOf } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
@@ -51,16 +51,16 @@ it("a queue that has just been read is looked up again only if the definitions h
     expect([second, definitions.find?.("default", second)]).toMatchObject([{ queue: { name: "b" } }, undefined])
   }).pipe(Effect.provide(Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory())), Effect.runPromise))
 
-it("a binding is stored with its binders only in a form that needs 0.6.0", () => {
+it("a binding is stored with its binders in a form of its own", () => {
   const binders = [{ user: "ann", clientId: "app" }]
   const binding = { source: "amq.topic", destination: "q", destinationKind: "queue", routingKey: "#", binders } as const
-  const releases = [true, false].map((withBinders) => {
+  const forms = [true, false].map((withBinders) => {
     const definition = MetadataDefinitions.toStored(
       { kind: "binding", binding: { ...binding, arguments: new Map() } },
       withBinders
     )
     const event = { _tag: "AmqpPut", tenant: "default", definition }
-    return releaseOf(event)
+    return formOf(event)
   })
-  expect(releases).toEqual(["0.6.0", "0.3.0"])
+  expect(forms).toEqual([3, 1])
 })

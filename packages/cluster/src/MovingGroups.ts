@@ -6,7 +6,6 @@
  * Provide `layer` below the protocols, and put `started` above them: groups are activated once all controllers are registered.
  */
 import * as Semaphore from "effect/Semaphore"
-import { clusterHas } from "@effectmq/schemas/Features"
 import { acceptOwner } from "@effectmq/journal/replica/acceptOwner"
 import { DiskPace } from "@effectmq/journal/replica/DiskPace"
 import { acceptRepair } from "@effectmq/journal/repair/acceptRepair"
@@ -24,7 +23,7 @@ import { defaultTenant } from "@effectmq/schemas/Ids"
 import { journalChannel } from "@effectmq/schemas/journal/JournalMessage"
 import { remoteShardsChannel } from "@effectmq/schemas/journal/RemoteShards"
 import { repairChannel } from "@effectmq/schemas/journal/RepairMessage"
-import { endpointOfNode, groupLinkChannel, sharedLinksChannel } from "@effectmq/schemas/rpc/GroupLink"
+import { endpointOfNode, sharedLinksChannel } from "@effectmq/schemas/rpc/GroupLink"
 import { makeOnePerTurn } from "@effectmq/runtime/scheduler/turns"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import { ShardEngines } from "@effectmq/storage/ShardEngines"
@@ -53,7 +52,7 @@ import { RemoteGroups } from "./groups/RemoteGroups.js"
 import { repairGroups } from "./groups/repairGroups.js"
 import { replicaView } from "./groups/replicaView.js"
 import { watchQuorum } from "./nodes/StepDown.js"
-import type { TenureHost } from "./groups/Tenure.js"
+import type { PrimaryEpochHost } from "./groups/PrimaryEpoch.js"
 import { onPlacementChange, Wakeup } from "./Wakeup.js"
 import { watchStarvation } from "./nodes/watchStarvation.js"
 import { type GroupController, ShardGroups, type ShardGroupsService } from "./ShardGroups.js"
@@ -114,7 +113,7 @@ const make = (options: MovingGroupsOptions) =>
     const pace = new DiskPace((message) => void run(Effect.logWarning(message)))
     const turns = new Map<number, Semaphore.Semaphore>()
     const balancer = yield* makeBalancer(nodeId, transport, options.balance)
-    const host: TenureHost = {
+    const host: PrimaryEpochHost = {
       nodeId,
       meterOf: balancer.meterOf,
       turnToClose: makeOnePerTurn("cluster.moving-groups"),
@@ -186,7 +185,7 @@ const make = (options: MovingGroupsOptions) =>
       for (const local of locals.values()) local.follow()
       remoteGroups.follow()
       host.links.closeStale()
-      relay?.retain?.((other) => isAlive(image, other))
+      relay?.retain((other) => isAlive(image, other))
       for (const { groupId } of phase === "running" ? groupsOf(image) : []) {
         if (locals.has(groupId)) continue
         const local = localGroupOf(groupId)
@@ -220,7 +219,6 @@ const make = (options: MovingGroupsOptions) =>
     if (transport !== undefined) {
       yield* Effect.addFinalizer(() => Effect.sync(() => host.links.stop()))
       yield* transport.accept(sharedLinksChannel, host.links.acceptShared)
-      yield* transport.accept(groupLinkChannel, host.links.accept)
       yield* transport.accept(remoteShardsChannel, remoteGroups.accept)
       yield* transport.accept(repairChannel, (link) => acceptRepair(replicaSharedWith, link))
       yield* repairGroups(host, engines.all, locals)
@@ -250,7 +248,6 @@ const make = (options: MovingGroupsOptions) =>
       if (phase === "starting") phase = "running"
       follow(metadata.image())
     })
-    const canJoin = (image: Image) => sharesPartitions(image) && clusterHas(image, "shard-groups")
     const location = () => ({
       nodeId,
       host: options.host,
@@ -266,14 +263,14 @@ const make = (options: MovingGroupsOptions) =>
       yield* Effect.forkChild(announceReturn(nodeId, isReady))
       const hasShards = (yield* persist(namespace(logEngine, nodeId, nodeId).list)).length > 0
       yield* until((image) => image.nodesById.has(String(nodeId)) && (hasShards || replicas === 1 || sharesPartitions(image)))
-      const hasData = hasShards || !canJoin(metadata.image())
+      const hasData = hasShards || !sharesPartitions(metadata.image())
       if (hasData) yield* begin
       yield* until(sharesPartitions)
       if (!metadata.image().groupsById.has(String(nodeId))) yield* persist(claimStored(nodeId, hasData))
       // A node that is removed and added again while it runs joins again.
       for (;;) {
-        if (!canJoin(metadata.image())) yield* begin
-        yield* until(canJoin)
+        if (!sharesPartitions(metadata.image())) yield* begin
+        yield* until(sharesPartitions)
         yield* persist(joinGroups({ location: location(), incarnation, hasData: phase !== "starting" }))
         yield* begin
         const isAddedAgain = ({ locationsByNode, nodesById }: Image) =>
@@ -289,7 +286,7 @@ const make = (options: MovingGroupsOptions) =>
         if (isOffline(image, group)) return true
         const isServed = host.active.some(({ groupId, isServing }) => groupId === group.groupId && isServing)
         if (!storesOn(group, nodeId)) return isServed || preferredOwnerOf(group) !== nodeId
-        if (isImplicit(group) && canJoin(image)) return false
+        if (isImplicit(group) && sharesPartitions(image)) return false
         if (!isBroker()) return group.inSync.includes(nodeId)
         if (group.owner === nodeId && !isServed) return false
         return group.inSync.includes(nodeId) && (isSettled(group) || !isAlive(image, group.target[0] as number))
@@ -323,7 +320,7 @@ const make = (options: MovingGroupsOptions) =>
         yield* Effect.addFinalizer(() => stop)
         yield* Effect.forkScoped(Effect.provide(takePart, services))
         const untilMs = performance.now() + settleMsMax
-        const isLoading = () => [...locals.values()].some(({ tenure }) => tenure?.isLoading === true)
+        const isLoading = () => [...locals.values()].some(({ primaryEpoch }) => primaryEpoch?.isLoading === true)
         yield* Effect.interruptible(
           until((image) => isReady(image) || metadata.isStale() || (performance.now() > untilMs && !isLoading()))
         )
@@ -343,7 +340,7 @@ const make = (options: MovingGroupsOptions) =>
       balancer: balancer.service,
       pauseCommits: (nodeIds) =>
         Effect.gen(function* () {
-          const pauses = [...locals.values()].flatMap(({ tenure }) => tenure?.pauseCommits(nodeIds) ?? [])
+          const pauses = [...locals.values()].flatMap(({ primaryEpoch }) => primaryEpoch?.pauseCommits(nodeIds) ?? [])
           return (yield* Effect.all(pauses, { concurrency: "unbounded" })).filter((paused) => paused !== undefined)
         }),
       incomplete: Effect.promise(async () => {

@@ -3,7 +3,6 @@
  */
 import type { NodeTransportService } from "@effectmq/network/nodes/NodeTransport"
 import type { ConnectionShare, GroupProgress } from "@effectmq/schemas/admin/ShardGroups"
-import type { Feature } from "@effectmq/schemas/Features"
 import type { NodeAddress } from "@effectmq/schemas/metadata/Node"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { PausedGroup } from "@effectmq/schemas/rpc/BackupRpcs"
@@ -28,8 +27,6 @@ export interface Departure {
   /** The lowest epoch that the next activation can have. It is undefined if nothing can be handed over. */
   readonly nextEpoch: number | undefined
   readonly isNodeStopping: boolean
-  /** Whether every node that could be the next owner has the feature. */
-  nextOwnerHas?(feature: Feature): boolean
   /** No wait of a step may last beyond this value of `performance.now()`. It may be infinite. */
   readonly deadlineMs: number
   /** Waits for a condition. All waits of a departure share a few seconds, and end if the group is lost. */
@@ -135,11 +132,11 @@ export interface ShardGroupsService {
   /** Connects to shard groups in the name of this node, so that the links do not depend on the groups that it owns. */
   readonly endpoint?: Pick<NodeTransportService, "nodeId" | "connect">
   /** In an orderly stop, runs the effect before any group is handed over. The effect must limit its own duration. */
-  beforeStop?(effect: Effect.Effect<void>): void
+  beforeStop(effect: Effect.Effect<void>): void
   /** Of the groups whose primary this node is. */
   progress(): ReadonlyArray<GroupProgress>
-  /** Absent if the adapter does not replicate groups. */
-  replicaOf?(groupId: number): ReplicaView | undefined
+  /** Returns undefined if this node has no replica of the group. */
+  replicaOf(groupId: number): ReplicaView | undefined
   /** Absent if the adapter never steps down. Protocols follow it through `listenForClients`. */
   readonly stepDown?: StepDown
   /** Absent if the adapter does not measure load. */
@@ -150,7 +147,7 @@ export interface ShardGroupsService {
    * Until the scope closes, pauses the commits of each journal that has its primary here and a replica on one of these nodes. Waits briefly
    * for those replicas to catch up, so that their backups contain every acknowledged write.
    */
-  pauseCommits?(nodeIds: ReadonlyArray<number>): Effect.Effect<ReadonlyArray<PausedGroup>, never, Scope>
+  pauseCommits(nodeIds: ReadonlyArray<number>): Effect.Effect<ReadonlyArray<PausedGroup>, never, Scope>
 }
 
 export class ShardGroups extends Context.Service<ShardGroups, ShardGroupsService>()("@effectmq/cluster/ShardGroups") {}

@@ -10,7 +10,7 @@ it("reports its progress without the sum over all shards, until that is read", (
       return ++sums
     }
   }
-  const primary = { group: { primary: 1 }, host: { nodeId: 1 }, problem: "stuck", tenure: { activation: {}, progress } }
+  const primary = { group: { primary: 1 }, host: { nodeId: 1 }, problem: "stuck", primaryEpoch: { activation: {}, progress } }
   const reported = Reflect.get(LocalGroup.prototype, "progress", primary)
   expect([reported?.problem, sums]).toEqual(["stuck", 0])
   expect(reported?.sizeBytes).toBe(1)

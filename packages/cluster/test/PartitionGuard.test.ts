@@ -6,7 +6,6 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import { clusterMirrors, mirroredTopics } from "@effectmq/schemas/metadata/ClusterMirror"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
-import { asCopy } from "@effectmq/storage/legacy/CopiedWrites"
 import type { StoredOptions } from "@effectmq/storage/Shard"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import { appendStored } from "@effectmq/storage/shards/appendStored"
@@ -44,7 +43,7 @@ it.live("a mirrored topic takes only the writes that are marked as copies", () =
 
     yield* Effect.promise(async () => {
       await expect(append(shard, records)).rejects.toMatchObject({ reason: "unsupported" })
-      expect([await store(), await store({ isCopy: true }), await asCopy(store)]).toEqual(["unsupported", 0, 1])
+      expect([await store(), await store({ isCopy: true })]).toEqual(["unsupported", 0])
     })
     expect((yield* Effect.flip(shard.trim(1))).reason).toBe("unsupported")
     yield* shard.trim(1, { isCopy: true })

@@ -258,16 +258,6 @@ it.live("once a reader asks for it, each opening is recorded with a new id, also
   }).pipe(Effect.provide(metadata))
 )
 
-it.live("no openings are kept while an older node could open the partition unnoticed", () =>
-  Effect.gen(function* () {
-    const [image, disk] = [yield* imageWith(), yield* newDisk]
-    yield* (yield* disk.start(image, 1)).recordOpenings()
-    const nodesById = new Map([1, 2].map((nodeId) => [nodeId, { version: "0.7.0" }])) as unknown as Image["nodesById"]
-    yield* (yield* disk.start({ ...image, nodesById })).recordOpenings()
-    expect((yield* disk.start(image)).openings()).toEqual([])
-  }).pipe(Effect.provide(metadata))
-)
-
 it.live("a private fork is durable, and takes the wanted id only once", () =>
   Effect.gen(function* () {
     const [image, disk] = [yield* imageWith(), yield* newDisk]

@@ -113,14 +113,11 @@ it("names the groups that go with a node", () => {
   expect(lossOf(clusterOf(3, {}, {}, {}), 1, [])).toMatchObject({ lostGroups: [], reducedGroups: [] })
 })
 
-it("refuses a change that was decided on an older revision, and a node that could not read groups", () => {
+it("refuses a change that was decided on an older revision", () => {
   const image = clusterOf(3, {}, {}, {})
   const groups = [changed(implicitGroup(1), {})]
   expect(decide(image, { _tag: "ChangeGroups", ...stamp, groups, locations: [] })).toMatchObject({
     failure: { field: "revision" }
-  })
-  expect(decide(image, { _tag: "RegisterNode", ...stamp, ...node(4, "0.5.0") })).toMatchObject({
-    failure: { _tag: "UpgradeNeeded" }
   })
 })
 

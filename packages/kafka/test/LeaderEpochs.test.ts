@@ -1,7 +1,7 @@
 /**
  * A partition of node 2 comes to node 1, which is asked.
  */
-import { leaderEpochsSince } from "@effectmq/schemas/metadata/Forms"
+import { version } from "@effectmq/schemas/Version"
 import { readBatchHeader } from "@effectmq/schemas/record/RecordBatch"
 import * as MemoryEngine from "@effectmq/storage/MemoryEngine"
 import { ShardEngine } from "@effectmq/storage/ShardEngine"
@@ -23,9 +23,9 @@ describe("a partition whose node is lost", () => {
   afterEach(() => world.close())
   const topic = { tenant: "default", name: "t" }
 
-  const lose = async (engine: string, version = leaderEpochsSince) => {
+  const lose = async (engine: string) => {
     world = await KafkaWorld.make({
-      version: leaderEpochsSince,
+      version,
       engines: [engineNamed("disk", false), engineNamed("bucket", true)]
     })
     client = world.connect()
@@ -82,12 +82,6 @@ describe("a partition whose node is lost", () => {
     await takeOver()
     expect([await batchEpoch(), await endOf(0), await endOf(1)]).toEqual([1, 0, 2])
     for (const timestamp of [-2, -3, -4, 0]) expect((await ask("ListOffsets", 9, { timestamp })).leaderEpoch).toBe(1)
-  })
-
-  it("is taken over within its epoch while a node runs 0.4.0", async () => {
-    await lose("bucket", "0.4.0")
-    await takeOver()
-    expect([await epochs(), await endOf(0)]).toEqual([[0, 0], 2])
   })
 
   it("has nobody whom ElectLeaders could elect", async () => {

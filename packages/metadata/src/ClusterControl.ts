@@ -12,7 +12,7 @@ export interface ClusterControlService {
   /** Asks every node; bounded in time, never fails: who does not answer has no report. */
   readonly status: Effect.Effect<ClusterStatus>
   /** The version of a registered node's image; undefined if the node does not answer within a second. */
-  imageVersionOf?(nodeId: number): Effect.Effect<number | undefined>
+  imageVersionOf(nodeId: number): Effect.Effect<number | undefined>
   /** Takes a node in as a learner, and gives it a vote once it has caught up where `voter`. Fails when it does not catch up in time. */
   addNode(node: {
     readonly nodeId: number
@@ -30,7 +30,7 @@ export interface ClusterControlService {
    * Exports the image that this node has at the time of the call, even if the stream is read later. A restore from this export prefers the
    * replicas of the given nodes.
    */
-  exportForBackup?(nodeIds: ReadonlyArray<number>): Stream.Stream<Uint8Array, MetadataError>
+  exportForBackup(nodeIds: ReadonlyArray<number>): Stream.Stream<Uint8Array, MetadataError>
 }
 
 export class ClusterControl extends Context.Service<ClusterControl, ClusterControlService>()(

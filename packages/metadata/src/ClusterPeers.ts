@@ -44,7 +44,7 @@ export interface MetadataPeer<Failure = PeerUnavailable> {
   changeMembership(request: Rpc.Payload<typeof ChangeMembership>): Effect.Effect<void, MetadataError | Failure>
   transferLeadership(request: Rpc.Payload<typeof TransferLeadership>): Effect.Effect<void, MetadataError | Failure>
   readonly takeSnapshot: Effect.Effect<SnapshotTaken, MetadataError | Failure>
-  /** Without it, a member that has lost its store must be removed and added again. */
+  /** Absent on an observer, and on a member that is starting. */
   rebuildStore?(request: Rpc.Payload<typeof RebuildStore>): Stream.Stream<RebuildItem, MetadataError | Failure>
 }
 

@@ -18,7 +18,7 @@ export interface Leadership {
 
 export interface ControllerService {
   /** undefined while this node does not lead. */
-  leadership?(): Leadership | undefined
+  leadership(): Leadership | undefined
   /**
    * Answers when the change is durable and `Metadata.image()` of this node shows it. A command sent again with its id gets
    * the first one's reply and changes nothing.

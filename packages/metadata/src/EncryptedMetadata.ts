@@ -28,11 +28,10 @@ export const layer: Layer.Layer<ClusterControl, never, ClusterControl | Keyring>
     for (const store of keyring.stores()) store.useSnapshots?.(control.takeSnapshot)
     const encrypted = (plain: typeof control.exportSnapshot) =>
       Stream.fromEffect(Effect.map(Stream.runCollect(plain), (pieces) => encryptFile(keyring, Buffer.concat([...pieces]))))
-    const { exportForBackup } = control
     return {
       ...control,
       exportSnapshot: encrypted(control.exportSnapshot),
-      ...(exportForBackup && { exportForBackup: (nodeIds: ReadonlyArray<number>) => encrypted(exportForBackup(nodeIds)) })
+      exportForBackup: (nodeIds: ReadonlyArray<number>) => encrypted(control.exportForBackup(nodeIds))
     }
   })
 )
@@ -67,7 +66,7 @@ export const keyCheck: Layer.Layer<never, never, Keyring | MasterKey> = Layer.ef
         const unwrapped = yield* Effect.result(Effect.firstSuccessOf(wrappedKeys.map((wrapped) => master.unwrap(wrapped))))
         if (unwrapped._tag === "Success") return
         const problem = `this node's master key is not that of the encrypted cluster: ${unwrapped.failure.message}`
-        // Release 0.6.0 let each node have a master key of its own.
+        // In data from release 0.6.0, each node may have a master key of its own.
         if (standing === "plain") return yield* Effect.logWarning(problem)
         yield* Effect.ignoreCause(keyring.discardUnused ?? Effect.void, { log: "Debug" })
         return yield* new InvalidMembership({ nodeId, reason: problem })

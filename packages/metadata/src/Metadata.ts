@@ -20,16 +20,16 @@ export interface MetadataService {
   /** True while this node hears from nobody who knows better: what `image()` shows may be old by any time. */
   isStale(): boolean
   /** For how long `isStale` has been true, at most since the process started; 0 while it is false. */
-  staleMs?(): number
+  staleMs(): number
   /** True if the leader has accepted no recent heartbeat of this node, so that it may have fenced the node and moved its shard groups. */
-  mayBeFenced?(): boolean
+  mayBeFenced(): boolean
   /**
    * What keeps this node from its part in the metadata, as the rest of a sentence about the node: damage, which ends with a new start of a
    * mended node, or a full disk, which ends with space. undefined while all is well.
    */
   fault(): string | undefined
   /** Whether the fault is that an operator has removed this node while it was running. */
-  isRemoved?(): boolean
+  isRemoved(): boolean
   /**
    * Begins with the difference from the empty image to the current one and goes on from there, so that a fold over it is
    * enough. A reader that is slow gets fewer, larger deltas: none is lost and nothing piles up.
@@ -46,6 +46,6 @@ const electionMsMax = 2_000
 
 /** For how long the node has been without a quorum; undefined while it has one, and during the time that an election takes. */
 export const msWithoutQuorum = (metadata: Pick<MetadataService, "staleMs">): number | undefined => {
-  const staleMs = metadata.staleMs?.() ?? 0
+  const staleMs = metadata.staleMs()
   return staleMs >= electionMsMax ? staleMs : undefined
 }

@@ -117,7 +117,7 @@ const metadataOf = (
   raft: RaftNode.RaftNodeService,
   membershipState: MembershipState,
   problemNow: () => Problem | undefined
-): MetadataService => ({
+): Omit<MetadataService, "staleMs" | "mayBeFenced"> => ({
   image: () => machine.view.image(),
   sync: Effect.suspend(() => {
     const out = membershipState.error

@@ -183,6 +183,7 @@ export const make = (
       staleMs: yield* staleClock(() => following.isStale),
       mayBeFenced: lease.hasEnded,
       fault: () => problemFound,
+      isRemoved: () => false,
       changes: view.changes,
       onChange: (listener) => view.onChange(listener)
     }

@@ -1,5 +1,4 @@
 /** Where the metadata say that a queue is. */
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { formOf } from "@effectmq/schemas/metadata/Forms"
 import { streamSetting } from "@effectmq/schemas/metadata/Topic"
 import * as Effect from "effect/Effect"
@@ -7,7 +6,6 @@ import { expect, it } from "vitest"
 import { Controller } from "../src/Controller.js"
 import { decide } from "../src/core/deciders/decide.js"
 import { implicitGroup } from "../src/core/placement/Groups.js"
-import * as Definitions from "../src/Definitions.js"
 import { Metadata } from "../src/Metadata.js"
 import * as MetadataStore from "../src/MetadataStore.js"
 import { command, tenant } from "./commands.js"
@@ -46,20 +44,12 @@ it("only a placed queue is written in a form that 0.5 does not know", () => {
   expect(events.map(formOf)).toEqual([1, 3])
 })
 
-it.each([
-  ["0.7.0", 1],
-  ["0.7.1", 4]
-])("beside a node of release %s, a new queue is written in form %i", (version, form) =>
+it("a new queue gets an id, and is written in form 4", () =>
   Effect.gen(function* () {
     const [metadata, controller] = [yield* Metadata, yield* Controller]
-    yield* Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 2 })])
-    for (const nodeId of [2, 3]) {
-      const node = { nodeId, name: `node-${nodeId}`, addresses: [], roles: ["broker"] } as const
-      yield* controller.submit(command("RegisterNode", { ...node, version: nodeId === 2 ? "0.7.1" : version }))
-    }
     yield* controller.submit(command("ChangeAmqp", { tenant, put: [queue], deleted: [] }))
     const event = { _tag: "AmqpPut", tenant, definition: metadata.image().amqpByKey.get(`${tenant}/queue/jobs`) }
-    expect(formOf(event)).toBe(form)
+    expect(formOf(event)).toBe(4)
   }).pipe(Effect.provide(MetadataStore.layerMemory()), Effect.runPromise)
 )
 

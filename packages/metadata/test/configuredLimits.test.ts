@@ -27,13 +27,6 @@ import { command, tenant } from "./commands.js"
 
 const begun: Image = { ...emptyImage, tenantsById: Table.empty<never>().set(tenant, {} as never) }
 
-const withOlderNode = (image: Image): Image => ({
-  ...image,
-  nodesById: Table.empty<never>()
-    .set("1", { version: "0.8.0" } as never)
-    .set("2", { version: "0.7.0" } as never)
-})
-
 const outcome = (image: Image, wish: MetadataCommand, configured: Partial<ConfiguredLimits> = {}): string =>
   Result.match(decide(image, wish, undefined, { ...limits, ...configured }), {
     onFailure: ({ message }) => message,
@@ -78,12 +71,7 @@ it.each([
   expect(outcome(begun, define(kind, ["a", "b"]), { [limit]: 2 })).toBe("taken")
   expect(outcome(begun, define(kind, ["a", "b"]), { [limit]: 1 })).toMatch(new RegExp(`\\(limits\\.(tenant\\.)?${limit}\\)`))
   const doubled = { ...limits, [limit]: 2 * countMax }
-  expect([
-    quotaInForce(begun, kind, undefined),
-    quotaInForce(withOlderNode(begun), kind, doubled),
-    quotaInForce(begun, kind, doubled)
-  ]).toMatchObject([
-    { countMax, lengthMax },
+  expect([quotaInForce(kind, undefined), quotaInForce(kind, doubled)]).toMatchObject([
     { countMax, lengthMax },
     { countMax: 2 * countMax, lengthMax: 2 * lengthMax }
   ])
@@ -150,12 +138,10 @@ const raised = { partitionsPerTopicMax: 5000 }
 const create = (partitions: number) => command("CreateTopic", { tenant, name: "t", partitions })
 const grow = (partitions: number) => command("ConfigureTopic", { tenant, name: "t", partitions })
 
-it("a topic has the configured number of partitions at most, and 1,024 while a node runs an earlier release", () => {
+it("a topic has the configured number of partitions at most", () => {
   expect(outcome(begun, create(5001), raised)).toContain("1 to 5000 (limits.partitionsPerTopicMax)")
   const small = after(begun, create(1))
   expect(outcome(small, grow(5000), raised)).toBe("taken")
-  expect(outcome(withOlderNode(begun), create(1025), raised)).toContain("once every node runs release 0.8.0")
-  expect(outcome(withOlderNode(small), grow(1025), raised)).toContain("once every node runs release 0.8.0")
 })
 
 it("a topic that is over the leader's limit can be changed, but cannot grow", () => {

@@ -39,30 +39,15 @@ describe("cluster, nodes, configuration", () => {
   const register = (fields: object = {}) => command("RegisterNode", { ...registration, ...fields })
   const nodeOf = (image: Image) => image.nodesById.get("1")
 
-  it("writes what an older node could not read only where there is none", () => {
-    const wish = command("CreateTopic", { tenant, name: "t", cleanup: "compact,delete" })
-    const alone = after(begun, register({ version: "0.2.0" }))
-    expect(topicOf(after(alone, wish), tenant, "t")?.cleanup).toBe("compact,delete")
-    const mixed = after(alone, register({ nodeId: 2, version: "0.3.0-rc.1" }))
-    expect(refusal(mixed, wish)).toMatchObject({ _tag: "UpgradeNeeded", release: "0.3.0", nodeId: 1, version: "0.2.0" })
-    expect(topicOf(after(mixed, orders), tenant, "orders")?.cleanup).toBe("delete")
-    const upgraded = after(mixed, register({ version: "0.10.0" }))
-    expect(topicOf(after(upgraded, wish), tenant, "t")?.cleanup).toBe("compact,delete")
+  it("decides in the same way while a node of an old release is still registered", () => {
+    const mixed = after(begun, register({ version: "0.2.0" }), register({ nodeId: 2, version: "0.11.0" }))
+    const created = after(mixed, command("CreateTopic", { tenant, name: "t", partitions: 2, cleanup: "compact,delete" }))
+    expect(topicOf(created, tenant, "t")).toMatchObject({ cleanup: "compact,delete", owners: expect.arrayContaining([1, 2]) })
   })
 
-  it.each([
-    command("PutAcl", { tenant, id: "k", position: 1, effect: "deny", who: {}, action: "all", filter: "#", names: "", keys: "" }),
-    command("CreateTenant", { tenant: "safe", quota: {}, defaultQueueType: "quorum" }),
-    command("ConfigureTenant", { tenant, quota: {}, defaultQueueType: "quorum" })
-  ])("refuses $_tag in the form of 0.5.0 beside an older node", (wish) => {
-    const mixed = after(begun, register({ version: "0.4.1" }), register({ nodeId: 2, version: "0.5.0" }))
-    expect(refusal(mixed, wish)).toMatchObject({ _tag: "UpgradeNeeded", release: "0.5.0", nodeId: 1 })
-  })
-
-  it("shares partitions among nodes that know of it, and leaves each where it is", () => {
+  it("shares partitions among several nodes, and leaves each where it is", () => {
     const owners = (image: Image, name: string) => topicOf(image, tenant, name)?.owners
-    const two = after(begun, register({ version: "0.4.0" }), register({ nodeId: 2, version: "0.3.0" }))
-    const before = after(two, orders, command("CreateTopic", { tenant, name: "old", partitions: 3 }))
+    const before = after(begun, register(), orders, command("CreateTopic", { tenant, name: "old", partitions: 3 }))
     expect(owners(before, "orders")).toBeUndefined()
 
     const three = [1, 2, 3].map((nodeId) => register({ nodeId, version: "0.4.0" }))

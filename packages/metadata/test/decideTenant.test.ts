@@ -14,7 +14,7 @@ import { UnreadChanges } from "../src/views/UnreadChanges.js"
 import { command } from "./commands.js"
 import { begun } from "./deciding.js"
 
-it("a tenant is deleted with one event if its contents would not fit into a command, once every node knows that event", () => {
+it("a tenant is deleted with one event if its contents would not fit into a command", () => {
   const contents = (name: string, ruleCount: number): Array<MetadataEvent> => [
     { _tag: "TenantCreated", tenant: name, quota: {}, createdAtMs: 1 },
     { _tag: "BanPut", tenant: name, kind: "user", value: "u", reason: "", by: "", createdAtMs: 1 },
@@ -36,8 +36,6 @@ it("a tenant is deleted with one event if its contents would not fit into a comm
     expect([...table.keys()]).toEqual([expect.stringMatching(/^acme2/)])
   const { acls, amqp, bans } = deltaOf(large, gone, touchedKeys(events))
   expect([acls, amqp, bans].map(({ removed }) => removed.size)).toEqual([1, 1, 1])
-  const nodesById = large.nodesById.set("1", { version: "0.7.1" } as never).set("2", { version: "0.7.0" } as never)
-  expect(eventsOf({ ...large, nodesById })).toHaveLength(1005)
 })
 
 it("the deletion of a tenant sorts only its own AMQP objects, and none if they are too many to list", () => {

@@ -81,12 +81,3 @@ it("tells a follower of its kind alone, and of what goes with a tenant", () =>
       expect(metadata.image().definitions).toMatchObject({ size, length })
     })
   ))
-
-it("is not written while a node of an earlier release is registered", () => {
-  const node = { _tag: "NodeRegistered", name: "n", addresses: [], roles: [], registeredAtMs: 1 } as const
-  let image = apply(emptyImage, { _tag: "TenantCreated", tenant, quota: {}, createdAtMs: 1 }, 1)
-  image = apply(apply(image, { ...node, nodeId: 1, version: "0.6.0" }, 2), { ...node, nodeId: 2, version: "0.5.0" }, 3)
-  const writes = [{ kind: "note", name: "a", value: "1" }]
-  const decided = decide(image, command("ChangeDefinitions", { tenant, writes, conditions: [], quotas: [] }))
-  expect(Result.isFailure(decided) && decided.failure).toMatchObject({ _tag: "UpgradeNeeded", nodeId: 2 })
-})

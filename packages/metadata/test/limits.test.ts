@@ -47,16 +47,11 @@ const withRules = (size: number): Image => ({
   ...withAcl(begun, tenant, Object.create(TenantAcl.empty, { size: { value: size } }))
 })
 
-it("the limit of rules is the configured one, but the earlier one while a node runs an earlier release", () => {
-  const refusal = (size: number, version: string, aclRulesPerTenantMax: number) => {
-    const nodesById = Table.empty<never>()
-      .set("1", { version: "0.7.1" } as never)
-      .set("2", { version } as never)
-    return Result.flip(decide({ ...withRules(size), nodesById }, rule("new"), undefined, { ...limits, aclRulesPerTenantMax }))
-  }
-  expect(refusal(5, "0.7.1", 5)).toMatchObject({ success: { max: 5 } })
-  expect(refusal(10_000, "0.7.0", 20_000)).toMatchObject({ success: { max: 10_000 } })
-  expect(refusal(10_000, "0.7.1", 20_000)._tag).toBe("Failure")
+it("the limit of rules is the configured one", () => {
+  const refusal = (size: number, aclRulesPerTenantMax: number) =>
+    Result.flip(decide(withRules(size), rule("new"), undefined, { ...limits, aclRulesPerTenantMax }))
+  expect(refusal(5, 5)).toMatchObject({ success: { max: 5 } })
+  expect(refusal(10_000, 20_000)._tag).toBe("Failure")
 })
 
 it("the configured limit of users holds for every command that creates one", () => {
@@ -65,7 +60,7 @@ it("the configured limit of users holds for every command that creates one", () 
     expect(Result.flip(decide(begun, wish, undefined, { ...limits, usersMax: 0 }))).toMatchObject({ success: { max: 0 } })
 })
 
-it("the configured limit of grantees replaces that of the command, but cannot exceed it while a node runs an earlier release", () => {
+it("the configured limit of grantees replaces that of the command", () => {
   const quota = { kind: "role-grants", countMax: limits.granteesMax, lengthMax: 20 }
   const held = {
     byName: { size: limits.granteesMax, get: () => undefined, set: () => ({ size: limits.granteesMax + 1 }) },
@@ -74,32 +69,9 @@ it("the configured limit of grantees replaces that of the command, but cannot ex
   const byKind = Table.empty().set(quota.kind, Table.empty().set(tenant, held))
   const definitions = Object.create(emptyImage.definitions, { byKind: { value: byKind } })
   const writes = [{ kind: quota.kind, name: "user/a", value: "[]" }]
-  const beside = (version: string, granteesMax: number) => {
-    const nodesById = Table.empty<never>()
-      .set("1", { version: "0.7.1" } as never)
-      .set("2", { version } as never)
-    const wish = command("ChangeDefinitions", { tenant, writes, conditions: [], quotas: [quota] })
-    return decide({ ...begun, nodesById, definitions }, wish, undefined, { ...limits, granteesMax })
-  }
-  expect([beside("0.7.1", 5), beside("0.7.0", 200_000), beside("0.7.1", 200_000)]).toMatchObject([
-    { failure: { max: 5 } },
-    { failure: { max: 100_000 } },
-    { _tag: "Success" }
-  ])
-})
-
-it("a tenant has at most 100,000 users while a node runs an earlier release", () => {
-  const usersByName = Object.defineProperties(
-    emptyImage.usersByName.lazyMap((value) => value),
-    { size: { value: 100_000 }, sizeOf: { value: () => 100_000 } }
-  )
-  const beside = (version: string) => {
-    const nodesById = Table.empty<never>()
-      .set("1", { version: "0.7.1" } as never)
-      .set("2", { version } as never)
-    return outcome({ ...begun, nodesById, usersByName }, command("PutUser", { tenant, name: "ann", superuser: false }))
-  }
-  expect([beside("0.7.0"), beside("0.7.1")]).toMatchObject([{ max: 100_000 }, "taken"])
+  const wish = command("ChangeDefinitions", { tenant, writes, conditions: [], quotas: [quota] })
+  const withLimit = (granteesMax: number) => decide({ ...begun, definitions }, wish, undefined, { ...limits, granteesMax })
+  expect([withLimit(5), withLimit(200_000)]).toMatchObject([{ failure: { max: 5 } }, { _tag: "Success" }])
 })
 
 describe("the image holds so many and no more:", () => {

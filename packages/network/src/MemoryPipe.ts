@@ -208,7 +208,7 @@ export class MemoryClient {
   }
 }
 
-export const memoryCarrier: Carrier = {
+export const memoryCarrier: Carrier<StreamConnection> = {
   send: (connection, bytes) => (connection.socket as MemoryClient).accept(bytes),
   end: (connection) => (connection.socket as MemoryClient).brokerEnds(),
   abort: (connection) => {

@@ -1,16 +1,17 @@
 import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import { describe, expect, it, onTestFinished } from "vitest"
-import { budgetOf, workUnitsPerTurn } from "../src/budgets/ConnectionBudget.js"
+import { workUnitsPerTurn } from "../src/budgets/ConnectionBudget.js"
 import { defaultConnectionOptions } from "../src/connections/ConnectionOptions.js"
 import type { Carrier } from "../src/connections/Carrier.js"
+import type { StreamConnection } from "../src/connections/StreamConnection.js"
 import { ConnectionHome } from "../src/connections/ConnectionHome.js"
 import { TickFlush } from "../src/pacing/TickFlush.js"
 import { MemoryAccount, MemoryBudget } from "../src/budgets/MemoryBudget.js"
 
 const nothing = () => {}
 /** Keeps what it is sent until the test calls `onSent`. Its socket is the number of unread bytes. */
-const carrier: Carrier = {
+const carrier: Carrier<StreamConnection> = {
   send: () => false,
   unreadBytes: ({ socket }) => Number(socket),
   end: nothing,
@@ -34,7 +35,7 @@ const makeNode = (nowMs?: () => number) => {
     defaultConnectionOptions,
     new TickFlush((run) => tasks.push(run), undefined, nowMs),
     (connection) => {
-      const budget = budgetOf(connection)
+      const budget = connection.budget
       const handle = (letters: Array<string>): void => {
         while (letters.length > 0) {
           events.push(letters.shift() as string)

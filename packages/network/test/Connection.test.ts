@@ -377,11 +377,11 @@ const suite = (harness: Harness) => {
       yield* connect
       yield* until("accepted", () => peers.length === 3)
       // The protocol takes its time.
-      peers[2]?.connection.answering?.(true)
+      peers[2]?.connection.answering(true)
       yield* harness.passTime(1_000)
       yield* until("scanned again", () => true)
       expect(peers[2]?.closes).toBe(0)
-      peers[2]?.connection.answering?.(false)
+      peers[2]?.connection.answering(false)
       yield* harness.passTime(1_000)
       yield* until("closed", () => peers[2]?.closeReason === "connect-timeout")
     })

@@ -3,6 +3,7 @@ import { MeterTable } from "@effectmq/metrics/core/MeterTable"
 import { expect, it, vi } from "vitest"
 import { defaultConnectionOptions } from "../src/connections/ConnectionOptions.js"
 import type { Carrier } from "../src/connections/Carrier.js"
+import type { StreamConnection } from "../src/connections/StreamConnection.js"
 import { expiriesPerTurn, scanIntervalMs } from "../src/connections/ConnectionDeadlines.js"
 import { ConnectionHome } from "../src/connections/ConnectionHome.js"
 import { ConnectionSet, idsPerPart } from "../src/connections/ConnectionSet.js"
@@ -11,7 +12,7 @@ import { TickFlush } from "../src/pacing/TickFlush.js"
 import { Peer } from "./support/Peer.js"
 
 const nothing = () => {}
-const carrier: Carrier = { send: () => true, end: nothing, abort: nothing, pauseReading: nothing, resumeReading: nothing }
+const carrier: Carrier<StreamConnection> = { send: () => true, end: nothing, abort: nothing, pauseReading: nothing, resumeReading: nothing }
 const byte = Buffer.of(1)
 
 const makeHome = () => {

@@ -6,6 +6,7 @@ import { expect, it } from "vitest"
 import { defaultConnectionOptions } from "../src/connections/ConnectionOptions.js"
 import { RelayKind, textFrame } from "../src/nodes/relay/core/RelayFrame.js"
 import type { Carrier } from "../src/connections/Carrier.js"
+import type { StreamConnection } from "../src/connections/StreamConnection.js"
 import { ConnectionHome } from "../src/connections/ConnectionHome.js"
 import { endedPerTurn } from "../src/pacing/endInSteps.js"
 import { RelayHost } from "../src/nodes/relay/RelayHost.js"
@@ -16,7 +17,7 @@ import { makePeers } from "./support/Peer.js"
 const total = 2 * endedPerTurn + 10
 const inSteps = [endedPerTurn, 2 * endedPerTurn, total]
 const address = { remoteAddress: "192.0.2.1", remotePort: 1, localPort: 2, localAddress: undefined }
-const carrier: Carrier = { send: () => true, end() {}, abort() {}, pauseReading() {}, resumeReading() {} }
+const carrier: Carrier<StreamConnection> = { send: () => true, end() {}, abort() {}, pauseReading() {}, resumeReading() {} }
 
 const makeHome = () => {
   const tasks: Array<() => void> = []

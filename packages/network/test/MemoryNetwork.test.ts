@@ -63,7 +63,7 @@ describe("by hand", () => {
       network.settle()
       const [peer, chunks] = [peers[0] as Peer, [] as Array<string>]
       peer.onChunk = (chunk) => chunks.push(chunk.toString())
-      expect(peer.connection.endOutput?.()).toBe(true)
+      expect(peer.connection.endOutput()).toBe(true)
       peer.connection.write(Buffer.from("dropped"))
       client.write(Buffer.from("late"))
       network.settle()

@@ -21,7 +21,7 @@ const answeredFleet = (takesAtOnce = true) => {
     sent.set(connection, `${sent.get(connection) ?? ""}${bytes}`)
     return takesAtOnce
   }
-  const carrier: Carrier = { send, end: send, abort: send, pauseReading: nothing, resumeReading: nothing }
+  const carrier: Carrier<StreamConnection> = { send, end: send, abort: send, pauseReading: nothing, resumeReading: nothing }
   const listener = (length: number) => {
     const home = new ConnectionHome("tcp", defaultConnectionOptions, flush, makePeers().acceptor, new MeterTable(), nothing)
     return Array.from({ length }, () => home.accept(carrier, undefined, address, undefined))

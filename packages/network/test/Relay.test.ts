@@ -66,7 +66,7 @@ const pairOf = (relay: typeof Relay.layer) =>
       onData: (chunk) => {
         const offer = { protocol: "echo", word: { name: "one" }, first: [chunk], answered: () => void answered++ }
         connection.established()
-        connection.handTo?.(here.pass(connection, { nodeId: 2, address: "node-2:1" }, offer))
+        connection.handTo(here.pass(connection, { nodeId: 2, address: "node-2:1" }, offer))
       },
       onDrain: () => {},
       onClose: () => {},

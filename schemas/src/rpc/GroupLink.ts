@@ -1,21 +1,16 @@
 /**
- * The channels that carry links between shard groups. The caller's first frame on a link is a `GroupLinkHello` in JSON; all others are those of its channel.
+ * The channel that carries links between shard groups. The caller's first frame on a link is a `GroupLinkHello` in JSON; all others are those of its channel.
  *
- * On `groups/2`, one connection carries all links that a node opens to another node. Each frame starts with a `SharedFrame` byte and the link's number as an
+ * One connection carries all links that a node opens to another node. Each frame starts with a `SharedFrame` byte and the link's number as an
  * unsigned varint.
  */
-import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 
 export const sharedLinksChannel = "groups/2"
-/** To and from release 0.6.0: one connection for each link. */
-export const groupLinkChannel = "groups/1"
-/** The first release that shares connections, routes and client ids as docs/adr/0019 describes. */
-export const scaleOutSince = versionOf("scale-out")
 
 /**
- * A link that belongs to a node, and not to one of its groups, names the node's *endpoint* as its origin. Releases before 0.9.0 take that
- * for a group without epochs, and route direct replies only to positive numbers. The base is therefore an unlikely difference of two node ids.
+ * A link that belongs to a node, and not to one of its groups, names the node's *endpoint* as its origin. Endpoints are numbered from this base,
+ * far above the shard groups. All nodes must agree on it.
  */
 const endpointBase = 873_190_000
 export const endpointOfNode = (nodeId: number): number => endpointBase + nodeId

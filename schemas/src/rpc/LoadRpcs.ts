@@ -3,7 +3,6 @@
  *
  * Frozen as version 1, as `MetadataRpcs` is.
  */
-import { versionOf } from "../Features.js"
 import * as Rpc from "effect/rpc/Rpc"
 import * as RpcGroup from "effect/rpc/RpcGroup"
 import * as Schema from "effect/Schema"
@@ -26,7 +25,5 @@ export const RedirectClients = Rpc.make("RedirectClients", {
 })
 
 export const loadChannel = "load/1"
-/** The release that first answered these calls. */
-export const loadCallsSince = versionOf("load-calls")
 
 export class LoadRpcs extends RpcGroup.make(ReportLoad, RedirectClients) {}

@@ -130,7 +130,7 @@ export const Heartbeat = Rpc.make("Heartbeat", {
     registered: Schema.Boolean,
     fenced: Schema.Boolean,
     hash: Schema.optional(Schema.String),
-    /** The agreed time. It is null until the leader knows enough clocks, and absent before 0.7.1. */
+    /** The agreed time. It is null until the leader knows enough clocks, and absent in an observer's answer. */
     time: Schema.optional(Schema.NullOr(Schema.Struct({ earliestMs: Schema.Finite, latestMs: Schema.Finite })))
   })
 })

@@ -2,7 +2,7 @@
  * Deletes a tenant with its AMQP objects, ACL rules, bans and grants. It takes one command, so that a failure leaves the tenant whole or gone.
  */
 import { Controller, stamp } from "@effectmq/metadata/Controller"
-import { refusalOfDeletion, upgradeNeededForDeletion, virtualHostDeletion } from "@effectmq/metadata/core/deciders/decideTenant"
+import { refusalOfDeletion, virtualHostDeletion } from "@effectmq/metadata/core/deciders/decideTenant"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
 import * as Effect from "effect/Effect"
@@ -17,6 +17,6 @@ export const deleteUnusedTenant = (
     const image = yield* metadata.sync
     const refusal = asVirtualHost && virtualHostDeletion(image, tenant) ? undefined : refusalOfDeletion(image, tenant)
     // A needed upgrade is reported first. Otherwise the caller would empty the tenant and still be unable to delete it.
-    if (refusal !== undefined) return yield* Effect.fail(upgradeNeededForDeletion(image, tenant) ?? refusal)
+    if (refusal !== undefined) return yield* Effect.fail(refusal)
     yield* controller.submit({ _tag: "DeleteTenant", ...(yield* stamp), tenant, ...(asVirtualHost && { asVirtualHost }) })
   })

@@ -81,7 +81,7 @@ const make = Effect.gen(function* () {
         return request.otherProcessIds
       }),
     PauseCommits: ({ nodeIds, pauseId }: { readonly pauseId: string; readonly nodeIds: ReadonlyArray<number> }) =>
-      Effect.flatMap(beginPause(pauseId), (pause) => Scope.provide(groups?.pauseCommits?.(nodeIds) ?? Effect.succeed([]), pause)),
+      Effect.flatMap(beginPause(pauseId), (pause) => Scope.provide(groups?.pauseCommits(nodeIds) ?? Effect.succeed([]), pause)),
     CaptureBackup: ({ backupId, pauseId }: { readonly backupId: string; readonly pauseId: string }) =>
       Effect.gen(function* () {
         const request = yield* requestOf(backupId)

@@ -104,7 +104,7 @@ const attemptCapture = (
       // A restore must not prefer replicas that may be outdated to the backups of their primaries.
       const soFar = checkCapture({ ...capture, paused: [...pausedByNode.values()].flat() })
       const preferredIds = soFar.problems.length === 0 && !soFar.isUnconfirmed ? nodeIds : []
-      const snapshot = control.exportForBackup?.(preferredIds) ?? control.exportSnapshot
+      const snapshot = control.exportForBackup(preferredIds)
       const wasPausedByNode = yield* poll(pausingIds, resume)
 
       const stayedPaused = (nodeId: number) => pausedByNode.has(nodeId) && wasPausedByNode.get(nodeId) === true

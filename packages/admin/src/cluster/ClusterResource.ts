@@ -32,7 +32,7 @@ const status = handle(coreRoutes, "GET /cluster", function* () {
   const asked = yield* (yield* ClusterControl).status
   const metadata = yield* Metadata
   const image = metadata.image()
-  const staleMs = asked.stale ? (metadata.staleMs?.() ?? 0) : msWithoutQuorum(metadata)
+  const staleMs = asked.stale ? metadata.staleMs() : msWithoutQuorum(metadata)
   const answer = staleMs === undefined ? asked : { ...asked, stale: true, staleMs }
   if (!sharesPartitions(image)) return ok(answer)
   const groups = GroupControl.statusOf(image)

@@ -24,7 +24,7 @@ import type { ConnectionContext, OpenedHost, RelayedClient } from "../connection
 import { Handshake } from "./Handshake.js"
 import { handleMethod } from "./handleMethod.js"
 import type { PublishTarget } from "./publish.js"
-import { type ConnectionBudget, budgetOf } from "@effectmq/network/budgets/ConnectionBudget"
+import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import { Intake, waitsFor } from "../connections/Intake.js"
 import { work, workUnits } from "@effectmq/queues/scheduling/Work"
 import { followPacketTrace, traceFrames } from "./packetTrace.js"
@@ -99,7 +99,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.sinceMs = this.receivedAtMs = context.nowMs()
     this.frameMax = firstFrameMax
     this.splitter = new FrameSplitter(this, firstFrameMax)
-    this.budget = budgetOf(output)
+    this.budget = output.budget
     this.intake = new Intake(this, this.splitter, (error) => this.failed(undefined, error, undefined))
     this.alarm = context.blockedBy()
     this.handshake = new Handshake(this)
@@ -221,7 +221,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.context.counters.connections--
     this.output.established()
     this.output.setIdleTimeout(0)
-    this.output.handTo?.(take(this.splitter.takeHeld()))
+    this.output.handTo(take(this.splitter.takeHeld()))
     this.intake.resume(waitsFor.answer)
   }
 

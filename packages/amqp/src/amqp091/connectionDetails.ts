@@ -39,7 +39,7 @@ export const socketDetails = ({ opened, output }: Connected) => ({
   transport: output.transport,
   mechanism: opened?.mechanism,
   peerSubject: output.peerCertificate?.subject,
-  traffic: { receivedBytes: output.receivedBytes ?? 0, sentBytes: output.sentBytes ?? 0 }
+  traffic: { receivedBytes: output.receivedBytes, sentBytes: output.sentBytes }
 })
 
 interface DescribedConnection extends Connected {

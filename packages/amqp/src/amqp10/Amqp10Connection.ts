@@ -7,7 +7,7 @@
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"
 import type { Connection, ConnectionHandler } from "@effectmq/network/connections/Connection"
-import { budgetOf, type ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
+import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import { PacketTap } from "@effectmq/network/clients/PacketTap"
 import type { AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
 import { AmqpError } from "../codec/ReplyCode.js"
@@ -94,7 +94,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
     this.sinceMs = context.nowMs()
     this.clientId = `amqp-${output.id}`
     this.unsettledMax = unacknowledgedMaxOf(context.options)
-    this.budget = budgetOf(output)
+    this.budget = output.budget
     this.intake = new Intake(this, this.splitter, (error) => this.lostFraming(error))
     this.isAlarmed = context.blockedBy() !== undefined
     context.counters.connections++
@@ -295,7 +295,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
   handTo(take: (first: ReadonlyArray<Buffer>) => ConnectionHandler): void {
     this.leave()
     this.output.established()
-    this.output.handTo?.(take(this.splitter.takeHeld()))
+    this.output.handTo(take(this.splitter.takeHeld()))
     this.intake.resume(waitsFor.answer)
   }
 

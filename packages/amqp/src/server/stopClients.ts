@@ -14,7 +14,7 @@ export const stopClients = (connections: ReadonlySet<ServedConnection>): Effect.
   Effect.gen(function* () {
     yield* visitInSteps("amqp.stop-clients", connections, ({ intake, output }) => {
       intake.isStopping = true
-      output.handleWaitingInput?.()
+      output.handleWaitingInput()
       output.pause(waitsFor.stop)
     })
     const busy = new Set(connections)

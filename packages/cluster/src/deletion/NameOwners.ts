@@ -2,8 +2,6 @@
  * Shards are stored under the names of their topic and tenant, and a name can be used again after a deletion. So each shard group records which
  * topic or tenant the shards under a name belong to, in the compacted shard `__topics`.
  * `NameOwner` of the schemas describes its records.
- *
- * Release 0.6.0 maintains the records of topics and deletes those of tenants. So no record is out of date after such a node has owned the group.
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import { jsonCodec } from "@effectmq/eventsource/tables/StateCodec"

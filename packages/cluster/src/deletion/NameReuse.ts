@@ -49,8 +49,7 @@ const make = Effect.gen(function* () {
       const image = metadata.image()
       const served = groupsOf(image).filter((group) => group.isOpen && (isAlive(image, group.owner) || !isOffline(image, group)))
       const owners = [...new Set(served.map(({ owner }) => owner))]
-      const versionOf = (nodeId: number) => control.imageVersionOf?.(nodeId) ?? Effect.succeed(version)
-      const versions = yield* Effect.forEach(owners, versionOf, { concurrency: "unbounded" })
+      const versions = yield* Effect.forEach(owners, (nodeId) => control.imageVersionOf(nodeId), { concurrency: "unbounded" })
       return owners.find((_, at) => (versions[at] ?? 0) < version)
     })
 

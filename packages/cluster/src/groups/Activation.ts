@@ -2,7 +2,6 @@
  * The controllers of one group while this node owns it, with the services that they see.
  */
 import type * as Semaphore from "effect/Semaphore"
-import { clusterHas } from "@effectmq/schemas/Features"
 import { makePause } from "@effectmq/runtime/scheduler/Steps"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
@@ -167,13 +166,7 @@ export class Activation implements ActiveGroup, LinkOwner {
       // A group that moves on at once must first restore the clients that it has been handed.
       if (nextEpoch !== undefined) yield* until(() => this.isServing || this.isLeaving || !handover.mayHaveReceived)
       if (!this.isServing || this.isLeaving) return
-      yield* handover.depart(
-        clusterHas(host.metadata.image(), "handover") ? nextEpoch : undefined,
-        host.isStopping(),
-        until,
-        deadlineMs,
-        (feature) => clusterHas(host.metadata.image(), feature)
-      )
+      yield* handover.depart(nextEpoch, host.isStopping(), until, deadlineMs)
     })
   }
 

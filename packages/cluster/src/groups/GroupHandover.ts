@@ -4,7 +4,6 @@
  * Invariant: records are used only if their end mark has arrived, and only after their shard is removed. So at most one activation uses them.
  */
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
-import type { Feature } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ShardId } from "@effectmq/schemas/ShardId"
@@ -69,7 +68,7 @@ export class GroupHandover implements Handover {
           if (value !== undefined) records.push(Buffer.from(value))
         })
         yield* engine.remove(shardId)
-        // In an epoch between the two, an earlier release may have served the group and left the shard in place.
+        // The records are outdated if the group may have been served in an epoch between the two.
         if (Number(found.get(endMark)?.toString()) >= this.group.epoch - 1) this.recordsByName = found
       }
       this.mayHaveReceived = this.recordsByName.size > 0
@@ -80,13 +79,11 @@ export class GroupHandover implements Handover {
     nextEpoch: number | undefined,
     isNodeStopping: boolean,
     until: Departure["until"],
-    deadlineMs: number,
-    nextOwnerHas: (feature: Feature) => boolean = () => false
+    deadlineMs: number
   ): Effect.Effect<void> {
     const departure: Departure = {
       nextEpoch: this.engine === undefined ? undefined : nextEpoch,
       isNodeStopping,
-      nextOwnerHas,
       deadlineMs,
       until,
       save: (name, record) => this.save(name, record)

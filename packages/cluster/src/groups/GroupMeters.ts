@@ -67,7 +67,7 @@ export const registerGroupMeters = (
   meters.gauge(
     "effectmq_metadata_stale_seconds",
     "Time since this node last heard from a metadata leader; 0 while it has a leader",
-    () => (metadata.staleMs?.() ?? 0) / 1000
+    () => metadata.staleMs() / 1000
   )
   meters.gauge(
     "effectmq_shard_groups_offline",

@@ -10,7 +10,7 @@ import type { GroupTier } from "@effectmq/storage/ports/SharedTier"
 import * as Cause from "effect/Cause"
 import * as Effect from "effect/Effect"
 import { isDirect } from "./core/ownerStep.js"
-import { changeGroup, Tenure, type TenureHost } from "./Tenure.js"
+import { changeGroup, PrimaryEpoch, type PrimaryEpochHost } from "./PrimaryEpoch.js"
 import { Wakeup } from "../Wakeup.js"
 
 const idleMs = 5_000
@@ -22,7 +22,7 @@ export const storesOn = ({ replicas, target }: ShardGroup, nodeId: number): bool
   replicas.includes(nodeId) || target.includes(nodeId)
 
 export class LocalGroup {
-  tenure: Tenure | undefined
+  primaryEpoch: PrimaryEpoch | undefined
   private problem: string | undefined
   private failedAtMs = Number.NEGATIVE_INFINITY
   private mayHaveCopy = true
@@ -31,7 +31,7 @@ export class LocalGroup {
   constructor(
     private readonly groupId: number,
     readonly replica: Replica,
-    private readonly host: TenureHost,
+    private readonly host: PrimaryEpochHost,
     private readonly incarnation: string,
     private readonly tier?: GroupTier<ShardEngineService> | undefined
   ) {}
@@ -39,8 +39,8 @@ export class LocalGroup {
   /** undefined unless this node is the primary. */
   get progress(): GroupProgress | undefined {
     if (this.group?.primary !== this.host.nodeId) return undefined
-    if (this.tenure?.activation.isServing === true) this.problem = undefined
-    const progress: GroupProgress = this.tenure?.progress ?? { groupId: this.groupId, followers: [] }
+    if (this.primaryEpoch?.activation.isServing === true) this.problem = undefined
+    const progress: GroupProgress = this.primaryEpoch?.progress ?? { groupId: this.groupId, followers: [] }
     // A copy would read `sizeBytes`, which is a sum over all shards.
     return Object.assign(progress, { problem: progress.problem ?? this.problem })
   }
@@ -51,8 +51,8 @@ export class LocalGroup {
   follow(): void {
     const { group } = this
     this.mayHaveCopy ||= group !== undefined && storesOn(group, this.host.nodeId)
-    if (this.tenure === undefined) this.replica.notifyWriter()
-    else this.tenure.follow()
+    if (this.primaryEpoch === undefined) this.replica.notifyWriter()
+    else this.primaryEpoch.follow()
     this.wakeup.wake()
   }
 
@@ -70,7 +70,7 @@ export class LocalGroup {
     return groupOf(this.host.metadata.image(), this.groupId)
   }
 
-  /** A journal's epoch is used once: by the first process that claims it, for one tenure. */
+  /** A journal's epoch is used once: by the first process that claims it, for one `PrimaryEpoch`. */
   private own(found: ShardGroup): Effect.Effect<void, unknown> {
     return Effect.gen({ self: this }, function* () {
       const { host, incarnation } = this
@@ -79,10 +79,10 @@ export class LocalGroup {
         const isClaimed = yield* Effect.isSuccess(changeGroup(host, found, { epoch, incarnation, isOpen: false }))
         if (!isClaimed || this.group?.epoch !== epoch) return yield* this.wakeup.sleep(retryMs / 10)
         // It may have changed since, but not its replicas: only its primary does that within an epoch.
-        this.tenure = new Tenure(this.group, this.replica, host, this.wakeup, this.hasFailed, this.tier)
-      } else this.tenure = new Tenure(found, this.replica, host, this.wakeup, this.hasFailed, this.tier)
-      yield* this.tenure.run
-    }).pipe(Effect.ensuring(Effect.sync(() => void (this.tenure = undefined))))
+        this.primaryEpoch = new PrimaryEpoch(this.group, this.replica, host, this.wakeup, this.hasFailed, this.tier)
+      } else this.primaryEpoch = new PrimaryEpoch(found, this.replica, host, this.wakeup, this.hasFailed, this.tier)
+      yield* this.primaryEpoch.run
+    }).pipe(Effect.ensuring(Effect.sync(() => void (this.primaryEpoch = undefined))))
   }
 
   private tidy(group: ShardGroup | undefined): Effect.Effect<void> {

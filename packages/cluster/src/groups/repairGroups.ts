@@ -9,7 +9,7 @@ import { repairChannel } from "@effectmq/schemas/journal/RepairMessage"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import * as Effect from "effect/Effect"
 import type { LocalGroup } from "./LocalGroup.js"
-import type { TenureHost } from "./Tenure.js"
+import type { PrimaryEpochHost } from "./PrimaryEpoch.js"
 
 const lookMs = 500
 const pauseMsMax = 16_000
@@ -18,7 +18,7 @@ const hasDamage = (engines: ReadonlyArray<ShardEngineService>): boolean =>
   engines.some((engine) => (engine.damage?.().length ?? 0) > 0)
 
 /** Returns whether all damage of the group is repaired. */
-const repairGroup = async (host: TenureHost, groupId: number, { replica }: LocalGroup): Promise<boolean> => {
+const repairGroup = async (host: PrimaryEpochHost, groupId: number, { replica }: LocalGroup): Promise<boolean> => {
   const group = groupOf(host.metadata.image(), groupId)
   if (group === undefined || !hasDamage(replica.options.engines)) return true
   const others = [...new Set([...group.replicas, ...group.target])].filter((nodeId) => nodeId !== host.nodeId)
@@ -29,7 +29,7 @@ const repairGroup = async (host: TenureHost, groupId: number, { replica }: Local
 }
 
 export const repairGroups = (
-  host: TenureHost,
+  host: PrimaryEpochHost,
   engines: ReadonlyArray<ShardEngineService>,
   locals: ReadonlyMap<number, LocalGroup>
 ) =>

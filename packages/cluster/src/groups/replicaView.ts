@@ -10,7 +10,7 @@ export const replicaView = (local: LocalGroup): ReplicaView => {
   const { replica } = local
   return {
     appliedIndex: () => replica.applied,
-    isFollowedBy: (nodeId) => local.tenure?.isFollowedBy(nodeId) === true,
+    isFollowedBy: (nodeId) => local.primaryEpoch?.isFollowedBy(nodeId) === true,
     open: (engine, id) =>
       Effect.asVoid(Effect.tryPromise({ try: () => replica.shards.openings.open(keyOf(engine, id)), catch: asStorageError })),
     copyOf: (engine, id) => {

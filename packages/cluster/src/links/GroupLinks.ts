@@ -3,9 +3,9 @@
  *
  * Invariant: a link ends with the activation on this side, and as soon as the metadata show a later epoch of the other side.
  * A link from another node's endpoint ends when that node is fenced.
- * All links to another node share one connection. Two implicit groups use the plain channel between their nodes, as release 0.6.0 expects.
+ * All links to another node share one connection. The exception is a link from the node's own group in epoch 0 to an implicit group, which
+ * uses the plain channel between the nodes. Release 0.10.0 opens such links too.
  */
-import { versionHas } from "@effectmq/schemas/Features"
 import { groupOf, isAlive, isImplicit, ownerNodeOf } from "@effectmq/metadata/core/placement/Groups"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import {
@@ -17,7 +17,7 @@ import {
   NodeUnreachable
 } from "@effectmq/network/nodes/NodeTransport"
 import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
-import { GroupLinkHello, groupLinkChannel, nodeOfEndpoint } from "@effectmq/schemas/rpc/GroupLink"
+import { GroupLinkHello, nodeOfEndpoint } from "@effectmq/schemas/rpc/GroupLink"
 import * as Effect from "effect/Effect"
 import { LocalLink } from "./LocalLink.js"
 import { NodeConnections } from "./NodeConnections.js"
@@ -57,8 +57,8 @@ export class GroupLinks {
   /** For `sharedLinksChannel`. */
   readonly acceptShared: NodeLinkAcceptor = (carrier) => new SharedConnection(carrier, this.accept)
 
-  /** For `groupLinkChannel`. */
-  readonly accept: NodeLinkAcceptor = (link) => {
+  /** Accepts one link of a shared connection, or a link between two groups of this node. */
+  private readonly accept: NodeLinkAcceptor = (link) => {
     let handler: NodeLinkHandler | undefined
     return {
       onFrame: (frame) => {
@@ -126,14 +126,12 @@ export class GroupLinks {
     }
     const owner = ownerNodeOf(image, peer.groupId)
     const address = owner?.rpcAddress
-    if (owner === undefined || address === undefined || this.nodes === undefined) return unreachable()
-    if (!isPlain && this.connections !== undefined && versionHas(owner.version, "scale-out")) {
-      return Effect.map(this.connections.open(owner, greet), () => made as NodeLink)
-    }
-    return Effect.map(
-      this.nodes.connect({ nodeId: peer.owner, address }, isPlain ? channel : groupLinkChannel, greet),
-      () => made as NodeLink
-    )
+    const { connections, nodes } = this
+    if (owner === undefined || address === undefined || nodes === undefined || connections === undefined) return unreachable()
+    const linked = () => made as NodeLink
+    return isPlain
+      ? Effect.map(nodes.connect({ nodeId: peer.owner, address }, channel, greet), linked)
+      : Effect.map(connections.open(owner, greet), linked)
   }
 
   private onHello(link: NodeLink, frame: Uint8Array): NodeLinkHandler {

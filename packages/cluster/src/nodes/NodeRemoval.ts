@@ -34,7 +34,7 @@ export const isRunning = (nodeId: number): Effect.Effect<boolean, never, Cluster
   Effect.gen(function* () {
     const [control, metadata] = yield* Effect.all([ClusterControl, Metadata])
     for (let probes = 0; probes < probesMax && isAlive(metadata.image(), nodeId); probes++) {
-      if (control.imageVersionOf === undefined || (yield* control.imageVersionOf(nodeId)) !== undefined) return true
+      if ((yield* control.imageVersionOf(nodeId)) !== undefined) return true
       yield* Effect.sleep(2 * pollMs)
     }
     return isAlive(metadata.image(), nodeId)

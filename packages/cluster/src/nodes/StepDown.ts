@@ -57,7 +57,7 @@ export const watchQuorum = (
       if (shouldBeDown() === isDown) return
       isDown = !isDown
       if (!isDown) return void runFork(Effect.logInfo("this node reaches its cluster again, and accepts clients"))
-      const log = metadata.isRemoved?.() === true ? Effect.logInfo : Effect.logWarning
+      const log = metadata.isRemoved() ? Effect.logInfo : Effect.logWarning
       runFork(log("this node has lost its quorum; it disconnects its clients and accepts no new ones"))
       for (const listener of listeners) listener()
     })

@@ -30,7 +30,7 @@ export const listenForClients = (
       return closed
     }
     const listener = yield* listenWhereFree(network, options, acceptWithQuorum, protocol)
-    const stop = stepDown.onBegin(() => listener?.dismissClients?.())
+    const stop = stepDown.onBegin(() => listener?.dismissClients())
     yield* Effect.addFinalizer(() => Effect.sync(stop))
     return listener
   })

@@ -43,7 +43,7 @@ export const makeOwnershipHost = (metadata: MetadataService): Effect.Effect<Owne
   Effect.gen(function* () {
     const run = Effect.runPromiseWith(yield* Effect.context<never>())
     const doubt = new Doubt(performance.now())
-    const observe = () => doubt.observe(performance.now(), metadata.isStale(), metadata.mayBeFenced?.())
+    const observe = () => doubt.observe(performance.now(), metadata.isStale(), metadata.mayBeFenced())
     let cutOffTicks = 0
     const ticker = new Ticker(observeMs, () => {
       cutOffTicks = isCutOff(metadata) ? cutOffTicks + 1 : 0

@@ -5,7 +5,6 @@
 import { topicOf } from "@effectmq/metadata/core/image/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { readOnlyReasonOf } from "@effectmq/metadata/core/image/MirroredTopics"
-import { isCopy } from "@effectmq/storage/legacy/CopiedWrites"
 import type { AppendCallback, CopyOptions, Shard, StoredOptions } from "@effectmq/storage/Shard"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { ForwardingShard } from "@effectmq/storage/shards/ForwardingShard"
@@ -52,7 +51,7 @@ export class GuardedShard extends ForwardingShard {
   }
 
   private refusalUnlessCopy(options: CopyOptions | undefined): StorageError | undefined {
-    return options?.isCopy === true || isCopy() ? undefined : this.readOnlyRefusal()
+    return options?.isCopy === true ? undefined : this.readOnlyRefusal()
   }
 
   /** A topic is read-only while a cluster mirror copies it. */

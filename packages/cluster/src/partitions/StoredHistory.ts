@@ -6,7 +6,6 @@
  * - The forks are in the group's `ForkTable`. In an object store they are also in the shard's `ForkSlot`, where another group finds them.
  * - Once openings are recorded, each one is durable before anything is appended. A list that could miss one is dropped.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { randomInt } from "node:crypto"
 import { reductionOf, rewindsOf } from "@effectmq/metadata/core/cluster/histories"
 import type { Image } from "@effectmq/metadata/core/image/Image"
@@ -128,15 +127,11 @@ export class StoredHistory implements PartitionHistory {
 
   recordOpenings(): Effect.Effect<void> {
     return Effect.suspend(() => {
-      if (this.row.openings !== undefined || !this.canRecordOpenings()) return Effect.void
+      if (this.row.openings !== undefined || !this.canRollBack) return Effect.void
       this.row = { ...this.row, openings: [{ id: newId(), offset: this.openedAt }] }
       // A full disk must not stop a connector that has nothing to send. `expose` repeats this write.
       return Effect.ignore(this.store())
     })
-  }
-
-  private canRecordOpenings(): boolean {
-    return this.canRollBack && clusterHas(this.image(), "recorded-openings")
   }
 
   /** It replaces an opening at the same offset, because a copy from that time may since have had other records under the earlier id. */
@@ -144,7 +139,7 @@ export class StoredHistory implements PartitionHistory {
     const { openings, ...rest } = this.row
     if (openings === undefined) return
     const all = [...openings.filter(({ offset }) => offset < end), { id: newId(), offset: end }]
-    this.row = this.canRecordOpenings() ? { ...rest, openings: all.slice(-openingsMax) } : rest
+    this.row = this.canRollBack ? { ...rest, openings: all.slice(-openingsMax) } : rest
     this.isOpeningPending = true
   }
 

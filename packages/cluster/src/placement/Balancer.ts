@@ -2,7 +2,6 @@
  * Measures this node's load and reports it to others. On request it collects the load of all brokers and spreads their connections. On the
  * metadata leader it also balances automatically, if that is turned on.
  */
-import { versionHas } from "@effectmq/schemas/Features"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { canServe, groupsOf } from "@effectmq/metadata/core/placement/Groups"
 import type { Image } from "@effectmq/metadata/core/image/Image"
@@ -109,7 +108,7 @@ export const makeBalancer = (nodeId: number, transport: NodeTransportService | u
       const callsOf = (other: number) => {
         if (other === nodeId) return local
         const node = metadata.image().nodesById.get(String(other))
-        if (node?.rpcAddress === undefined || !versionHas(node.version, "load-calls")) return undefined
+        if (node?.rpcAddress === undefined) return undefined
         return peers?.at({ nodeId: other, address: node.rpcAddress })
       }
       /** undefined if the node does not answer. */
@@ -164,7 +163,7 @@ export const makeBalancer = (nodeId: number, transport: NodeTransportService | u
 
     const automatic = new AutomaticBalance()
     const sample = Effect.gen(function* () {
-      const leader = controller.leadership?.()
+      const leader = controller.leadership()
       const isCalm = (image: Image) =>
         !isChanging(image) && [...image.nodesById.values()].every(({ fencedAtMs }) => fencedAtMs === undefined)
       if (leader === undefined || !isCalm(metadata.image())) return automatic.interrupt()

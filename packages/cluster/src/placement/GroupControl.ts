@@ -1,7 +1,6 @@
 /**
  * What operators see of shard groups and do with them, through any node. A command only sets targets: the primaries move the data.
  */
-import { versionHas, versionOf } from "@effectmq/schemas/Features"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { groupsReducedWithout } from "@effectmq/metadata/core/deciders/decideGroups"
 import {
@@ -24,8 +23,7 @@ import {
   InvalidField,
   InvalidMembership,
   type MetadataError,
-  UnknownNode,
-  UpgradeNeeded
+  UnknownNode
 } from "@effectmq/schemas/metadata/MetadataError"
 import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import * as Effect from "effect/Effect"
@@ -95,6 +93,12 @@ const withChange = (image: Image, { groups, locations }: Change): Image => ({
   locationsByNode: locations.reduce((table, one) => table.set(String(one.nodeId), one), image.locationsByNode)
 })
 
+const lacksGroup = ({ nodesById }: Image, nodeId: number) =>
+  new InvalidMembership({
+    nodeId,
+    reason: nodesById.size < 2 ? "it is the only node: add others first" : "it has not registered its shard group yet: try again when it is ready"
+  })
+
 /** Answers the moves that follow from the change. It is decided again if a primary has changed a group meanwhile. */
 const change = (
   decide: (layout: Layout) => Change | MetadataError,
@@ -102,17 +106,9 @@ const change = (
 ): Effect.Effect<GroupMoves, MetadataError, Metadata | Controller> =>
   Effect.gen(function* () {
     const image = yield* (yield* Metadata).sync
-    const old = [...image.nodesById.values()].find(({ version }) => !versionHas(version, "shard-groups"))
-    if (old !== undefined)
-      return yield* new UpgradeNeeded({ release: versionOf("shard-groups"), nodeId: old.nodeId, version: old.version })
-    const fixed = groupsOf(image).find(isImplicit)
-    if (fixed !== undefined) {
-      const reason =
-        image.nodesById.size < 2
-          ? "it is the only node: add others first"
-          : "it has not registered its shard group yet: try again when it is ready"
-      return yield* new InvalidMembership({ nodeId: fixed.owner, reason })
-    }
+    // A node that is down may never return to record its group, so only a live one is waited for.
+    const fixed = groupsOf(image).find((group) => isImplicit(group) && isAlive(image, group.owner))
+    if (fixed !== undefined) return yield* lacksGroup(image, fixed.owner)
     const decided = decide(new Layout(image))
     if ("_tag" in decided) return yield* Effect.fail(decided)
     if (!isDryRun) yield* (yield* Controller).submit({ _tag: "ChangeGroups", ...(yield* stamp), ...decided })
@@ -130,7 +126,8 @@ const change = (
 export const drain = (nodeId: number, isDraining = true) =>
   change((layout) => {
     const location = layout.locationOf(nodeId)
-    if (location === undefined) return new UnknownNode({ nodeId })
+    if (location === undefined)
+      return layout.image.nodesById.has(String(nodeId)) ? lacksGroup(layout.image, nodeId) : new UnknownNode({ nodeId })
     if (location.processOf !== undefined)
       return new InvalidMembership({ nodeId, reason: `it is a process of node ${location.processOf}: drain that` })
     const isOnlyOne = (nodeIds: ReadonlyArray<number>) => isSameSet(nodeIds, [nodeId])

@@ -50,7 +50,7 @@ const asLeader = (
     const wakeup = new Wakeup()
     yield* onPlacementChange(metadata, wakeup.wake)
     yield* Effect.suspend(() => {
-      const leader = controller.leadership?.()
+      const leader = controller.leadership()
       return leader === undefined ? prepare(metadata.image()) : step(leader, metadata.image())
     }).pipe(
       Effect.catch(({ message }) => Effect.logDebug(`placement waits: ${message}`)),

@@ -2,8 +2,6 @@
  * Joins the engines whose store all nodes use (s3, hdfs) with the metadata, which say who has which partition. Engines start before the
  * metadata do, so that a node has recovered its disk before others count on it; `layer` gives them the metadata once they are there.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
 import { groupOf } from "@effectmq/metadata/core/placement/Groups"
 import { sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
 import { groupOfStored } from "./SharedEngine.js"
@@ -71,10 +69,9 @@ export class SharedStores implements Sharing {
     )
   }
 
-  /** Shared objects rule out a downgrade, so they also wait for the compatibility level. */
+  /** False until the metadata have started, because the engine must not merge partitions before their owners are known. */
   knowsSharedObjects(): boolean {
-    const image = this.started?.image()
-    return image !== undefined && hasChange(image, "shared-objects") && clusterHas(image, "shared-objects")
+    return this.started !== undefined
   }
 
   readonly layer = Layer.effectDiscard(

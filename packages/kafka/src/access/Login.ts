@@ -5,7 +5,6 @@ import { Messaging } from "@effectmq/messaging/Messaging"
 import { userOf } from "@effectmq/metadata/core/image/Image"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { ConnectedClient } from "@effectmq/network/clients/ConnectedClient"
-import { budgetOf } from "@effectmq/network/budgets/ConnectionBudget"
 import { AuditTrail } from "@effectmq/security/audit/AuditTrail"
 import type { Credentials, Principal } from "@effectmq/security/Authenticator"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
@@ -167,7 +166,7 @@ export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metada
           isAnonymousOnly: () => authenticator.isAnonymousOnly?.() === true,
           auditDenial: denialsOf(session, principal)
         }
-        budgetOf(session.connection).tenant = principal.tenant
+        session.connection.budget.tenant = principal.tenant
         session.connection.established()
         return Effect.void
       })

@@ -50,9 +50,8 @@ export class StateBudget {
 
   /** The states leave a quarter of the tenant's characters, which are half of the cluster's, to its other definitions. */
   private room(): { readonly lengthMax: number; readonly setting: string } {
-    const image = this.metadata.image()
-    const { lengthMax } = quotaInForce(image, mirroredTopics, this.configured)
-    const shareMax = (limitInForce(image, "definitionsLengthMax", this.configured) / 2) * 0.75
+    const { lengthMax } = quotaInForce(mirroredTopics, this.configured)
+    const shareMax = (limitInForce("definitionsLengthMax", this.configured) / 2) * 0.75
     return lengthMax <= shareMax
       ? { lengthMax, setting: settingByLimit.mirroredTopicsMax }
       : { lengthMax: shareMax, setting: settingByLimit.definitionsLengthMax }

@@ -130,7 +130,7 @@ export class KafkaConnection implements ConnectionHandler {
   /** Clients take a closed connection as a broker that goes away, and look for another. A producer with acks=0 is read until it notices. */
   onShutdown(): void {
     this.isStopping = this.session.droppedRequests !== undefined
-    if (!this.isStopping || this.connection.endOutput?.() !== true) this.connection.close("drain")
+    if (!this.isStopping || !this.connection.endOutput()) this.connection.close("drain")
   }
 
   log(level: "info" | "warn", message: string, fields: Record<string, unknown>): void {

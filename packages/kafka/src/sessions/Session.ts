@@ -9,7 +9,7 @@ import type { LoginExchange } from "@effectmq/security/login/Login"
 import type { Principal } from "@effectmq/security/Authenticator"
 import type { Permissions } from "@effectmq/security/Authorizer"
 import type { Connection } from "@effectmq/network/connections/Connection"
-import { budgetOf, type ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
+import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import type { FetchSet } from "./FetchSet.js"
 import type { TenantTopics } from "../topics/TenantTopics.js"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
@@ -92,7 +92,7 @@ export class Session {
   isClosed = false
 
   constructor(readonly connection: Connection) {
-    this.budget = budgetOf(connection)
+    this.budget = connection.budget
   }
 
   /** Takes from the memory budget. A client that has left has no account any more, and what it has sent is still stored. */
@@ -124,7 +124,7 @@ export class Session {
   giveBackReadsWhenSent(): void {
     if (this.borrowedReads.length === 0) return
     const reads = this.borrowedReads.splice(0)
-    this.budget.afterSent?.(this.connection, () => {
+    this.budget.afterSent(this.connection, () => {
       for (const giveBack of reads) giveBack()
     })
   }

@@ -2,9 +2,7 @@
  * The limits of the metadata that an operator can change. Only the leader checks a limit, and the other nodes apply its events, so nodes
  * with different settings cannot diverge.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import type { KeyName } from "@effectmq/schemas/config/Settings"
-import type { Image } from "./image/Image.js"
 import { limits } from "./limits.js"
 
 export interface ConfiguredLimits {
@@ -68,37 +66,5 @@ export const settingByLimit: Readonly<Record<keyof ConfiguredLimits, KeyName>> =
   dedicatedGroupsPerNodeMax: "limits.dedicatedGroupsPerNodeMax"
 }
 
-/** Earlier releases had these fixed limits, and were not built for more. */
-const earlierLimits: Required<ConfiguredLimits> = {
-  usersMax: 100_000,
-  aclRulesPerTenantMax: 10_000,
-  amqpDefinitionsMax: 200_000,
-  tenantsMax: 10_000,
-  topicsMax: 100_000,
-  bansMax: 100_000,
-  configsMax: 200_000,
-  definitionsMax: 1_000_000,
-  definitionsLengthMax: 256 * 1024 * 1024,
-  granteesMax: 100_000,
-  rolesMax: 10_000,
-  sqlRulesMax: 10_000,
-  connectorsMax: 1000,
-  schemasMax: 100_000,
-  schemaBindingsMax: 10_000,
-  accessKeysMax: 100_000,
-  sealedDestinationsMax: 10_000,
-  mirrorsMax: 16,
-  mirroredTopicsMax: 100_000,
-  rocketMqGroupsMax: 100_000,
-  amqpUserSettingsMax: 100_000,
-  amqpParametersMax: 1000,
-  deletedTopicsMax: 10_000,
-  partitionsPerTopicMax: 1024,
-  groupsMax: 10_000,
-  dedicatedGroupsPerNodeMax: 16
-}
-
-export const limitInForce = (image: Image, name: keyof ConfiguredLimits, configured: ConfiguredLimits = limits): number =>
-  clusterHas(image, "configured-limits")
-    ? (configured[name] ?? limits[name])
-    : Math.min(configured[name] ?? limits[name], earlierLimits[name])
+export const limitInForce = (name: keyof ConfiguredLimits, configured: ConfiguredLimits = limits): number =>
+  configured[name] ?? limits[name]

@@ -71,7 +71,7 @@ const beat = (parts: HeartbeatParts, options: LivenessOptions, told: { removed: 
           onSuccess: (found) => {
             if (found._tag === "None") return Effect.sync(() => leaders.silent(leader))
             const { fenced, leaderId, time } = found.value
-            if (leaderId === leader.member.nodeId) parts.time?.answered(time, askedAtMs)
+            if (leaderId === leader.member.nodeId) parts.time?.answered(time ?? null, askedAtMs)
             if (leaderId === leader.member.nodeId && !fenced) parts.lease?.renew(askedAtMs)
             else if (fenced || leaderId === 0) parts.lease?.end()
             return answered(parts, leader.member.nodeId, { index, hash: hashToHex(hash) }, found.value, told)

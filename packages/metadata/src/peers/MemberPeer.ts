@@ -24,7 +24,7 @@ import type { NodeLiveness } from "../liveness/NodeLiveness.js"
 import { settledMembership } from "../membership/MembershipWatch.js"
 import { isOutside, type MembershipState } from "../membership/MembershipState.js"
 import { membershipErrorOf, readUnavailableOf, unavailableOf } from "../replication/raftErrors.js"
-import { rebuildSourceFor, rebuildStore } from "../recovery/RebuildSource.js"
+import { rebuildSourceOf, rebuildStore } from "../recovery/RebuildSource.js"
 import type { TimeKeeper } from "../time/TimeKeeper.js"
 import { uptimeMs } from "../time/uptime.js"
 
@@ -264,7 +264,7 @@ export const make = ({ raft, machine, nodeLiveness, peers, time, report, status 
         const { cluster, nodesById } = view.image()
         const knownStoreId = nodesById.get(String(nodeId))?.storeId
         const keyDemand = keyDemandOf(view.image(), nodeId)
-        const rebuildsFrom = knownStoreId === undefined ? undefined : rebuildSourceFor(raft, view.image(), nodeId)
+        const rebuildsFrom = knownStoreId === undefined ? undefined : rebuildSourceOf(raft)
         return {
           nodeId: status.nodeId,
           storeId: raft.storeId,

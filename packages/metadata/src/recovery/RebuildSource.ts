@@ -8,7 +8,6 @@
  * - A node that has the only replica of a shard group is not replaced by an empty data directory, because its disk may only be unmounted.
  *   For the same reason, an empty data directory waits until the other replicas of each group are known to have all acknowledged writes.
  */
-import { versionHas } from "@effectmq/schemas/Features"
 import type { RaftNodeService } from "@effectmq/raft/RaftNode"
 import { type MetadataError, MetadataUnavailable, NodeIdTaken } from "@effectmq/schemas/metadata/MetadataError"
 import type { Member } from "@effectmq/schemas/raft/Membership"
@@ -35,11 +34,10 @@ const chunkBytesMax = 256 * 1024
 
 const notYet = (message: string) => new MetadataUnavailable({ reason: "busy", message })
 
-/** The leader that the node can ask for a new store. undefined while another node is of a release that cannot answer. */
-export const rebuildSourceFor = (raft: RaftNodeService, { nodesById }: Image, nodeId: number): Member | undefined => {
+/** The leader that a node can ask for a new store, if one is known. */
+export const rebuildSourceOf = (raft: RaftNodeService): Member | undefined => {
   const { leaderId, membership } = raft.status()
-  const isKnown = [...nodesById.values()].every((node) => node.nodeId === nodeId || versionHas(node.version, "metadata-rebuild"))
-  return isKnown ? membership.members.find((member) => member.nodeId === leaderId) : undefined
+  return membership.members.find((member) => member.nodeId === leaderId)
 }
 
 /** The groups that may have acknowledged writes which no running replica outside the node's data directory has. */

@@ -53,10 +53,9 @@ export class TimeKeeper {
     return this.clock.bounds() ?? null
   }
 
-  /** Takes the leader's answer to a heartbeat that was sent at the uptime `askedAtMs`. A leader before 0.7.1 tells no time. */
-  answered(time: TimeBounds | null | undefined, askedAtMs: number): void {
-    if (time === undefined && !this.clock.isKnown) this.clock.followHost()
-    else if (time !== undefined && time !== null && uptimeMsNow() - askedAtMs < toleranceMs / 2) this.clock.follow(time)
+  /** Takes the leader's answer to a heartbeat that was sent at the uptime `askedAtMs`. */
+  answered(time: TimeBounds | null, askedAtMs: number): void {
+    if (time !== null && uptimeMsNow() - askedAtMs < toleranceMs / 2) this.clock.follow(time)
   }
 
   review(): void {

@@ -4,7 +4,6 @@
  * Invariant: a successor loses nothing, even if this node has not heard of it yet. The metadata are synchronized after the last use of the
  * state, and any later use cancels the removal.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { InTurn } from "@effectmq/runtime/scheduler/FairQueue"
 import { repeatEvery } from "@effectmq/runtime/clock/Ticks"
@@ -72,7 +71,7 @@ export const makeTenantRetirement = ({
       for (const [tenant, count] of quietChecksByTenant)
         quietChecksByTenant.set(tenant, isDeletedTenant(metadata.image(), tenant) ? count + 1 : 0)
       const due = [...quietChecksByTenant.keys()].filter(isDue)
-      if (due.length === 0 || !clusterHas(metadata.image(), "tenant-removal")) return
+      if (due.length === 0) return
       if (yield* Effect.isSuccess(metadata.sync)) for (const tenant of due) yield* retire(tenant)
     })
     yield* check.pipe(repeatEvery(checkIntervalMs), Effect.forkScoped)

@@ -41,7 +41,7 @@ const referenceOf = ({ host, port }: NodeAddress): string => `${host.includes(":
 
 /** A connection whose session has moved back to this node has a relayed login too. */
 const isRelayed = ({ connection, context, relayed }: ClientConnection): boolean =>
-  relayed !== undefined && (relayed.moved === undefined || context.relay?.wayBack?.(connection) !== undefined)
+  relayed !== undefined && (relayed.moved === undefined || context.relay?.wayBack(connection) !== undefined)
 
 const movableClientOf = ({ client, durable, inboundCount, outbound }: Session): ClientConnection | undefined => {
   if (durable || !(client instanceof ClientConnection) || client.state !== "connected" || isRelayed(client)) return undefined

@@ -109,7 +109,7 @@ export class WaitingConnections {
     const home = currentEpoch >= epoch && !isLost ? groups.ownerOf(groupId) : undefined
     // The epoch makes a node with older metadata wait, instead of sending the connection back.
     const word = { ...login, moved: login.moved && { ...login.moved, epoch: Math.max(epoch, currentEpoch) } }
-    const wayBack = waiting.closeReason === undefined ? relay?.wayBack?.(connection) : undefined
+    const wayBack = waiting.closeReason === undefined ? relay?.wayBack(connection) : undefined
     // A client that any group may serve has the group 0. It comes here only if this node has no group.
     const belongsElsewhere = home !== undefined || login.groupId === 0
     if (wayBack !== undefined && (shuttingDown || (belongsElsewhere && !waiting.isShuttingDown))) {

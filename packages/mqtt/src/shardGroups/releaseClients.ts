@@ -72,7 +72,7 @@ const awaitsSharedMessage = ({ session }: ClientConnection): boolean =>
 const disconnect = (client: ClientConnection): void => {
   // Its last acknowledgements must not make room for further messages.
   client.isMoving = true
-  client.connection.handleWaitingInput?.()
+  client.connection.handleWaitingInput()
   client.onShutdown()
 }
 
@@ -103,7 +103,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     const { follow, relay } = context
     const { isNodeStopping, nextEpoch } = departure
     const mayStay = (client: ClientConnection) =>
-      nextEpoch !== undefined && (!isNodeStopping || relay?.wayBack?.(client.connection) !== undefined) && canMove(client)
+      nextEpoch !== undefined && (!isNodeStopping || relay?.wayBack(client.connection) !== undefined) && canMove(client)
 
     const unanswered: Array<ClientConnection> = []
     const hasAnswers = (client: ClientConnection) => client.state === "closing" || (client.isAnswered && mayStay(client))
@@ -137,7 +137,7 @@ export const releaseClients = (parts: DepartingGroup, departure: Departure): Eff
     let queueRoomBytes = queuedBytesMax.group
     const release = (client: ClientConnection): void => {
       const { connection } = client
-      const wayBack = relay?.wayBack?.(connection)
+      const wayBack = relay?.wayBack(connection)
       const separate = () => {
         if (!canPark(client) || client.admission?.tenant.isClosed() === true) return disconnect(client)
         // The deferred packets of a parked client leave with its connection, so only a disconnection here can still handle them.

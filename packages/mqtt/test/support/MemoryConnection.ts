@@ -1,6 +1,8 @@
 /**
  * A connection without a network: what the machine writes is gathered, and cut into packets by `mqtt-packet`.
  */
+import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
+import { MemoryAccount } from "@effectmq/network/budgets/MemoryBudget"
 import type {
   CloseReason,
   Connection,
@@ -14,9 +16,27 @@ export type Packet = mqtt.Packet & { readonly [field: string]: unknown }
 
 let nextId = 1
 
+const unlimitedBudget = (): ConnectionBudget => {
+  const memory = new MemoryAccount([])
+  return {
+    charge: () => false,
+    yield: (resume) => void setImmediate(resume),
+    holdInput: () => () => {},
+    tenant: "",
+    memory,
+    memoryWithin: (limit) => new MemoryAccount([limit]),
+    giveWhenSent: (bytes) => memory.give(bytes),
+    afterSent: () => {}
+  }
+}
+
 export class MemoryConnection implements Connection {
   readonly id = nextId++
   readonly transport: TransportKind = "tcp"
+  readonly isQuic = false
+  readonly budget = unlimitedBudget()
+  readonly receivedBytes = 0
+  readonly sentBytes = 0
   readonly remoteAddress = "127.0.0.1"
   readonly remotePort = 1
   readonly localPort = 2
@@ -82,6 +102,17 @@ export class MemoryConnection implements Connection {
   }
   resume(reason: number): void {
     this.paused &= ~reason
+  }
+  answering(): void {}
+  handleWaitingInput(): void {}
+  tapOutput(): number {
+    return 0
+  }
+  handTo(handler: ConnectionHandler): void {
+    this.handler = handler
+  }
+  endOutput(): boolean {
+    return false
   }
   close(reason: CloseReason): void {
     if (this.closedWith !== undefined) return

@@ -1,7 +1,7 @@
 /**
  * A connection's share of the node: work per turn of the event loop, and memory. The README of this package shows how a protocol uses it.
  */
-import { MemoryAccount, type MemoryBudget } from "./MemoryBudget.js"
+import type { MemoryAccount, MemoryBudget } from "./MemoryBudget.js"
 
 /** One unit is the cheapest step that a client can multiply, such as one delivery in memory: about a quarter of a microsecond. */
 export const workUnitsPerTurn = 65_536
@@ -17,7 +17,7 @@ export interface ConnectionBudget {
    */
   yield(resume: () => void): void
   /** Holds back `onData` and the peer's end as `yield` does, until the returned function is called or the broker closes the connection. */
-  holdInput?(): () => void
+  holdInput(): () => void
 
   /** Memory is shared between tenants first. Set at login; empty before. */
   tenant: string
@@ -32,29 +32,14 @@ export interface ConnectionBudget {
    * The task is dropped if the connection closes first, or if another task is given first. It is also dropped if `writtenTo` only wraps the
    * connection of this budget, because a wrapper may still hold the payloads.
    */
-  afterSent?(writtenTo: object, task: () => void): void
+  afterSent(writtenTo: object, task: () => void): void
 }
-
-/** Call it once per connection. A connection that this package did not create may have no budget, and is then not limited. */
-export const budgetOf = (connection: { readonly budget?: ConnectionBudget }): ConnectionBudget => connection.budget ?? unlimited()
 
 /** Like `budget.yield`, but resumes once the promise has resolved. The promise must not reject. */
 export const yieldUntil = <A>(budget: ConnectionBudget, promise: Promise<A>, resume: (value: A) => void): void => {
-  const release = budget.holdInput?.()
+  const release = budget.holdInput()
   void promise.then((value) => {
     budget.yield(() => resume(value))
-    release?.()
+    release()
   })
-}
-
-const unlimited = (): ConnectionBudget => {
-  const memory = new MemoryAccount([])
-  return {
-    charge: () => false,
-    yield: (resume) => void setImmediate(resume),
-    tenant: "",
-    memory,
-    memoryWithin: (limit) => new MemoryAccount([limit]),
-    giveWhenSent: (bytes) => memory.give(bytes)
-  }
 }

@@ -6,7 +6,6 @@ import { Duplex } from "node:stream"
 import { keepPart } from "@effectmq/runtime/memory/keepPart"
 import { processMemory } from "@effectmq/runtime/memory/ProcessMemory"
 import type { Connection, ConnectionHandler } from "../connections/Connection.js"
-import { budgetOf } from "../budgets/ConnectionBudget.js"
 import { guaranteedBytes, MemoryAccount, MemoryBudget } from "../budgets/MemoryBudget.js"
 
 /** How every HTTP/2 connection begins. */
@@ -150,7 +149,7 @@ export class GrpcConnection implements ConnectionHandler {
     private readonly connection: Connection,
     private readonly service: GrpcService
   ) {
-    const budget = budgetOf(connection)
+    const { budget } = connection
     this.calls = new MemoryAccount([openCalls], {
       get tenant() {
         return budget.tenant

@@ -39,7 +39,7 @@ export class PacketTap {
     private readonly connection: Connection,
     private readonly format: PacketFormat
   ) {
-    this.skipBytes = connection.tapOutput?.((bytes) => this.sent(bytes)) ?? 0
+    this.skipBytes = connection.tapOutput((bytes) => this.sent(bytes))
   }
 
   /** The tap that the connection is to have now, where it had `tap`. Call it between two packets of output. */
@@ -50,7 +50,7 @@ export class PacketTap {
     format: () => PacketFormat
   ): PacketTap | undefined {
     if (watches?.isWatched(clientId) === true) return tap ?? new PacketTap(watches, clientId, connection, format())
-    if (tap !== undefined) connection.tapOutput?.(undefined)
+    if (tap !== undefined) connection.tapOutput(undefined)
     return undefined
   }
 
@@ -69,7 +69,7 @@ export class PacketTap {
     let at = this.skipBytes
     while (at < bytes.length) {
       const size = this.format.sizeAt(bytes, at)
-      if (size === 0 && bytes.length - at > sizeBytesMax) return void this.connection.tapOutput?.(undefined)
+      if (size === 0 && bytes.length - at > sizeBytesMax) return void this.connection.tapOutput(undefined)
       if (size === 0 || bytes.length - at < Math.min(size, headBytesMax)) {
         this.begun = Buffer.from(bytes.subarray(at))
         break

@@ -4,7 +4,6 @@
  * The rest, gathering and bounding output, deadlines, closing, is the same class for all (`StreamConnection`), so that the hot
  * fields have one hidden class whatever carries the bytes.
  */
-import type { StreamConnection } from "./StreamConnection.js"
 
 export interface PeerAddress {
   readonly remoteAddress: string
@@ -13,25 +12,26 @@ export interface PeerAddress {
   readonly localAddress?: string | undefined
 }
 
-export interface Carrier {
+/** `C` is the class of the connections, which is `StreamConnection`. */
+export interface Carrier<C> {
   /**
    * Hands bytes over. True when they were taken at once and their memory is free again; else `connection.onSent()` follows exactly
    * when it is. Called again only after that.
    */
-  send(connection: StreamConnection, bytes: Buffer): boolean
+  send(connection: C, bytes: Buffer): boolean
   /**
    * Takes a copy of a few bytes, to write them in one system call with those of the `send` that follows at once.
    * Returns false if it has not taken them.
    */
-  prepend?(connection: StreamConnection, header: Buffer): boolean
+  prepend?(connection: C, header: Buffer): boolean
   /** Says goodbye after what was sent, keeps reading until the peer ends too. `connection.onClosed` follows. */
-  end(connection: StreamConnection): void
+  end(connection: C): void
   /** Ends at once. `connection.onClosed` follows, not from within this call. */
-  abort(connection: StreamConnection): void
+  abort(connection: C): void
   /** The socket or handle whose buffers are in the system, if there is one. */
-  systemSocket?(connection: StreamConnection): object
+  systemSocket?(connection: C): object
   /** The input that the carrier has read for a paused connection, and still holds. */
-  unreadBytes?(connection: StreamConnection): number
-  pauseReading(connection: StreamConnection): void
-  resumeReading(connection: StreamConnection): void
+  unreadBytes?(connection: C): number
+  pauseReading(connection: C): void
+  resumeReading(connection: C): void
 }

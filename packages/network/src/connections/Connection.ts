@@ -45,7 +45,7 @@ export interface Connection {
   readonly id: number
   readonly transport: TransportKind
   /** Its `transport` is `tls` then. */
-  readonly isQuic?: boolean
+  readonly isQuic: boolean
   /** Address of the client: as PROXY protocol says where that is trusted, else the socket's. */
   readonly remoteAddress: string
   readonly remotePort: number
@@ -53,8 +53,8 @@ export interface Connection {
   /** The address of this node that the client came to, where it is known. */
   readonly localAddress?: string | undefined
   readonly peerCertificate: PeerCertificate | undefined
-  /** Use `budgetOf(connection)`. */
-  readonly budget?: ConnectionBudget
+  /** The connection's share of the node's work and memory. It is created on first use. */
+  readonly budget: ConnectionBudget
 
   /** Output slab; valid from `reserve` to the next call of anything. */
   buffer: Buffer
@@ -76,8 +76,8 @@ export interface Connection {
   /** Bytes accepted but not yet taken by the system: the measure of a slow reader. */
   bufferedBytes(): number
   /** Bytes of the protocol since the connection was accepted. */
-  readonly receivedBytes?: number
-  readonly sentBytes?: number
+  readonly receivedBytes: number
+  readonly sentBytes: number
   /** True from when `bufferedBytes` passed the high-water mark until `onDrain`: a field, cheap to ask per message. */
   readonly saturated: boolean
 
@@ -90,7 +90,7 @@ export interface Connection {
    * Whether the peer waits for the protocol's answer to who it says it is. The time that the answer takes is not the peer's:
    * `connectTimeoutMs` begins anew behind it, and the answer has a minute.
    */
-  answering?(isAnswering: boolean): void
+  answering(isAnswering: boolean): void
   /**
    * How long the peer may be silent once established, in milliseconds; 0 for ever. Every received chunk starts it again, so
    * does a pause. When it passes, `onIdle` is called or, where the handler has none, the connection is closed with
@@ -105,22 +105,22 @@ export interface Connection {
   pause(reason: number): void
   resume(reason: number): void
   /** Gives the handler the input that has been read but waits for its turn. The connection's own handler must not call it. */
-  handleWaitingInput?(): void
+  handleWaitingInput(): void
 
   /**
    * Shows `listener` the output as it leaves, lent; undefined ends that, and so does `handTo`. Answers how many bytes that were written
    * before are still to leave.
    */
-  tapOutput?(listener: ((bytes: Buffer) => void) | undefined): number
+  tapOutput(listener: ((bytes: Buffer) => void) | undefined): number
 
   /** From now on another handler has the connection: the one before hears nothing more of it, not even its end. `isRelayed` is true by default. */
-  handTo?(handler: ConnectionHandler, isRelayed?: boolean): void
+  handTo(handler: ConnectionHandler, isRelayed?: boolean): void
 
   /**
    * Ends only the output, so that all input arrives that the peer sends before it notices. Later output is dropped.
    * Returns false and ends nothing if output is still waiting.
    */
-  endOutput?(): boolean
+  endOutput(): boolean
 
   /**
    * Flushes, then ends; what arrives or is written from now on is dropped. `onClose` follows, never from within this call.
@@ -142,8 +142,6 @@ export interface ConnectionHandler {
    * a message of its own then, which some clients need; without this method what is written at once is one.
    */
   packetSizeAt?(written: Buffer, at: number): number
-  /** From a transport that gathers messages, which none here does: so many bytes of one that is not complete are held there. */
-  onUnfinished?(bytes: number): void
   /** Nothing was received for the time of `setIdleTimeout`. Called again each time it passes, until the handler closes. */
   onIdle?(): void
   /** The memory budget ran out and this connection held the most: log it and tell the peer. The connection is closed afterwards. */

@@ -8,45 +8,55 @@
  * - Any other connection with an idle timeout is in one of them too, or in a slot that is due no later than its deadline.
  */
 import { closed, closing, fromNextScan } from "./ConnectionState.js"
-import type { StreamConnection } from "./StreamConnection.js"
 
 export const scanIntervalMs = 250
 
 /** Ending a connection may end a session and publish a will, so a turn ends only this many. */
 export const expiriesPerTurn = 500
 
-export interface DeadlineRules {
+/** The state that a connection of the class `C` keeps for its deadlines. */
+export interface TimedConnection<C> {
+  readonly state: number
+  readonly isEstablished: boolean
+  readonly pauseBits: number
+  heard: boolean
+  sinceMs: number
+  deadlineSlot: DeadlineSlot<C> | undefined
+  handleWaitingInput(): void
+}
+
+export interface DeadlineRules<C> {
   /** How long the connection may stay as it is. Infinity if there is no limit. */
-  timeoutMsOf(connection: StreamConnection): number
-  expire(connection: StreamConnection): void
+  timeoutMsOf(connection: C): number
+  expire(connection: C): void
   /** Runs a task in the next turn. */
   later(task: () => void): void
 }
 
 /** The connections whose deadlines may fall into one interval between scans. */
-export interface DeadlineSlot {
+export interface DeadlineSlot<C> {
   readonly index: number
-  readonly connections: Set<StreamConnection>
+  readonly connections: Set<C>
 }
 
 const slotIndexOf = (ms: number): number => Math.floor(ms / scanIntervalMs)
 
-export class ConnectionDeadlines {
-  private watched = new Set<StreamConnection>()
-  private readonly slotsByIndex = new Map<number, DeadlineSlot>()
-  private readonly overdue: Array<StreamConnection> = []
+export class ConnectionDeadlines<C extends TimedConnection<C>> {
+  private watched = new Set<C>()
+  private readonly slotsByIndex = new Map<number, DeadlineSlot<C>>()
+  private readonly overdue: Array<C> = []
   private isExpiring = false
   /** The time of the latest scan. */
   private nowMs = 0
 
-  constructor(private readonly rules: DeadlineRules) {}
+  constructor(private readonly rules: DeadlineRules<C>) {}
 
   /** The next scan looks at the connection. */
-  watch(connection: StreamConnection): void {
+  watch(connection: C): void {
     if (connection.state !== closed) this.watched.add(connection)
   }
 
-  forget(connection: StreamConnection): void {
+  forget(connection: C): void {
     this.watched.delete(connection)
     this.leaveSlot(connection)
   }
@@ -68,7 +78,7 @@ export class ConnectionDeadlines {
     if (!this.isExpiring) this.expireSome()
   }
 
-  private look(connection: StreamConnection): void {
+  private look(connection: C): void {
     const isSettled = connection.isEstablished && connection.state < closing
     if (connection.sinceMs === fromNextScan || (isSettled && (connection.heard || connection.pauseBits !== 0))) {
       connection.sinceMs = this.nowMs
@@ -82,7 +92,7 @@ export class ConnectionDeadlines {
   }
 
   /** A connection that already has an earlier slot keeps it, so steady traffic does not move it at every scan. */
-  private lookAgainAt(connection: StreamConnection, dueMs: number): void {
+  private lookAgainAt(connection: C, dueMs: number): void {
     const index = slotIndexOf(dueMs)
     if (index >= (connection.deadlineSlot?.index ?? Number.POSITIVE_INFINITY)) return
     this.leaveSlot(connection)
@@ -93,13 +103,13 @@ export class ConnectionDeadlines {
     connection.deadlineSlot = slot
   }
 
-  private leaveSlot(connection: StreamConnection): void {
+  private leaveSlot(connection: C): void {
     const slot = connection.deadlineSlot
     connection.deadlineSlot = undefined
     if (slot?.connections.delete(connection) === true && slot.connections.size === 0) this.slotsByIndex.delete(slot.index)
   }
 
-  private isOverdue(connection: StreamConnection): boolean {
+  private isOverdue(connection: C): boolean {
     const { heard, isEstablished, pauseBits, sinceMs, state } = connection
     if (state === closed || sinceMs === fromNextScan) return false
     if (isEstablished && state < closing && (heard || pauseBits !== 0)) return false

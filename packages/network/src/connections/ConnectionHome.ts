@@ -14,7 +14,6 @@ import {
   transportKindOf
 } from "./Connection.js"
 import type { ConnectionOptions } from "./ConnectionOptions.js"
-import type { ListenerLimits } from "../listeners/ListenOptions.js"
 import type { MemoryBudget } from "../budgets/MemoryBudget.js"
 import type { Carrier, PeerAddress } from "./Carrier.js"
 import { ConnectionDeadlines } from "./ConnectionDeadlines.js"
@@ -24,7 +23,7 @@ import { intakeLine } from "../pacing/IntakeLine.js"
 import { InputLine } from "../pacing/InputLine.js"
 import { NewcomerTurns, waitsInLine } from "../pacing/NewcomerTurns.js"
 import { closing, open } from "./ConnectionState.js"
-import { StreamConnection } from "./StreamConnection.js"
+import { type ConnectionHost, StreamConnection } from "./StreamConnection.js"
 import type { TickFlush } from "../pacing/TickFlush.js"
 import { isSpareLow, turnAwaySenders } from "./turnAwaySenders.js"
 
@@ -63,14 +62,14 @@ const dismiss = (connection: StreamConnection): void => {
   connection.close("drain")
 }
 
-export class ConnectionHome {
+export class ConnectionHome implements ConnectionHost {
   readonly transport: TransportKind
   outputBytesMax: number
   private connectTimeoutMs: number
   readonly receivedBytes: Counter
   readonly sentBytes: Counter
   readonly connections = new ConnectionSet<StreamConnection>()
-  readonly deadlines = new ConnectionDeadlines({
+  readonly deadlines = new ConnectionDeadlines<StreamConnection>({
     timeoutMsOf: (connection) => this.timeoutMsOf(connection),
     expire,
     later: (task) => this.flush.later(task)
@@ -135,7 +134,7 @@ export class ConnectionHome {
     if (this.memoryBudgets.length > 0 && processMemory.sockets?.limitsAlways === true) processMemory.sockets.limitBuffers(socket)
   }
 
-  noteSending(connection: StreamConnection, carrier: Carrier, bytes: number): void {
+  noteSending(connection: StreamConnection, carrier: Carrier<StreamConnection>, bytes: number): void {
     this.sentBytes.value += bytes
     if (processMemory.sockets?.limitsAlways !== false || !this.isSlowed) return
     const socket = carrier.systemSocket?.(connection)
@@ -143,7 +142,7 @@ export class ConnectionHome {
   }
 
   /** While memory is short, the system must not keep the output that a client has not read. */
-  beforeAbort(connection: StreamConnection, carrier: Carrier): void {
+  beforeAbort(connection: StreamConnection, carrier: Carrier<StreamConnection>): void {
     if (!processMemory.isShort || this.memoryBudgets.length === 0 || connection.bufferedBytes() === 0) return
     const socket = carrier.systemSocket?.(connection)
     if (socket !== undefined) processMemory.sockets?.discardOutput(socket)
@@ -169,13 +168,13 @@ export class ConnectionHome {
     return this.connections.size >= crowdedConnectionsMin
   }
 
-  configure({ connectTimeoutMs, outputBytesMax }: ListenerLimits): void {
+  configure({ connectTimeoutMs, outputBytesMax }: Pick<ConnectionOptions, "connectTimeoutMs" | "outputBytesMax">): void {
     this.connectTimeoutMs = connectTimeoutMs
     this.outputBytesMax = Math.max(this.outputBytesMax, outputBytesMax)
   }
 
   /** Makes the connection and its protocol's handler. Nothing may be received before this returns. */
-  accept(carrier: Carrier, socket: unknown, peer: PeerAddress, certificate: PeerCertificate | undefined): StreamConnection {
+  accept(carrier: Carrier<StreamConnection>, socket: unknown, peer: PeerAddress, certificate: PeerCertificate | undefined): StreamConnection {
     const connection = new StreamConnection(carrier, socket, this, peer, certificate)
     // A simulated node has no budget. If it were listed, it would stay in memory after it is killed.
     if (Number.isFinite(processMemory.limitBytes) && this.memoryBudgets.length > 0) processMemory.consumers.add(this)

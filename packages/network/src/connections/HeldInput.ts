@@ -33,7 +33,7 @@ export class HeldInput implements ConnectionHandler {
   release(next: () => ConnectionHandler, isRelayed = true): void {
     this.connection.resume(isHeld)
     const handler = next()
-    this.connection.handTo?.(handler, isRelayed)
+    this.connection.handTo(handler, isRelayed)
     // A handler may hand the connection on within `onData`, so it gets only one chunk.
     if (this.chunks.length > 0) handler.onData(Buffer.concat(this.chunks.splice(0)))
     if (this.closeReason !== undefined) handler.onClose(this.closeReason)

@@ -1,41 +1,39 @@
 /**
- * The one class behind every `Connection`: gathers output in slabs, bounds it, and keeps the deadlines' state.
+ * The one class behind every `Connection`. It passes input to the handler, keeps the state of the deadlines, and closes the connection.
+ * `ConnectionOutput` has its output side.
  *
- * Invariants: at most one buffer is with the carrier (`sending`); what cannot be handed over waits in `queue`, in order, and
- * the newest bytes in `buffer`. A connection that holds a slab is either dirty (written at the end of the tick) or waits for
- * the carrier or for its turn among large messages (`deferred`). Handlers are never called from within a call they make. No timers and no closures here: 16,000 of these idle
- * must cost little more than their sockets.
+ * Invariant: a handler is never called from within a call that it makes.
+ * A connection has no timers and no closures, because 16,000 idle ones must cost little more than their sockets.
  */
-import { Buffer } from "node:buffer"
-import { copyBytes } from "@effectmq/bytes/CopyBytes"
-import type { CloseReason, Connection, ConnectionHandler, PeerCertificate, TransportKind } from "./Connection.js"
+import type { Buffer } from "node:buffer"
 import { indirectWork } from "../budgets/ConnectionBudget.js"
+import type { MemoryBudget } from "../budgets/MemoryBudget.js"
+import type { InputLine } from "../pacing/InputLine.js"
 import type { Carrier, PeerAddress } from "./Carrier.js"
-import type { DeadlineSlot } from "./ConnectionDeadlines.js"
-import type { ConnectionHome } from "./ConnectionHome.js"
+import type { AnyTransportKind, CloseReason, Connection, ConnectionHandler, PeerCertificate, TransportKind } from "./Connection.js"
+import type { ConnectionDeadlines, DeadlineSlot } from "./ConnectionDeadlines.js"
+import { ConnectionOutput, type OutputHost } from "./ConnectionOutput.js"
 import { closed, closing, ending, fromNextScan, open } from "./ConnectionState.js"
-import { largeSlabBytes, newSlab, noSlab, releaseSlab, smallSlabBytes, takeLargeSlab, takeSmallSlab } from "./SlabPool.js"
-import { SlabWriter } from "./SlabWriter.js"
 import { StreamBudget } from "./StreamBudget.js"
 
-/** Payloads from this size on are not copied by `writeShared`. */
-const sharedBytesMin = 32 * 1024
-
-/** Longer output is never postponed. */
-const postponedBytesMax = 1024
-
-/** Bytes that wait; `slab` goes back to the pool afterwards. */
-interface Waiting {
-  readonly slab: Buffer
-  readonly bytes: Buffer
+/** The members of `ConnectionHome` that a connection and its carrier use. */
+export interface ConnectionHost extends OutputHost<StreamConnection> {
+  readonly kind: AnyTransportKind
+  readonly transport: TransportKind
+  readonly input: InputLine
+  readonly memoryBudgets: ReadonlyArray<MemoryBudget>
+  readonly deadlines: Pick<ConnectionDeadlines<StreamConnection>, "watch">
+  hasTurn(connection: StreamConnection): boolean
+  noteReceived(connection: StreamConnection, bytes: number): void
+  closeIfDismissed(connection: StreamConnection): void
+  beforeAbort(connection: StreamConnection, carrier: Carrier<StreamConnection>): void
+  onHandlerFault(error: unknown, connection: StreamConnection): void
+  onConnectionClosed(connection: StreamConnection, reason: CloseReason): void
 }
 
 let nextId = 1
 
-export class StreamConnection extends SlabWriter implements Connection {
-  saturated = false
-  dirty = false
-  state: 0 | 1 | 2 | 3 = open
+export class StreamConnection extends ConnectionOutput implements Connection {
   /** Something was received since the last scan. */
   heard = false
   isEstablished = false
@@ -46,14 +44,12 @@ export class StreamConnection extends SlabWriter implements Connection {
   private isEndPending = false
   /** The connection is closing, and leaves it to the peer to end the carrier. */
   private waitsForPeer = false
-  private isOutputEnded = false
   receivedBytes: number
-  sentBytes: number
   private aborted = false
   pauseBits = 0
   idleTimeoutMs = 0
   sinceMs: number = fromNextScan
-  deadlineSlot: DeadlineSlot | undefined = undefined
+  deadlineSlot: DeadlineSlot<StreamConnection> | undefined = undefined
   readonly id: number
   readonly transport: TransportKind
   readonly remoteAddress: string
@@ -66,30 +62,19 @@ export class StreamConnection extends SlabWriter implements Connection {
   /** The carrier's write callback, made when first needed. */
   sentCallback: ((error?: Error | null) => void) | undefined = undefined
   private closeReason: CloseReason | undefined = undefined
-  private sending: Waiting | undefined = undefined
-  private queue: Array<Waiting> | undefined = undefined
-  /** What is in `queue` waits for a turn among large messages; nothing is with the carrier. */
-  private deferred = false
-  /** Short output that waits for a later tick. It comes before `buffer`, and exists only while nothing else waits. */
-  private postponed: Buffer | undefined = undefined
-  /** In `sending`, `queue` and `postponed`. */
-  private waitingBytes = 0
-  /** Links between nodes never ask for one. */
-  private usedBudget: StreamBudget | undefined = undefined
-  private tap: ((bytes: Buffer) => void) | undefined = undefined
 
   constructor(
-    readonly carrier: Carrier,
+    readonly carrier: Carrier<StreamConnection>,
     /** What the carrier works on. */
     readonly socket: unknown,
-    readonly home: ConnectionHome,
+    readonly home: ConnectionHost,
     peer: PeerAddress,
     peerCertificate: PeerCertificate | undefined
   ) {
     super()
     this.id = nextId++
-    // V8 reserves a field that is declared as 0 for small integers, and converts every connection after one has passed 2 GiB.
-    this.receivedBytes = this.sentBytes = 0
+    // It is assigned here for the same reason as `sentBytes`.
+    this.receivedBytes = 0
     this.transport = home.transport
     this.remoteAddress = peer.remoteAddress
     this.remotePort = peer.remotePort
@@ -104,49 +89,6 @@ export class StreamConnection extends SlabWriter implements Connection {
 
   get budget(): StreamBudget {
     return (this.usedBudget ??= new StreamBudget(this, this.home.flush.work, this.home.memoryBudgets))
-  }
-
-  writeShared(bytes: Buffer): void {
-    if (bytes.length < sharedBytesMin) return this.write(bytes)
-    if (this.state !== open) return
-    this.givePostponed()
-    const { large } = this.home.flush
-    if (this.sending === undefined && !this.deferred && !large.allows(bytes.length)) {
-      this.deferred = true
-      large.defer(this)
-    }
-    if (!this.prependGathered()) this.handOver()
-    if (this.state !== open) return
-    this.dropSlab()
-    this.sendOrWait(noSlab, bytes)
-  }
-
-  /** A header that is written alone costs a system call and a packet, and wakes the peer before it can use the bytes. */
-  private prependGathered(): boolean {
-    if (this.length === 0 || this.sending !== undefined || this.deferred || this.isOutputEnded) return false
-    const header = this.buffer.subarray(0, this.length)
-    if (this.carrier.prepend?.(this, header) !== true) return false
-    this.noteGiven(header)
-    return true
-  }
-
-  /** Called when it is its turn among large messages. */
-  writeLarge(): number {
-    if (!this.deferred || this.state !== open) return 0
-    const waitedBytes = this.waitingBytes
-    this.deferred = false
-    this.giveQueue()
-    this.flushGathered()
-    this.noteDrained()
-    return waitedBytes
-  }
-
-  flush(): void {
-    this.flushGathered()
-  }
-
-  bufferedBytes(): number {
-    return this.state === open ? this.waitingBytes + this.length : this.waitingBytes
   }
 
   established(): void {
@@ -181,11 +123,6 @@ export class StreamConnection extends SlabWriter implements Connection {
     if (this.isEndPending) this.home.flush.later(() => this.onEnded())
   }
 
-  tapOutput(listener: ((bytes: Buffer) => void) | undefined): number {
-    this.tap = listener
-    return this.bufferedBytes() - (this.sending?.bytes.length ?? 0)
-  }
-
   handTo(handler: ConnectionHandler, isRelayed = true): void {
     this.tap = undefined
     this.isHandedOn = isRelayed
@@ -197,14 +134,7 @@ export class StreamConnection extends SlabWriter implements Connection {
     if (this.state !== open) return this.endIfSent()
     if (reason === "peer-closed" && this.usedBudget?.yields) return this.usedBudget.postpone(() => this.close(reason, options))
     this.usedBudget?.releaseInput()
-    if (this.deferred) {
-      this.deferred = false
-      this.giveQueue()
-    }
-    this.handOver()
-    // Handing over may have found that the peer is too slow, and ended the connection.
-    if (this.state !== open) return
-    if (this.length > 0) this.queueGathered()
+    if (!this.handOverAll()) return
     this.closeReason = reason
     this.state = closing
     this.sinceMs = fromNextScan
@@ -214,14 +144,6 @@ export class StreamConnection extends SlabWriter implements Connection {
     // What still arrives is dropped, but the peer's end must be seen.
     if (this.pauseBits !== 0) this.carrier.resumeReading(this)
     this.endIfSent()
-  }
-
-  endOutput(): boolean {
-    this.flushGathered()
-    if (this.state !== open || this.bufferedBytes() > 0) return false
-    this.isOutputEnded = true
-    this.carrier.end(this)
-    return true
   }
 
   destroy(reason: CloseReason): void {
@@ -300,41 +222,6 @@ export class StreamConnection extends SlabWriter implements Connection {
     })
   }
 
-  /** Called by the carrier when the buffer it holds is free again. */
-  onSent(): void {
-    const sent = this.sending
-    if (sent === undefined || this.state === closed) return
-    this.sending = undefined
-    this.waitingBytes -= sent.bytes.length
-    releaseSlab(sent.slab)
-    this.giveQueue()
-    if (this.state !== open) return this.endIfSent()
-    if (this.sending === undefined) this.flushGathered()
-    this.noteDrained()
-  }
-
-  /** Gives the carrier what waits, until it keeps something. */
-  private giveQueue(): void {
-    const queue = this.queue
-    while (queue !== undefined && queue.length > 0) {
-      const next = queue.shift() as Waiting
-      if (!this.give(next.bytes)) {
-        this.sending = next
-        break
-      }
-      this.waitingBytes -= next.bytes.length
-      releaseSlab(next.slab)
-    }
-  }
-
-  private noteDrained(): void {
-    this.usedBudget?.giveSent()
-    if (this.saturated && this.waitingBytes + this.length <= this.home.lowWaterMarkBytes) {
-      this.saturated = false
-      this.handler.onDrain()
-    }
-  }
-
   /** Called by the carrier after the peer's last bytes. */
   onEnded(): void {
     this.handleWaitingInput()
@@ -354,13 +241,7 @@ export class StreamConnection extends SlabWriter implements Connection {
     if (this.state === open && this.usedBudget?.yields) return this.usedBudget.postpone(() => this.onClosed())
     this.state = closed
     this.usedBudget?.close()
-    // A slab that the carrier may still look at is left to the collector.
-    this.sending = undefined
-    this.queue = undefined
-    this.postponed = undefined
-    this.waitingBytes = 0
-    this.dropSlab()
-    this.useScrap(0)
+    this.dropOutput()
     const reason = this.closeReason ?? "peer-closed"
     try {
       this.handler.onClose(reason)
@@ -369,127 +250,13 @@ export class StreamConnection extends SlabWriter implements Connection {
     }
   }
 
-  flushGathered(): void {
-    if (this.state !== open) return
-    if (this.sending === undefined && !this.deferred) this.handOver()
-    if (this.length === 0) this.dropSlab()
-    this.usedBudget?.giveSent()
-    this.noteSaturation()
-  }
-
-  postponeGathered(): boolean {
-    const { home, length } = this
-    if (length === 0 || this.state !== open || this.sending !== undefined || this.deferred) return false
-    if (!home.isCrowded || this.waitingBytes + length > postponedBytesMax) return false
-    const earlier = this.postponed ?? noSlab
-    this.postponed = Buffer.allocUnsafe(earlier.length + length)
-    copyBytes(this.postponed, copyBytes(this.postponed, 0, earlier, 0, earlier.length), this.buffer, 0, length)
-    this.waitingBytes += length
-    this.dropSlab()
-    return true
-  }
-
-  private givePostponed(): void {
-    const bytes = this.postponed
-    if (bytes === undefined) return
-    this.postponed = undefined
-    if (this.give(bytes)) this.waitingBytes -= bytes.length
-    else this.sending = { slab: noSlab, bytes }
-  }
-
-  /** The slow path of `reserve`. */
-  protected makeRoom(size: number): void {
-    if (this.state !== open) return this.useScrap(size)
-    const wanted = this.length + size
-    if (this.capacity === smallSlabBytes && wanted <= largeSlabBytes) return this.moveToLargeSlab()
-    const wasFull = this.length > 0
-    if (wasFull) {
-      this.handOver()
-      if (this.length > 0) this.queueGathered()
-      // Handing over may have found that the peer is too slow, and ended the connection.
-      if (this.state !== open) {
-        this.useScrap(size)
-        return
-      }
-      this.noteSaturation()
-      if (size <= this.capacity) return
-    }
-    this.dropSlab()
-    this.buffer = size > largeSlabBytes ? newSlab(size) : wasFull || size > smallSlabBytes ? takeLargeSlab() : takeSmallSlab()
-    this.capacity = this.buffer.length
-    if (!this.dirty) this.home.flush.mark(this)
-  }
-
-  /** Gives what has gathered to the carrier if that is free; if it takes it at once, the slab is kept and empty. */
-  private handOver(): void {
-    this.givePostponed()
-    if (this.length === 0) return
-    if (this.sending !== undefined || this.deferred) {
-      this.queueGathered()
-      return
-    }
-    const { buffer, length } = this
-    const bytes = length === buffer.length ? buffer : buffer.subarray(0, length)
-    if (this.give(bytes)) return this.emptySlab()
-    this.sending = { slab: buffer, bytes }
-    this.waitingBytes += length
-    this.forgetSlab()
-  }
-
-  private queueGathered(): void {
-    const { buffer, length } = this
-    this.forgetSlab()
-    this.sendOrWait(buffer, buffer.subarray(0, length))
-  }
-
-  private sendOrWait(slab: Buffer, bytes: Buffer): void {
-    const waiting: Waiting = { slab, bytes }
-    if (this.sending === undefined && !this.deferred) {
-      if (this.give(bytes)) {
-        releaseSlab(slab)
-        return
-      }
-      this.sending = waiting
-      this.waitingBytes += bytes.length
-      this.noteSaturation()
-      return
-    }
-    this.waitingBytes += bytes.length
-    this.queue ??= []
-    this.queue.push(waiting)
-    this.noteSaturation()
-    if (this.waitingBytes > this.home.outputBytesMax || !this.hasMemoryFor(waiting)) this.destroy("output-overflow")
-  }
-
-  /** Output that is written in spite of back-pressure counts against the memory budget. Shared payloads are not the connection's own. */
-  private hasMemoryFor({ bytes, slab }: Waiting): boolean {
-    const budget = this.usedBudget
-    if (budget === undefined || slab === noSlab) return true
-    return this.waitingBytes - budget.unsentBytes <= 2 * this.home.highWaterMarkBytes || budget.takeUntilSent(bytes.length)
-  }
-
-  private give(bytes: Buffer): boolean {
-    this.noteGiven(bytes)
-    return this.isOutputEnded || this.carrier.send(this, bytes)
-  }
-
-  private noteGiven(bytes: Buffer): void {
-    this.home.noteSending(this, this.carrier, bytes.length)
-    this.sentBytes += bytes.length
-    this.tap?.(bytes)
-  }
-
   private hear(): void {
     if (!this.heard) this.home.deadlines.watch(this)
     this.heard = true
   }
 
-  private noteSaturation(): void {
-    if (!this.saturated && this.waitingBytes + this.length > this.home.saturatedBytes) this.saturated = true
-  }
-
-  private endIfSent(): void {
-    if (this.state !== closing || this.sending !== undefined || this.waitsForPeer) return
+  protected endIfSent(): void {
+    if (this.state !== closing || this.isSending || this.waitsForPeer) return
     this.state = ending
     if (!this.isOutputEnded) this.carrier.end(this)
   }

@@ -47,7 +47,7 @@ export interface BoundListener {
   /** Connections that the protocol has. */
   connections(): number
   /** Ends all connections in the way in which their protocol announces a shutdown. The listener stays open. */
-  dismissClients?(): void
+  dismissClients(): void
   /** Other limits from now on. */
   configure(limits: ListenerLimits): void
   /** Reads the certificates again for all handshakes to come; what cannot be used leaves the old ones. Without TLS: nothing. */

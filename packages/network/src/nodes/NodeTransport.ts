@@ -57,7 +57,7 @@ export class NodeUnreachable extends Data.TaggedError("NodeUnreachable")<{
   readonly message: string
   /** True where the system there says that nobody hears at the port: the process is not running. */
   readonly isRefused?: boolean
-  /** True if the node has answered that it does not accept this channel, as an older release does. */
+  /** True if the node has answered that it does not accept this channel, for example because it does not serve that protocol. */
   readonly lacksChannel?: boolean
   /** True if TLS or the handshake has failed in a way that a restart of the node does not explain. */
   readonly isRejected?: boolean

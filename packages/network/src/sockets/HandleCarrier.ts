@@ -139,7 +139,7 @@ class CarriedHandle implements HandleOwner {
 
 const carriedOf = (connection: StreamConnection) => connection.socket as CarriedHandle
 
-export const handleCarrier: Carrier = {
+export const handleCarrier: Carrier<StreamConnection> = {
   send: (connection, bytes) => carriedOf(connection).send(connection, bytes),
   prepend(connection, header) {
     if (header.length > smallSlabBytes) return false

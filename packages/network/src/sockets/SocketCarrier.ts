@@ -30,7 +30,7 @@ export const makeSentCallback = (connection: StreamConnection, socket: Duplex) =
   if (!error && socket.writableLength === 0) connection.onSent()
 }
 
-export const socketCarrier: Carrier = {
+export const socketCarrier: Carrier<StreamConnection> = {
   send(connection, bytes) {
     const socket = connection.socket as Duplex
     // A write with a callback costs a task even if the system takes it at once, which TCP nearly always does with a small one.

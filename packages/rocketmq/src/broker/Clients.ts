@@ -10,7 +10,6 @@ import { topicOf, userOf } from "@effectmq/metadata/core/image/Image"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { ConnectedClient } from "@effectmq/network/clients/ConnectedClient"
 import type { Connection } from "@effectmq/network/connections/Connection"
-import { budgetOf } from "@effectmq/network/budgets/ConnectionBudget"
 import type { AnswerOf } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import type { Consumption } from "@effectmq/schemas/rpc/RocketMqNodeRpcs"
 import type { AclOperation } from "@effectmq/schemas/metadata/AclRule"
@@ -232,7 +231,7 @@ export class ConnectionClients {
       if (known !== undefined) known.successor = client
       this.clientsByKey.set(key, client)
       all.add(client)
-      budgetOf(connection).tenant = client.tenant
+      connection.budget.tenant = client.tenant
       connection.established()
       connection.setIdleTimeout(idleMs)
       return client

@@ -10,7 +10,6 @@ import type { PublishRules } from "@effectmq/messaging/topics/core/PublishRules"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { Refusal as DraftRefusal } from "@effectmq/messaging/pipeline/Draft"
 import { systemTime } from "@effectmq/runtime/clock/Time"
-import { budgetOf } from "@effectmq/network/budgets/ConnectionBudget"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import { type CallOf, placeOf, type RecordOwner } from "@effectmq/schemas/rpc/ConsumerRpcs"
 import { agreedNowMs } from "@effectmq/runtime/clock/NodeClock"
@@ -73,7 +72,7 @@ export class Sender {
   send(sending: Sending, done: (result: Sent | Refusal) => void): void {
     let takenBytes = sending.unpackedBytes
     if (takenBytes === 0) return this.pass(sending, done)
-    const { memory } = budgetOf(sending.client.connection)
+    const { memory } = sending.client.connection.budget
     if (!memory.take(takenBytes)) refuse("busy", "no memory for the unpacked body")
     const giveMemory = () => {
       memory.give(takenBytes)

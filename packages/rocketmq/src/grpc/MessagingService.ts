@@ -5,7 +5,7 @@
  * A request counts against the memory budget until it is answered.
  */
 import type { Connection } from "@effectmq/network/connections/Connection"
-import { budgetOf, type ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
+import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import { type GrpcCall, type GrpcCallHandler, type GrpcService, grpcStatus } from "@effectmq/network/clients/GrpcConnection"
 import * as Effect from "effect/Effect"
 import { type Broker, fiberUnits, requestBytesMax, workUnitsOf } from "../broker/Broker.js"
@@ -79,7 +79,7 @@ export class MessagingService implements GrpcService {
       return ignored
     }
     const { codec, method, name } = served
-    const budget = budgetOf(connection)
+    const budget = connection.budget
     const { memory } = budget
     const isStream = method === Telemetry
     const openedMs = Date.now()

@@ -10,7 +10,7 @@
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { FairQueue, inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { Connection, ConnectionHandler } from "@effectmq/network/connections/Connection"
-import { budgetOf, type ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
+import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import { FrameReader, FrameTooLarge, frameHeaderBytes } from "@effectmq/network/connections/core/FrameReader"
 import { containFault } from "@effectmq/network/clients/containFault"
 import { type Broker, fiberUnits, requestBytesMax, workUnitsOf } from "../broker/Broker.js"
@@ -110,7 +110,7 @@ export class RemotingConnection implements ConnectionHandler {
     private readonly connection: Connection
   ) {
     this.clients = new ConnectionClients(broker.clients, connection)
-    this.budget = budgetOf(connection)
+    this.budget = connection.budget
     this.pullsMax = broker.capacities.max("rocketmq.connection.pullsMax")
     // Pending pulls alone must not stop the reading.
     this.backlogBytesMax = Math.max(usualBacklogBytesMax, 2 * requestBytesMin * this.pullsMax)
@@ -145,7 +145,7 @@ export class RemotingConnection implements ConnectionHandler {
   }
 
   onShutdown(): void {
-    this.isOutputEnded = this.sendsOneWay && this.connection.endOutput?.() === true
+    this.isOutputEnded = this.sendsOneWay && this.connection.endOutput()
     if (!this.isOutputEnded) this.connection.close("drain")
   }
 

@@ -2,6 +2,7 @@
  * The Kafka requests that the simulated clients send, in one version each.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
+import type { Client } from "../cluster/Run.js"
 import { type ClientSocket, Disconnected, type FrameSize } from "../network/ClientSocket.js"
 import { type Bytes, int8, int16, int32, int64, sized, text16 } from "./wire.js"
 
@@ -10,9 +11,7 @@ export interface Partition {
   readonly index: number
 }
 
-export interface KafkaClient {
-  /** With a rack, fetches follow the preferred replica. */
-  readonly rack?: { readonly name: string; count(what: string): void } | undefined
+export interface KafkaClient extends Pick<Client, "rack"> {
   connect(port: number, frameSize: FrameSize, nodeId?: number): Pick<ClientSocket, "write" | "next">
 }
 

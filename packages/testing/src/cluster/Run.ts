@@ -9,7 +9,6 @@ import { SimulatedNodes } from "../network/SimulatedNodeTransport.js"
 import { VirtualWorld } from "../world/VirtualWorld.js"
 import { ClientSocket, Disconnected, type FrameSize } from "../network/ClientSocket.js"
 import { ClusterNode, memberOf, type NodeSurroundings } from "./ClusterNode.js"
-import type { KafkaClient } from "../clients/KafkaConnection.js"
 import { Ledger } from "./Ledger.js"
 import { SimulatedBucket } from "./SimulatedBucket.js"
 
@@ -22,8 +21,10 @@ export interface Workload {
   judge(): void
 }
 
-export interface Client extends Pick<KafkaClient, "rack"> {
+export interface Client {
   readonly name: string
+  /** With a rack, Kafka fetches follow the preferred replica. */
+  readonly rack?: { readonly name: string; count(what: string): void } | undefined
   successes: number
   /** To any broker, unless one is named. */
   connect(port: number, frameSize: FrameSize, nodeId?: number): ClientSocket

@@ -2,7 +2,6 @@
  * Damages the files of the file engine while their node is down: a file is truncated, deleted, zeroed, changed in one bit, or replaced by an
  * older copy of itself. Once in a run, a voter may also lose its Raft store.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { dirname } from "node:path"
 import { soleReplicasOf } from "@effectmq/metadata/core/placement/Groups"
 import { Metadata } from "@effectmq/metadata/Metadata"
@@ -35,7 +34,7 @@ export class DiskDamage {
     const voters = this.run.nodes.filter((node) => node.roles.includes("meta"))
     if (services === undefined || !roles.includes("meta") || voters.length < 3) return false
     const image = Context.get(services, Metadata).image()
-    return clusterHas(image, "metadata-rebuild") && soleReplicasOf(image, nodeId).length === 0
+    return soleReplicasOf(image, nodeId).length === 0
   }
 
   /** Kills the node's process and damages a file. */

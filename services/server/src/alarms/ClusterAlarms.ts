@@ -33,7 +33,7 @@ export const clusterAlarmRules = (
     {
       name: "metadata-fault",
       check: () => {
-        removedAtMs = metadata.isRemoved?.() === true ? (removedAtMs ?? performance.now()) : undefined
+        removedAtMs = metadata.isRemoved() ? (removedAtMs ?? performance.now()) : undefined
         if (removedAtMs !== undefined && performance.now() - removedAtMs < plannedAbsenceMsMax) return undefined
         const fault = metadata.fault()
         return fault === undefined ? undefined : `this node ${fault}`
@@ -75,7 +75,7 @@ export const clusterAlarmRules = (
         // The processes of one node have no other disk to copy to.
         if (image.locationsByNode.size === 0 || storageNodesOf(image).length < 2) return undefined
         // The metadata of a removed node no longer change.
-        if (metadata.isRemoved?.() === true) return undefined
+        if (metadata.isRemoved()) return undefined
         const short = groupsOf(image).flatMap(({ copies, groupId, inSync, isDedicated, replicas }) => {
           if (copies === 1 && !isDedicated) return [{ groupId, text: "one copy" }]
           const present = inSync.filter((nodeId) => isAlive(image, nodeId))

@@ -174,8 +174,8 @@ export const RackReads = Context.Reference<Pick<RackReader, "readerFor"> | undef
 
 export const makeRackReads = Effect.gen(function* () {
   const [broker, metadata, topics, { groups }] = yield* Effect.all([Broker, Metadata, Topics, ClusterContext])
-  if (groups?.replicaOf === undefined) return undefined
-  const replicaOf = (groupId: number) => groups.replicaOf?.(groupId)
+  if (groups === undefined) return undefined
+  const replicaOf = (groupId: number) => groups.replicaOf(groupId)
   const handlers = { GetWatermarks: (call: WatermarksCall) => answerWatermarks(topics, replicaOf(call.groupId), call) }
   const ownerOf = yield* shardGroupCalls({
     local: undefined,

@@ -2,7 +2,6 @@
  * A shard group's history is the line of metadata under which its shards are written. A restore begins a new one, and records how far the
  * old one is included. So a topic that is missing after a restore is known either as deleted, or as newer than the restored metadata.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import { groupReductions, restoredHistories, rewinds } from "@effectmq/schemas/metadata/RestoredHistories"
@@ -54,7 +53,7 @@ export const rewindsOf = (image: Image, { topicId }: Pick<Topic, "topicId">): nu
 /** For a group that the removal of a node reduces: the event after which its partitions fork. Each of two replicas has every acknowledged write. */
 export const recordReduction = (image: Image, { groupId, replicas }: ShardGroup): ReadonlyArray<MetadataEvent> => {
   const mayHaveLost = replicas.length > 0 && (groupOf(image, groupId)?.replicas.length ?? 0) > 2
-  if (!mayHaveLost || !clusterHas(image, "forks-after-loss")) return []
+  if (!mayHaveLost) return []
   const { version } = image
   const value = JSON.stringify({ version })
   return [

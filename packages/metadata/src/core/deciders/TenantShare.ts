@@ -4,7 +4,6 @@
  */
 import { LimitReached } from "@effectmq/schemas/metadata/MetadataError"
 import { type ConfiguredLimits, limitInForce, settingByLimit } from "../ConfiguredLimits.js"
-import type { Image } from "../image/Image.js"
 import type { Table } from "../image/Table.js"
 
 /** The most that a tenant may hold while all others hold so much. */
@@ -33,7 +32,6 @@ export const shareReached = (
 
 /** This is `shareReached` for a limit that is a setting, which the refusal then names. */
 export const configuredShareReached = (
-  image: Image,
   configured: ConfiguredLimits | undefined,
   limit: keyof ConfiguredLimits,
   {
@@ -43,4 +41,4 @@ export const configuredShareReached = (
     what
   }: { readonly what: string; readonly table: Table<unknown>; readonly tenant: string; readonly growth?: TableGrowth | undefined }
 ): LimitReached | undefined =>
-  shareReached(what, limitInForce(image, limit, configured), table, tenant, growth, settingByLimit[limit])
+  shareReached(what, limitInForce(limit, configured), table, tenant, growth, settingByLimit[limit])

@@ -10,16 +10,12 @@ import { invalid } from "./validate.js"
 import { activeMirrorOf } from "../image/MirroredTopics.js"
 
 export const checkPartitionCount = (
-  image: Image,
   count: number,
   configured: ConfiguredLimits | undefined
 ): InvalidField | undefined => {
-  const max = limitInForce(image, "partitionsPerTopicMax", configured)
+  const max = limitInForce("partitionsPerTopicMax", configured)
   if (Number.isInteger(count) && count >= 1 && count <= max) return undefined
-  const setting = settingByLimit.partitionsPerTopicMax
-  const isHeldBack = max < (configured?.partitionsPerTopicMax ?? max)
-  const cause = isHeldBack ? `${setting} applies once every node runs release 0.8.0 or later` : setting
-  return invalid("partitions", count, `a whole number from 1 to ${max} (${cause})`)
+  return invalid("partitions", count, `a whole number from 1 to ${max} (${settingByLimit.partitionsPerTopicMax})`)
 }
 
 /** An operator may extend a topic that its mirror has stopped copying, but a failover must still be able to store its state. */

@@ -74,7 +74,7 @@ export const putUser: DecideOne<"PutUser"> = (image, command, _passedMs, configu
   if (wrong !== undefined) return refuse(wrong)
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   const full = created
-    ? configuredShareReached(image, configured, "usersMax", { what: "users", table: image.usersByName, tenant })
+    ? configuredShareReached(configured, "usersMax", { what: "users", table: image.usersByName, tenant })
     : undefined
   if (full !== undefined) return refuse(full)
   const isExpected = replacing === undefined || (replacing === null ? created : known?.passwordHash === replacing)
@@ -173,7 +173,7 @@ export const putAcl: DecideOne<"PutAcl"> = (image, { placement, preconditions: _
   const wrong = ruleError(image, command)
   if (wrong !== undefined) return refuse(wrong)
   const created = acl.get(id) === undefined
-  const max = limitInForce(image, "aclRulesPerTenantMax", configured)
+  const max = limitInForce("aclRulesPerTenantMax", configured)
   if (created && acl.size >= max)
     return refuse(new LimitReached({ what: "rules in a tenant", max, setting: settingByLimit.aclRulesPerTenantMax }))
   const { validity, who } = command
@@ -224,7 +224,7 @@ export const putBan: DecideOne<"PutBan"> = (image, command, passedMs, configured
   const created = !image.bansByKey.has(key)
   const reached = (growth?: TableGrowth) =>
     created
-      ? configuredShareReached(image, configured, "bansMax", { what: "bans", table: image.bansByKey, tenant, growth })
+      ? configuredShareReached(configured, "bansMax", { what: "bans", table: image.bansByKey, tenant, growth })
       : undefined
   const expired = looksForExpiredBans(image, created, reached() !== undefined) ? expiredBans(image, passedMs, key) : []
   const ownExpired = expired.filter((ban) => ban.tenant === tenant).length

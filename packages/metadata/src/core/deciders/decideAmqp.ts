@@ -1,7 +1,6 @@
 /**
  * The command that changes a virtual host: what is put and what is deleted happens together, so that a queue goes with its bindings.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { UnknownTenant } from "@effectmq/schemas/metadata/MetadataError"
 import { type AmqpDefinition, amqpDefinitionKey, amqpIdOf } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
@@ -23,7 +22,7 @@ const wrongText = (definition: AmqpDefinition) => {
 }
 
 /** Gives a new exchange or queue its id. One that two nodes declare at once keeps the id and the placement of the first declaration. */
-const identified = (definition: AmqpDefinition, known: AmqpDefinition | undefined, newId: number | undefined): AmqpDefinition => {
+const identified = (definition: AmqpDefinition, known: AmqpDefinition | undefined, newId: number): AmqpDefinition => {
   if (definition.kind === "exchange") return defined({ ...definition, id: known?.kind === "exchange" ? known.id : newId })
   if (definition.kind !== "queue") return definition
   if (known?.kind === "queue") return defined({ ...definition, id: known.id, placement: known.placement })
@@ -46,7 +45,6 @@ export const changeAmqp: DecideOne<"ChangeAmqp"> = (
       if (!deletedKeys.has(amqpDefinitionKey(one)))
         return refuse(invalidBecause("emptiedPrefix", emptiedPrefix, "a definition with this prefix would remain"))
   }
-  const hasIds = clusterHas(image, "amqp-ids")
   const events: Array<MetadataEvent> = []
   let own = 0
   for (const key of deletedKeys) {
@@ -65,12 +63,12 @@ export const changeAmqp: DecideOne<"ChangeAmqp"> = (
     const known = image.amqpByKey.get(nameKey(tenant, key))
     const isDeleted = deleted.includes(key)
     if (known === undefined || isDeleted) own++
-    const newId = hasIds ? image.version + events.length + 1 : undefined
+    const newId = image.version + events.length + 1
     events.push({ _tag: "AmqpPut", tenant, definition: identified(definition, isDeleted ? undefined : known, newId) })
   }
   // A tenant that is over its share, because others have grown, may still change and delete what it has.
   if (own <= 0) return done(...events)
   const share = { what: "exchanges, queues, bindings and policies", table: image.amqpByKey, tenant, growth: { own } }
-  const full = configuredShareReached(image, configured, "amqpDefinitionsMax", share)
+  const full = configuredShareReached(configured, "amqpDefinitionsMax", share)
   return full === undefined ? done(...events) : refuse(full)
 }

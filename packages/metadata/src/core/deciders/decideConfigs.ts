@@ -26,7 +26,7 @@ export const changeConfigs: DecideOne<"ChangeConfigs"> = (
   for (const { key, value } of given) valuesByKey.set(key, value)
   if (before === undefined && valuesByKey.size === 0) return done()
   const share = { what: "groups with configs, and quotas", table: image.configsByKey, tenant }
-  const full = before === undefined ? configuredShareReached(image, configured, "configsMax", share) : undefined
+  const full = before === undefined ? configuredShareReached(configured, "configsMax", share) : undefined
   if (full !== undefined) return refuse(full)
   if (valuesByKey.size > limits.settingsPerTopicMax) {
     return refuse(new LimitReached({ what: "settings", max: limits.settingsPerTopicMax }))

@@ -58,9 +58,9 @@ export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (
   }
 
   const [held, holds] = [before.heldBy(tenant), after.heldBy(tenant)]
-  const sizeMax = shareOf(Math.floor(limitInForce(image, "definitionsMax", configured) / 2), before.size - held.size)
+  const sizeMax = shareOf(Math.floor(limitInForce("definitionsMax", configured) / 2), before.size - held.size)
   const charactersMax = shareOf(
-    Math.floor(limitInForce(image, "definitionsLengthMax", configured) / 2),
+    Math.floor(limitInForce("definitionsLengthMax", configured) / 2),
     before.length - held.length
   )
   let over =
@@ -73,7 +73,7 @@ export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (
       settingByLimit.definitionsLengthMax
     )
   for (const quota of quotas) {
-    const { countMax, kind, lengthMax, setting } = quotaInForce(image, quota, configured)
+    const { countMax, kind, lengthMax, setting } = quotaInForce(quota, configured)
     const [was, is] = [before.setOf(kind, tenant), after.setOf(kind, tenant)]
     over ??=
       overLimit(`${kind} definitions in a tenant`, countMax, was.byName.size, is.byName.size, setting) ??

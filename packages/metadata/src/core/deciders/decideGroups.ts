@@ -30,7 +30,7 @@ export const changeGroups: DecideOne<"ChangeGroups"> = (image, { groups, locatio
   const wrong = problems.find((problem) => problem !== undefined)
   if (wrong !== undefined) return refuse(wrong)
   const added = groups.filter(({ revision }) => revision === 1).length
-  const max = limitInForce(image, "groupsMax", configured)
+  const max = limitInForce("groupsMax", configured)
   // A cluster that is over a lowered limit must still be able to fail over.
   if (added > 0 && image.groupsById.size + added > max) {
     return refuse(new LimitReached({ what: "shard groups", max, setting: settingByLimit.groupsMax }))
@@ -43,7 +43,7 @@ export const changeGroups: DecideOne<"ChangeGroups"> = (image, { groups, locatio
 
 /**
  * An implicit group ends with its node. Queues that are placed in it need a record that it is retired, since a group that is merely unknown may
- * be a new one. Only nodes that know shard groups place queues, so all can read that record.
+ * be a new one.
  */
 const implicitWithQueues = (image: Image, nodeId: number): ReadonlyArray<ShardGroup> => {
   const group = groupOf(image, nodeId)

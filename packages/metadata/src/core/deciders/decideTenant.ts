@@ -1,14 +1,12 @@
 /**
  * Commands on tenants.
  */
-import { clusterHas, versionHas, versionOf } from "@effectmq/schemas/Features"
-import { LimitReached, TenantExists, TenantInUse, UnknownTenant, UpgradeNeeded } from "@effectmq/schemas/metadata/MetadataError"
+import { LimitReached, TenantExists, TenantInUse, UnknownTenant } from "@effectmq/schemas/metadata/MetadataError"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { deletedHosts, deletedHostsMax, deletedHostsName, hostDigestOf } from "@effectmq/schemas/metadata/DeletedHosts"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
 import type { TenantQuota } from "@effectmq/schemas/metadata/Tenant"
 import { streamOfTopic } from "@effectmq/schemas/metadata/Topic"
-import { releasedVersionOf } from "@effectmq/schemas/Version"
 import * as Result from "effect/Result"
 import { limitInForce, settingByLimit } from "../ConfiguredLimits.js"
 import { aclRulesOf, type Image, nameKey } from "../image/Image.js"
@@ -30,7 +28,7 @@ export const createTenant: DecideOne<"CreateTenant"> = (
   const wrong = checkTenant(tenant) ?? checkQuota(quota)
   if (wrong !== undefined) return refuse(wrong)
   if (image.tenantsById.has(tenant)) return refuse(new TenantExists({ tenant }))
-  const max = limitInForce(image, "tenantsMax", configured)
+  const max = limitInForce("tenantsMax", configured)
   if (image.tenantsById.size >= max) return refuse(new LimitReached({ what: "tenants", max, setting: settingByLimit.tenantsMax }))
   return done(defined({ _tag: "TenantCreated", tenant, quota: defined(quota), defaultQueueType, createdAtMs: atMs }))
 }
@@ -68,30 +66,12 @@ export const refusalOfDeletion = (image: Image, tenant: string): UnknownTenant |
 }
 
 /** A command may have 1 MiB of events, and each event has a few more characters when it is stored. */
-const oldFormLengthMax = 1023 * 1024
+const eventsLengthMax = 1023 * 1024
 const storedEventOverhead = 32
-
-/**
- * Older nodes need one event for each object of a deleted tenant. Returns a refusal if those events would not fit into a command even after
- * the tenant's queues have been deleted.
- */
-export const upgradeNeededForDeletion = (image: Image, tenant: string): UpgradeNeeded | undefined => {
-  const older = [...image.nodesById.values()].find(({ version }) => !versionHas(version, "tenant-contents"))
-  if (older === undefined || tenant === defaultTenant) return undefined
-  const release = releasedVersionOf(versionOf("tenant-contents"))
-  let length = 0
-  for (const event of contentDeletions(image, tenant)) {
-    const object = event._tag === "AmqpDeleted" ? image.amqpByKey.get(nameKey(tenant, event.key)) : undefined
-    if (object?.kind === "queue" || (object?.kind === "binding" && object.destinationKind === "queue")) continue
-    length += JSON.stringify(event).length + storedEventOverhead
-    if (length > oldFormLengthMax) return new UpgradeNeeded({ release, nodeId: older.nodeId, version: older.version })
-  }
-  return undefined
-}
 
 /** The events that delete a tenant with its users, queues and streams. Returns undefined if one command cannot do that. */
 export const virtualHostDeletion = (image: Image, tenant: string): ReadonlyArray<MetadataEvent> | undefined => {
-  if (tenant === defaultTenant || !image.tenantsById.has(tenant) || !clusterHas(image, "tenant-contents")) return undefined
+  if (tenant === defaultTenant || !image.tenantsById.has(tenant)) return undefined
   if (image.usersByName.sizeOf(tenant) + image.topicsByName.sizeOf(tenant) > listedCountMax) return undefined
   const events: Array<MetadataEvent> = []
   for (const [, topic] of image.topicsByName.withPrefix(nameKey(tenant, ""))) {
@@ -100,7 +80,7 @@ export const virtualHostDeletion = (image: Image, tenant: string): ReadonlyArray
   }
   for (const [, { name }] of image.usersByName.withPrefix(nameKey(tenant, ""))) events.push({ _tag: "UserDeleted", tenant, name })
   const sizeBytes = new TextEncoder().encode(JSON.stringify(events)).length + events.length * storedEventOverhead
-  return sizeBytes > oldFormLengthMax / 2 ? undefined : [...events, { _tag: "TenantDeleted", tenant, withContents: true }]
+  return sizeBytes > eventsLengthMax / 2 ? undefined : [...events, { _tag: "TenantDeleted", tenant, withContents: true }]
 }
 
 const recordOfDeletedHost = (image: Image, tenant: string, atMs: number): MetadataEvent => {
@@ -119,14 +99,13 @@ export const deleteTenant: DecideOne<"DeleteTenant"> = (image, { asVirtualHost, 
     })
   const refusal = refusalOfDeletion(image, tenant)
   if (refusal !== undefined) return refuse(refusal)
-  const hasShortForm = clusterHas(image, "tenant-contents")
   const withContents = () => done({ _tag: "TenantDeleted", tenant, withContents: true })
-  if (hasShortForm && image.amqpByKey.sizeOf(tenant) > listedCountMax) return withContents()
+  if (image.amqpByKey.sizeOf(tenant) > listedCountMax) return withContents()
   const events: Array<MetadataEvent> = []
   let length = 0
   for (const event of contentDeletions(image, tenant)) {
     length += JSON.stringify(event).length
-    if (hasShortForm && length > listedLengthMax) return withContents()
+    if (length > listedLengthMax) return withContents()
     events.push(event)
   }
   return Result.succeed({ events: [...events, { _tag: "TenantDeleted", tenant }], reply: {} })

@@ -1,7 +1,6 @@
 /**
  * Commands on topics. Filters bound to topics may overlap: a message then goes to every topic it matches.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { checkMirroredTopic } from "./checkMirroredTopic.js"
 import { checkMirroredPartitions, checkPartitionCount } from "./checkPartitionCount.js"
 import { groupOf } from "../placement/Groups.js"
@@ -100,7 +99,7 @@ export const createTopic: DecideOne<"CreateTopic"> = (image, command, _passedMs,
   const { partitions, replicas } = config
   const wrong =
     checkTopicName(name) ??
-    checkPartitionCount(image, partitions, configured) ??
+    checkPartitionCount(partitions, configured) ??
     checkConfig(config) ??
     checkReplicas(image, replicas)
   if (wrong !== undefined) return refuse(wrong)
@@ -109,7 +108,7 @@ export const createTopic: DecideOne<"CreateTopic"> = (image, command, _passedMs,
   const owners = sharesPartitions(image) ? placed.owners : undefined
   if (!image.tenantsById.has(tenant)) return refuse(new UnknownTenant({ tenant }))
   if (topicOf(image, tenant, name) !== undefined) return refuse(new TopicExists({ tenant, name }))
-  const full = configuredShareReached(image, configured, "topicsMax", { what: "topics", table: image.topicsByName, tenant })
+  const full = configuredShareReached(configured, "topicsMax", { what: "topics", table: image.topicsByName, tenant })
   if (full !== undefined) return refuse(full)
   const topicId = image.version + placed.groups.length + 1
   const engine = command.engine ?? "file"
@@ -165,7 +164,7 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command, _pas
   })
   // A topic that is over a lowered limit can still be changed in other ways.
   const wrong =
-    (config.partitions === topic.partitions ? undefined : checkPartitionCount(image, config.partitions, configured)) ??
+    (config.partitions === topic.partitions ? undefined : checkPartitionCount(config.partitions, configured)) ??
     checkMirroredPartitions(image, { ...topic, ...config }) ??
     checkConfig(config) ??
     checkReplicas(image, command.replicas) ??
@@ -183,9 +182,8 @@ export const configureTopic: DecideOne<"ConfigureTopic"> = (image, command, _pas
   return done(...groups.map(groupPut), { _tag: "TopicConfigured", ...changed })
 }
 
-/** While an older node is registered, partitions move within their epoch: it could not read the event. */
+/** A partition that goes to another group begins a new leader epoch. */
 const epochsAfter = (image: Image, topic: Topic, owners: ReadonlyArray<number>): Topic["leaderEpochs"] => {
-  if (!clusterHas(image, "leader-epochs")) return undefined
   const epochs = owners.map((owner, index) => {
     const former = topic.owners?.[index] ?? 0
     return former === 0 || former === owner ? firstEpochOf(topic, index) : leaderEpochOf(image, topic, index) + 1

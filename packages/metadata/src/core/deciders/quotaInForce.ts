@@ -3,7 +3,6 @@
  */
 import type { DefinitionQuota } from "@effectmq/schemas/metadata/Definition"
 import { type ConfiguredLimits, limitInForce, settingByLimit } from "../ConfiguredLimits.js"
-import type { Image } from "../image/Image.js"
 
 /** The kinds are given by name, so that a node does not load the schemas of features that it does not use. */
 const limitByKind = new Map<string, keyof ConfiguredLimits>([
@@ -28,13 +27,12 @@ const limitByKind = new Map<string, keyof ConfiguredLimits>([
 
 /** A higher limit on the count raises the limit on the characters in proportion. */
 export const quotaInForce = (
-  image: Image,
   quota: DefinitionQuota,
   configured: ConfiguredLimits | undefined
 ): DefinitionQuota & { readonly setting?: string } => {
   const limit = limitByKind.get(quota.kind)
   if (limit === undefined) return quota
-  const countMax = limitInForce(image, limit, configured)
+  const countMax = limitInForce(limit, configured)
   const lengthMax = Math.floor(quota.lengthMax * Math.max(1, countMax / quota.countMax))
   return { kind: quota.kind, countMax, lengthMax, setting: settingByLimit[limit] }
 }

@@ -4,7 +4,6 @@
  * The absence of a topic from the metadata does not prove that it was deleted. A restored cluster lacks the topics that were created after
  * its backup, and must be able to open them again. So only these records allow a node to remove another node's leftovers.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import { type DeletedTopic, deletedTopics } from "@effectmq/schemas/metadata/DeletedTopic"
 import type { MetadataEvent } from "@effectmq/schemas/metadata/MetadataEvent"
@@ -26,8 +25,8 @@ export const recordDeletedTopics = (
     if (topic === undefined) continue
     const { createdAtMs, engine, formerEngines = [], name, tenant, topicId } = topic
     const engines = objectEngines.filter((one) => one === engine || formerEngines.includes(one))
-    if (engines.length === 0 || !clusterHas(image, "deleted-topics")) continue
-    const countMax = limitInForce(image, "deletedTopicsMax", configured)
+    if (engines.length === 0) continue
+    const countMax = limitInForce("deletedTopicsMax", configured)
     if (image.definitions.setOf(kind, defaultTenant).byName.size + records.length >= countMax) break
     const value = JSON.stringify({ tenant, name, createdAtMs, engines } satisfies DeletedTopic)
     records.push({ _tag: "DefinitionPut", tenant: defaultTenant, kind, name: `${topicId}`, revision: image.version + 1, value })

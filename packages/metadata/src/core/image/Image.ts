@@ -8,7 +8,7 @@ import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
 import type { Ban, BanKind } from "@effectmq/schemas/metadata/Ban"
 import type { Configs } from "@effectmq/schemas/metadata/Configs"
 import type { ConfigValue } from "@effectmq/schemas/metadata/MetadataCommand"
-import { isAtLeast } from "@effectmq/schemas/metadata/Forms"
+import { isAtLeast } from "@effectmq/schemas/Version"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { Tenant } from "@effectmq/schemas/metadata/Tenant"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
@@ -89,7 +89,7 @@ export const identityOf = ({ name, tenant, topicId }: TopicIdentity): TopicIdent
 
 /**
  * The topic with this id, or undefined if it has been deleted, even if another topic has its name.
- * The id is undefined only in a request of an earlier release, which gets the topic that has the name.
+ * A request without an id gets the topic that has the name.
  */
 export const topicWithId = (image: Image, tenant: string, name: string, topicId: number | undefined): Topic | undefined => {
   const topic = topicOf(image, tenant, name)

@@ -17,7 +17,7 @@ import * as Option from "effect/Option"
 import * as Schema from "effect/Schema"
 import { levelOf } from "../cluster/compatibility.js"
 import type { Image } from "./Image.js"
-import * as Definitions from "../../Definitions.js"
+import * as Definitions from "./definitionReads.js"
 
 /** The state of a topic that a mirror copies, or has copied last. */
 export const mirrorStateOf = (image: Image, { name, settings, tenant, topicId }: Topic): MirroredTopic | undefined => {

@@ -1,6 +1,6 @@
 /**
- * The shard groups of an image. A node without a group of its number in the metadata has an implicit one, which cannot leave it. That is how a node
- * alone, and a cluster with nodes of earlier releases, store their data.
+ * The shard groups of an image. A node without a group of its number in the metadata has an implicit one, which cannot leave it. That is how a single
+ * node stores its data. A node that has just joined, or whose data are from before release 0.6.0, has one until it records its group.
  */
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"

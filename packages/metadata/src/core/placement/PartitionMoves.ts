@@ -71,7 +71,7 @@ export const movePartition: DecideOne<"MovePartition"> = (image, command, _passe
     return move === undefined ? done() : done(placed(image, topic, partition, undefined))
   const refused = (reason: string) => refuse(invalidBecause("assignment", String(replicas.slice(0, 10)), reason))
   if (own === undefined || isImplicit(own))
-    return refused("the partition cannot move: its node is not in a cluster, or runs an earlier release")
+    return refused("the partition cannot move: its node is not in a cluster, or has not registered its shard group yet")
   if (isInternalTopic(name) || isStream(image, topic))
     return refused("a stream stays with its virtual host, which `effectmq cluster` moves")
   const target = checkNodes(image, replicas) ?? placeAsAssigned(image, [replicas], configured)

@@ -6,7 +6,6 @@
  * One in a store that all nodes share goes to another group as soon as its own is offline. A node alone has all partitions, and nothing
  * is written down.
  */
-import { versionHas } from "@effectmq/schemas/Features"
 import { type GroupTables, generalGroupsOf, groupOf, isImplicit, isOffline, ownerNodeOf, preferredOwnerOf } from "./Groups.js"
 import { nameKey, topicOf } from "../image/Image.js"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -16,18 +15,8 @@ import { type PartitionCopy, streamOfTopic, type Topic } from "@effectmq/schemas
 import { auditTopic } from "@effectmq/schemas/ReservedTopics"
 import type { Image } from "../image/Image.js"
 
-const known = new WeakMap<Image["nodesById"], boolean>()
-
-export const sharesPartitions = ({ groupsById, nodesById }: GroupTables): boolean => {
-  if (groupsById.size > 0) return true
-  if (nodesById.size < 2) return false
-  let shares = known.get(nodesById)
-  if (shares === undefined) {
-    shares = [...nodesById.values()].every(({ version }) => versionHas(version, "shared-partitions"))
-    known.set(nodesById, shares)
-  }
-  return shares
-}
+/** False only for a single node that has never been part of a cluster with shard groups. */
+export const sharesPartitions = ({ groupsById, nodesById }: GroupTables): boolean => groupsById.size > 0 || nodesById.size > 1
 
 /** Slots of virtual hosts, in the default tenant: its partitions say which node has them, and nothing is stored in it. */
 export const amqpHomesTopic = "__amqp_homes"

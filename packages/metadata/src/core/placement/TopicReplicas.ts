@@ -100,7 +100,7 @@ export const placeOnReplicas = (
   return withinLimit(
     image,
     { owners: spread(image, name, first, count, [...existing, ...groups]), groups },
-    limitInForce(image, "dedicatedGroupsPerNodeMax", configured)
+    limitInForce("dedicatedGroupsPerNodeMax", configured)
   )
 }
 
@@ -129,7 +129,7 @@ export const placeAsAssigned = (
 ): Placed | MetadataRefusal => {
   const existing = groupsOf(image).filter((group) => !isImplicit(group) && !isOffline(image, group))
   // Assignments leave room for a group of each size on each node.
-  const perNodeMax = limitInForce(image, "dedicatedGroupsPerNodeMax", configured) - limits.replicasMax
+  const perNodeMax = limitInForce("dedicatedGroupsPerNodeMax", configured) - limits.replicasMax
   const groups: Array<ShardGroup> = []
   const owners: Array<number> = []
   const lists = new Set(assignment.map(String))

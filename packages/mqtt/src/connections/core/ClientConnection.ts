@@ -53,7 +53,7 @@ export class ClientConnection extends ConnectionMachine {
   }
 
   handleWaitingInput(): void {
-    this.connection.handleWaitingInput?.()
+    this.connection.handleWaitingInput()
     if (this.parser.deferredBytes > 0) this.handleAllRead()
   }
 

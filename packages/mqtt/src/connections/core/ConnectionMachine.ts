@@ -11,8 +11,8 @@
  */
 import type { Message, QoS } from "@effectmq/messaging/messages/Message"
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/connections/Connection"
-import { budgetOf, type ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import type { RateLimiter } from "@effectmq/security/rates/core/RateLimiter"
+import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import { encodePubrel } from "../../codec/Acknowledgement.js"
 import { encodeConnack } from "../../codec/Connack.js"
 import { encodeDisconnect } from "../../codec/Disconnect.js"
@@ -116,7 +116,7 @@ export abstract class ConnectionMachine
     readonly relayed?: RelayedLogin
   ) {
     this.options = relayed?.moved === undefined ? context.options : withTold(context.options, relayed.moved.told)
-    this.budget = budgetOf(connection)
+    this.budget = connection.budget
     const memory = this.budget.memoryWithin(context.packetLimits.unfinished)
     this.parser = new PacketParser(this, this.options.packetSizeMax, context.packetLimits, undefined, memory)
     context.counters.connections++
@@ -169,7 +169,7 @@ export abstract class ConnectionMachine
       return this.refuse(ReasonCode.quotaExceeded, "too much sent before CONNACK")
     this.connection.pause(pauseFor.login)
     // CONNACK only waits for a write by now. If the client closes meanwhile, its packets are still handled.
-    if (this.session !== undefined) this.stopWaiting ??= this.budget.holdInput?.()
+    if (this.session !== undefined) this.stopWaiting ??= this.budget.holdInput()
   }
 
   onUnfinished(bytes: number): void {
@@ -366,7 +366,7 @@ export abstract class ConnectionMachine
     const { relay, shuttingDown } = this.context
     const isUnavailable = reasonCode === ReasonCode.serverUnavailable || reasonCode === ReasonCode.serverShuttingDown
     // The node that has relayed the client then tries another one.
-    if (shuttingDown && isUnavailable && relay?.wayBack?.(this.connection) !== undefined) return this.close("drain")
+    if (shuttingDown && isUnavailable && relay?.wayBack(this.connection) !== undefined) return this.close("drain")
     this.context.counters.connectsRefused++
     if (this.parser.version !== 0) {
       const text = this.problemInformation ? reasonString : undefined
@@ -403,7 +403,7 @@ export abstract class ConnectionMachine
     this.stopWaiting?.()
     connection.established()
     connection.setIdleTimeout(0)
-    connection.handTo?.(take(first))
+    connection.handTo(take(first))
     connection.resume(pauseFor.login | pauseFor.acknowledgements | pauseFor.rate | pauseFor.move)
   }
 

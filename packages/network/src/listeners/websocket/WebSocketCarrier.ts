@@ -109,7 +109,7 @@ const linkOn = (connection: StreamConnection): WebSocketLink => {
   return link
 }
 
-const webSocketCarrier: Carrier = {
+const webSocketCarrier: Carrier<StreamConnection> = {
   send(connection, bytes) {
     const link = linkOn(connection)
     link.write(link.writer.frames(bytes))

@@ -52,9 +52,9 @@ export interface RelayService {
    */
   pass(connection: Connection, to: NodeTarget, offer: RelayOffer): ConnectionHandler
   /** Ends the connections that were given to any other node: their clients need not wait until the link times out. */
-  retain?(isKept: (nodeId: number) => boolean): void
+  retain(isKept: (nodeId: number) => boolean): void
   /** Returns the way back to the node that has passed the connection here. It is undefined if there is no such node, or it takes nothing back. */
-  wayBack?(connection: Connection): WayBack | undefined
+  wayBack(connection: Connection): WayBack | undefined
 }
 
 export interface WayBack {

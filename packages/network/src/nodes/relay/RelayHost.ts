@@ -20,7 +20,7 @@ import { pieceBytes, RelayOutput } from "./RelayOutput.js"
 import type { StreamConnection } from "../../connections/StreamConnection.js"
 
 /** Gives a connection to its protocol; undefined where nobody here speaks it. */
-export type RelayAcceptor = (opening: RelayOpening, carrier: Carrier, end: HostedConnection) => StreamConnection | undefined
+export type RelayAcceptor = (opening: RelayOpening, carrier: Carrier<StreamConnection>, end: HostedConnection) => StreamConnection | undefined
 
 /** The node's end of one. */
 export class HostedConnection {
@@ -139,7 +139,7 @@ export class HostedConnection {
   }
 }
 
-const relayCarrier: Carrier = {
+const relayCarrier: Carrier<StreamConnection> = {
   send: (connection, bytes) => (connection.socket as HostedConnection).output.write(bytes),
   end: (connection) => (connection.socket as HostedConnection).close(),
   abort: (connection) => (connection.socket as HostedConnection).destroy(),

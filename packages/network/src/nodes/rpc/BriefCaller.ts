@@ -138,7 +138,6 @@ export const makeBriefCaller = (
       const frame = packFrame(isOneWay ? { ...request, isOneWay } : request)
       if (frame.length > nodeFrameBytesMax) return answer(failed("refused", callTooLarge(tag, frame.length)))
       if (isOneWay) {
-        // A node of 0.6.0 answers all the same, and `finish` ignores that answer.
         gate.link.send(frame)
         return answer(undefined)
       }

@@ -143,11 +143,11 @@ export const credentialsOf = (machine: ConnectionMachine, packet: ConnectPacket)
  */
 const holdBack = (machine: ConnectionMachine): void => {
   machine.parser.stop()
-  machine.connection.answering?.(true)
+  machine.connection.answering(true)
 }
 
 const goOn = (machine: ConnectionMachine): void => {
-  machine.connection.answering?.(false)
+  machine.connection.answering(false)
   machine.connection.resume(pauseFor.login)
   resumeParser(machine)
 }
@@ -199,10 +199,10 @@ const claimId = (machine: ConnectionMachine, client: Authenticated, data: Uint8A
     relayed,
     isWaiting
   }
-  machine.connection.answering?.(true)
+  machine.connection.answering(true)
   context.clientIds?.place(request, (place, settled) => {
     const { relay } = context
-    machine.connection.answering?.(false)
+    machine.connection.answering(false)
     if (!isWaiting()) {
       settled()
     } else if (place.is === "here") {
@@ -213,7 +213,7 @@ const claimId = (machine: ConnectionMachine, client: Authenticated, data: Uint8A
       const { connection } = machine
       machine.handTo((first) => {
         // A client that another node has relayed goes back there, so that it does not depend on this node.
-        const back = relay.wayBack?.(connection) && context.follow?.(connection, word, settled)
+        const back = relay.wayBack(connection) && context.follow?.(connection, word, settled)
         const handler = back ?? passOn({ relay, follow: context.follow }, connection, place.home, word, settled)
         for (const chunk of first) handler.onData(chunk)
         return handler

@@ -27,7 +27,7 @@ import { OwnerSearch } from "./OwnerSearch.js"
 import { type LeaveHost, RemoteActivation } from "./RemoteActivation.js"
 import type { Wakeup } from "../Wakeup.js"
 
-export interface TenureHost extends ActivationHost, LeaveHost {
+export interface PrimaryEpochHost extends ActivationHost, LeaveHost {
   readonly connect: (channel: string) => (nodeId: number, acceptor: NodeLinkAcceptor) => Promise<unknown>
 }
 
@@ -57,10 +57,10 @@ export const changeGroup = (
 const attempt = <A>(task: () => Promise<A>): Effect.Effect<A, unknown> =>
   Effect.tryPromise({ try: task, catch: (cause) => cause })
 
-const isJournalNode = ({ metadata, nodeId }: TenureHost): boolean =>
+const isJournalNode = ({ metadata, nodeId }: PrimaryEpochHost): boolean =>
   metadata.image().nodesById.get(String(nodeId))?.roles.includes("broker") === false
 
-export class Tenure {
+export class PrimaryEpoch {
   readonly activation: Activation | RemoteActivation
   private readonly search: OwnerSearch
   private readonly beganMs = performance.now()
@@ -73,7 +73,7 @@ export class Tenure {
   constructor(
     private readonly first: ShardGroup,
     private readonly replica: Replica,
-    private readonly host: TenureHost,
+    private readonly host: PrimaryEpochHost,
     private readonly wakeup: Wakeup,
     private readonly hasFailed: () => boolean,
     private readonly tier?: GroupTier<ShardEngineService> | undefined
@@ -233,7 +233,7 @@ export class Tenure {
     return new Layout(host.metadata.image()).passedTo(group, primary, host.isStopping() ? host.nodeId : undefined)
   }
 
-  /** Returns whether the tenure goes on. */
+  /** Returns whether the epoch goes on. */
   private step(): Effect.Effect<boolean, unknown> {
     return Effect.gen({ self: this }, function* () {
       const { activation, group, host, owner, serving } = this
@@ -431,7 +431,7 @@ export class Tenure {
     })
   }
 
-  /** The next tenure finds the shards at rest. */
+  /** The next epoch finds the shards at rest. */
   private close(): Effect.Effect<void> {
     return Effect.gen({ self: this }, function* () {
       this.activation.end()

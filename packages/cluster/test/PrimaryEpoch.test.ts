@@ -2,7 +2,7 @@ import * as Latch from "effect/Latch"
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { expect, it, vi } from "vitest"
-import { Tenure } from "../src/groups/Tenure.js"
+import { PrimaryEpoch } from "../src/groups/PrimaryEpoch.js"
 
 it.each([
   [["shard"], 1],
@@ -11,15 +11,15 @@ it.each([
   Effect.gen(function* () {
     const [isClosing, isClosed] = [yield* Latch.make(), yield* Latch.make()]
     const sendVolatile = vi.fn(async () => {})
-    const tenure = {
+    const primaryEpoch = {
       replica: { options: { logEngine: { fenced: () => undefined }, volatileEngines: [{ list: Effect.succeed(shards) }] } },
       deactivate: () => Effect.andThen(isClosing.open, isClosed.await),
       openForDeparture: Effect.succeed,
       passedTo: () => ({}),
       propose: () => Effect.void
     }
-    const handOver = Reflect.get(Tenure.prototype, "handOver") as (...given: ReadonlyArray<unknown>) => Effect.Effect<void>
-    const moving = yield* Effect.forkChild(handOver.call(tenure, { sendVolatile }, {}, { to: 2 }))
+    const handOver = Reflect.get(PrimaryEpoch.prototype, "handOver") as (...given: ReadonlyArray<unknown>) => Effect.Effect<void>
+    const moving = yield* Effect.forkChild(handOver.call(primaryEpoch, { sendVolatile }, {}, { to: 2 }))
     yield* isClosing.await
     moving.interruptUnsafe()
     yield* Effect.yieldNow
