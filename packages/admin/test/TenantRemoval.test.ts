@@ -47,7 +47,10 @@ const started = Effect.gen(function* () {
   const metadata: MetadataService = {
     image: () => image,
     sync: Effect.sync(() => (image = leader.image ?? image)),
-    isStale: () => false, staleMs: () => 0, mayBeFenced: () => false, isRemoved: () => false,
+    isStale: () => false,
+    staleMs: () => 0,
+    mayBeFenced: () => false,
+    isRemoved: () => false,
     fault: () => undefined,
     changes: Stream.empty,
     onChange: (listener) => {

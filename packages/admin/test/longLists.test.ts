@@ -24,7 +24,7 @@ const get = async (responder: Effect.Effect<unknown, unknown, unknown>, path: st
   const answer = responder.pipe(
     Effect.provideService(HttpServerRequest.HttpServerRequest, HttpServerRequest.fromWeb(new Request(`http://admin${path}`))),
     Effect.provideService(AdminCaller, caller),
-    Effect.provideService(Metadata, { image: () => image } as never)
+    Effect.provideService(Metadata, { image: () => image, staleMs: () => 0 } as never)
   ) as Effect.Effect<HttpServerResponse.HttpServerResponse>
   return HttpServerResponse.toWeb(await Effect.runPromise(answer)).json()
 }

@@ -50,7 +50,10 @@ const start = async () => {
     const writes = overtaking.shift()
     return writes === undefined ? controller.submit(command) : Effect.andThen(Effect.promise(writes), controller.submit(command))
   }
-  const ports = Layer.merge(Layer.succeed(Metadata, { ...metadata, onChange }), Layer.succeed(Controller, { submit, leadership: () => undefined }))
+  const ports = Layer.merge(
+    Layer.succeed(Metadata, { ...metadata, onChange }),
+    Layer.succeed(Controller, { submit, leadership: () => undefined })
+  )
   const node = ManagedRuntime.make(Layer.provide(MetadataDefinitions.layer, ports))
   onTestFinished(() => node.dispose())
   const definitions = await node.runPromise(Definitions)

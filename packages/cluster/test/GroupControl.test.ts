@@ -7,7 +7,8 @@ import { expect, it } from "vitest"
 import { joinGroups } from "../src/nodes/joinGroups.js"
 import { drain } from "../src/placement/GroupControl.js"
 
-const nodeOf = (nodeId: number) => ({ nodeId, name: `node-${nodeId}`, version, addresses: [], roles: ["meta", "broker"] }) as const
+const nodeOf = (nodeId: number) =>
+  ({ nodeId, name: `node-${nodeId}`, version, addresses: [], roles: ["meta", "broker"] }) as const
 
 it("a drain waits for a live node that has not recorded its shard group, but not for a dead one", () =>
   Effect.gen(function* () {

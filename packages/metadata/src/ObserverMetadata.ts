@@ -135,7 +135,7 @@ export const make = (
 
     const forwarder = new Forwarder(peers, leaders)
     yield* Effect.forkScoped(forwarder.run(scope), { startImmediately: true })
-    const controller = Submitter.make({
+    const submitter = Submitter.make({
       nodeId,
       view,
       machine: undefined,
@@ -145,6 +145,7 @@ export const make = (
       deadlines: new Deadlines(fork),
       options: { submitMsMax: options.submitMsMax ?? submitMsMax, commandsWaitingMax }
     })
+    const controller: ControllerService = { ...submitter, leadership: () => undefined }
 
     /** The first member that answers, asked one after another. */
     const askAny = <A, E>(

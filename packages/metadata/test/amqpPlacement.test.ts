@@ -50,8 +50,7 @@ it("a new queue gets an id, and is written in form 4", () =>
     yield* controller.submit(command("ChangeAmqp", { tenant, put: [queue], deleted: [] }))
     const event = { _tag: "AmqpPut", tenant, definition: metadata.image().amqpByKey.get(`${tenant}/queue/jobs`) }
     expect(formOf(event)).toBe(4)
-  }).pipe(Effect.provide(MetadataStore.layerMemory()), Effect.runPromise)
-)
+  }).pipe(Effect.provide(MetadataStore.layerMemory()), Effect.runPromise))
 
 it("a stream is deleted together with the topic that was created for it, and with no other", () =>
   Effect.gen(function* () {

@@ -1,13 +1,9 @@
 /** Definitions through `Metadata` and `Controller`. */
 import { definitionKind } from "@effectmq/schemas/metadata/Definition"
 import * as Effect from "effect/Effect"
-import * as Result from "effect/Result"
 import * as Schema from "effect/Schema"
 import { expect, it } from "vitest"
 import { Controller } from "../src/Controller.js"
-import { apply } from "../src/core/image/apply.js"
-import { decide } from "../src/core/deciders/decide.js"
-import { emptyImage } from "../src/core/image/Image.js"
 import * as Definitions from "../src/Definitions.js"
 import { Metadata, type MetadataService } from "../src/Metadata.js"
 import * as MetadataStore from "../src/MetadataStore.js"

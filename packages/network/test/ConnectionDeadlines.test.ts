@@ -12,7 +12,13 @@ import { TickFlush } from "../src/pacing/TickFlush.js"
 import { Peer } from "./support/Peer.js"
 
 const nothing = () => {}
-const carrier: Carrier<StreamConnection> = { send: () => true, end: nothing, abort: nothing, pauseReading: nothing, resumeReading: nothing }
+const carrier: Carrier<StreamConnection> = {
+  send: () => true,
+  end: nothing,
+  abort: nothing,
+  pauseReading: nothing,
+  resumeReading: nothing
+}
 const byte = Buffer.of(1)
 
 const makeHome = () => {

@@ -23,7 +23,13 @@ const serve = async (limitBytes = 2 ** 28) => {
   }
   const server = createServer((socket) => {
     calls.connections++
-    const connection = { write: (bytes: Buffer) => socket.write(bytes), close: () => socket.destroy(), pause() {}, resume() {}, budget: { tenant: "" } }
+    const connection = {
+      write: (bytes: Buffer) => socket.write(bytes),
+      close: () => socket.destroy(),
+      pause() {},
+      resume() {},
+      budget: { tenant: "" }
+    }
     const grpc = new GrpcConnection(connection as never, service)
     socket.on("data", (chunk: Buffer) => grpc.onData(chunk)).on("close", () => grpc.onClose())
     socket.on("error", () => {})

@@ -14,7 +14,13 @@ import { TickFlush } from "../src/pacing/TickFlush.js"
 
 const address = { remoteAddress: "192.0.2.1", remotePort: 1, localPort: 2, localAddress: undefined }
 const nothing = () => {}
-const carrier: Carrier<StreamConnection> = { send: () => true, end: nothing, abort: nothing, pauseReading: nothing, resumeReading: nothing }
+const carrier: Carrier<StreamConnection> = {
+  send: () => true,
+  end: nothing,
+  abort: nothing,
+  pauseReading: nothing,
+  resumeReading: nothing
+}
 const numbers = Array.from({ length: 3 * promptChunks }, (_, at) => String(at))
 
 /** The first connections of a listener have each sent their number. Each chunk takes a millisecond. */

@@ -57,16 +57,12 @@ const acl = kind<AclLike>(5, (rule) => {
 const tenant = kind<{ readonly defaultQueueType?: unknown }>(2, ({ defaultQueueType }) =>
   defaultQueueType === undefined ? 1 : 2
 )
-const deletedTenant = kind<{ readonly withContents?: unknown }>(2, ({ withContents }) =>
-  withContents === undefined ? 1 : 2
-)
+const deletedTenant = kind<{ readonly withContents?: unknown }>(2, ({ withContents }) => (withContents === undefined ? 1 : 2))
 interface UserLike {
   readonly scram512?: unknown
   readonly role?: string | undefined
 }
-const user = kind<UserLike>(2, ({ role, scram512 }) =>
-  role === undefined && scram512 === undefined ? 1 : 2
-)
+const user = kind<UserLike>(2, ({ role, scram512 }) => (role === undefined && scram512 === undefined ? 1 : 2))
 interface AmqpLike {
   readonly kind: string
   readonly binders?: unknown
@@ -100,7 +96,7 @@ const kindByTag: { readonly [tag: string]: Kind | undefined } = {
   TopicCreated: newTopic,
   TopicConfigured: changedTopic,
   CreateTopic: newTopic,
-  ConfigureTopic: changedTopic,
+  ConfigureTopic: changedTopic
 }
 
 const kindOf = (tag: string): Kind | undefined => (Object.hasOwn(kindByTag, tag) ? kindByTag[tag] : undefined)

@@ -17,7 +17,12 @@ const nodeOf = (nodeId: number, fencedAtMs?: number): NodeState => ({
 const standing = () => {
   let image = emptyImage
   const now = { stale: false, fault: undefined as string | undefined }
-  const rules = clusterAlarmRules({ isStale: () => now.stale, fault: () => now.fault, isRemoved: () => false, image: () => image })
+  const rules = clusterAlarmRules({
+    isStale: () => now.stale,
+    fault: () => now.fault,
+    isRemoved: () => false,
+    image: () => image
+  })
   return {
     now,
     set: (node: NodeState) => {

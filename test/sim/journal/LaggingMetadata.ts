@@ -76,7 +76,17 @@ export class LaggingMetadata {
       return () => void listeners.delete(listener)
     }
     return {
-      metadata: { image: () => shown, sync, isStale: () => false, staleMs: () => 0, mayBeFenced: () => false, isRemoved: () => false, fault: () => undefined, changes: Stream.never, onChange },
+      metadata: {
+        image: () => shown,
+        sync,
+        isStale: () => false,
+        staleMs: () => 0,
+        mayBeFenced: () => false,
+        isRemoved: () => false,
+        fault: () => undefined,
+        changes: Stream.never,
+        onChange
+      },
       controller: { submit: submit as ControllerService["submit"], leadership: () => ({ term: 1, memberIds: [], submit }) }
     }
   }

@@ -19,12 +19,7 @@ import { chosenReplicas } from "@effectmq/metadata/core/placement/TopicReplicas"
 import { partitionCountsByGroup, topicsWithReplicas } from "@effectmq/metadata/core/image/topicSummaries"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import type { GroupMoves, GroupProgress, GroupStatus, RemovalLoss } from "@effectmq/schemas/admin/ShardGroups"
-import {
-  InvalidField,
-  InvalidMembership,
-  type MetadataError,
-  UnknownNode
-} from "@effectmq/schemas/metadata/MetadataError"
+import { InvalidField, InvalidMembership, type MetadataError, UnknownNode } from "@effectmq/schemas/metadata/MetadataError"
 import type { NodeLocation, ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
 import * as Effect from "effect/Effect"
 import { ClusterContext } from "../ClusterContext.js"
@@ -96,7 +91,10 @@ const withChange = (image: Image, { groups, locations }: Change): Image => ({
 const lacksGroup = ({ nodesById }: Image, nodeId: number) =>
   new InvalidMembership({
     nodeId,
-    reason: nodesById.size < 2 ? "it is the only node: add others first" : "it has not registered its shard group yet: try again when it is ready"
+    reason:
+      nodesById.size < 2
+        ? "it is the only node: add others first"
+        : "it has not registered its shard group yet: try again when it is ready"
   })
 
 /** Answers the moves that follow from the change. It is decided again if a primary has changed a group meanwhile. */

@@ -125,7 +125,10 @@ export class PeerCluster {
     const metadata: MetadataService = {
       image: () => this.image,
       sync: Effect.sync(() => this.image),
-      isStale: () => this.staleNodes.has(nodeId), staleMs: () => 0, mayBeFenced: () => false, isRemoved: () => false,
+      isStale: () => this.staleNodes.has(nodeId),
+      staleMs: () => 0,
+      mayBeFenced: () => false,
+      isRemoved: () => false,
       fault: () => undefined,
       changes: Stream.empty,
       onChange: (listener) => {

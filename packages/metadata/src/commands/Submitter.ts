@@ -77,7 +77,7 @@ const notShown = new MetadataUnavailable({
   message: "the change was made, but this node did not learn of it in time"
 })
 
-export const make = (parts: SubmitterParts): ControllerService => {
+export const make = (parts: SubmitterParts): Pick<ControllerService, "submit"> => {
   const { view, machine, leaders, forwarder, deadlines, options } = parts
   let underWay = 0
   /** The leader rejects an attempt below the highest that it has seen, so a command that is submitted again continues its count. */

@@ -174,7 +174,12 @@ export class ConnectionHome implements ConnectionHost {
   }
 
   /** Makes the connection and its protocol's handler. Nothing may be received before this returns. */
-  accept(carrier: Carrier<StreamConnection>, socket: unknown, peer: PeerAddress, certificate: PeerCertificate | undefined): StreamConnection {
+  accept(
+    carrier: Carrier<StreamConnection>,
+    socket: unknown,
+    peer: PeerAddress,
+    certificate: PeerCertificate | undefined
+  ): StreamConnection {
     const connection = new StreamConnection(carrier, socket, this, peer, certificate)
     // A simulated node has no budget. If it were listed, it would stay in memory after it is killed.
     if (Number.isFinite(processMemory.limitBytes) && this.memoryBudgets.length > 0) processMemory.consumers.add(this)

@@ -10,7 +10,14 @@ import { indirectWork } from "../budgets/ConnectionBudget.js"
 import type { MemoryBudget } from "../budgets/MemoryBudget.js"
 import type { InputLine } from "../pacing/InputLine.js"
 import type { Carrier, PeerAddress } from "./Carrier.js"
-import type { AnyTransportKind, CloseReason, Connection, ConnectionHandler, PeerCertificate, TransportKind } from "./Connection.js"
+import type {
+  AnyTransportKind,
+  CloseReason,
+  Connection,
+  ConnectionHandler,
+  PeerCertificate,
+  TransportKind
+} from "./Connection.js"
 import type { ConnectionDeadlines, DeadlineSlot } from "./ConnectionDeadlines.js"
 import { ConnectionOutput, type OutputHost } from "./ConnectionOutput.js"
 import { closed, closing, ending, fromNextScan, open } from "./ConnectionState.js"

@@ -19,7 +19,10 @@ export class TestMetadata {
   readonly layer = Layer.succeed(Metadata, {
     image: () => this.current,
     sync: Effect.sync(() => this.current),
-    isStale: () => false, staleMs: () => 0, mayBeFenced: () => false, isRemoved: () => false,
+    isStale: () => false,
+    staleMs: () => 0,
+    mayBeFenced: () => false,
+    isRemoved: () => false,
     fault: () => undefined,
     changes: Stream.empty,
     onChange: (listener) => {

@@ -40,5 +40,4 @@ export const configuredShareReached = (
     tenant,
     what
   }: { readonly what: string; readonly table: Table<unknown>; readonly tenant: string; readonly growth?: TableGrowth | undefined }
-): LimitReached | undefined =>
-  shareReached(what, limitInForce(limit, configured), table, tenant, growth, settingByLimit[limit])
+): LimitReached | undefined => shareReached(what, limitInForce(limit, configured), table, tenant, growth, settingByLimit[limit])

@@ -9,10 +9,7 @@ import { limits } from "../limits.js"
 import { invalid } from "./validate.js"
 import { activeMirrorOf } from "../image/MirroredTopics.js"
 
-export const checkPartitionCount = (
-  count: number,
-  configured: ConfiguredLimits | undefined
-): InvalidField | undefined => {
+export const checkPartitionCount = (count: number, configured: ConfiguredLimits | undefined): InvalidField | undefined => {
   const max = limitInForce("partitionsPerTopicMax", configured)
   if (Number.isInteger(count) && count >= 1 && count <= max) return undefined
   return invalid("partitions", count, `a whole number from 1 to ${max} (${settingByLimit.partitionsPerTopicMax})`)

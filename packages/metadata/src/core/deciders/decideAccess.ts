@@ -223,9 +223,7 @@ export const putBan: DecideOne<"PutBan"> = (image, command, passedMs, configured
   const key = banKey(command)
   const created = !image.bansByKey.has(key)
   const reached = (growth?: TableGrowth) =>
-    created
-      ? configuredShareReached(configured, "bansMax", { what: "bans", table: image.bansByKey, tenant, growth })
-      : undefined
+    created ? configuredShareReached(configured, "bansMax", { what: "bans", table: image.bansByKey, tenant, growth }) : undefined
   const expired = looksForExpiredBans(image, created, reached() !== undefined) ? expiredBans(image, passedMs, key) : []
   const ownExpired = expired.filter((ban) => ban.tenant === tenant).length
   const full = reached({ own: 1 - ownExpired, others: ownExpired - expired.length })

@@ -59,10 +59,7 @@ export const changeDefinitions: DecideOne<"ChangeDefinitions"> = (
 
   const [held, holds] = [before.heldBy(tenant), after.heldBy(tenant)]
   const sizeMax = shareOf(Math.floor(limitInForce("definitionsMax", configured) / 2), before.size - held.size)
-  const charactersMax = shareOf(
-    Math.floor(limitInForce("definitionsLengthMax", configured) / 2),
-    before.length - held.length
-  )
+  const charactersMax = shareOf(Math.floor(limitInForce("definitionsLengthMax", configured) / 2), before.length - held.length)
   let over =
     overLimit("definitions in a tenant", sizeMax, held.size, holds.size, settingByLimit.definitionsMax) ??
     overLimit(

@@ -98,10 +98,7 @@ export const createTopic: DecideOne<"CreateTopic"> = (image, command, _passedMs,
   })
   const { partitions, replicas } = config
   const wrong =
-    checkTopicName(name) ??
-    checkPartitionCount(partitions, configured) ??
-    checkConfig(config) ??
-    checkReplicas(image, replicas)
+    checkTopicName(name) ?? checkPartitionCount(partitions, configured) ?? checkConfig(config) ?? checkReplicas(image, replicas)
   if (wrong !== undefined) return refuse(wrong)
   const placed = place(image, command, { first: 0, count: partitions, replicas }, configured)
   if ("_tag" in placed) return refuse(placed)

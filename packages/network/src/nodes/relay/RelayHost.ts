@@ -20,7 +20,11 @@ import { pieceBytes, RelayOutput } from "./RelayOutput.js"
 import type { StreamConnection } from "../../connections/StreamConnection.js"
 
 /** Gives a connection to its protocol; undefined where nobody here speaks it. */
-export type RelayAcceptor = (opening: RelayOpening, carrier: Carrier<StreamConnection>, end: HostedConnection) => StreamConnection | undefined
+export type RelayAcceptor = (
+  opening: RelayOpening,
+  carrier: Carrier<StreamConnection>,
+  end: HostedConnection
+) => StreamConnection | undefined
 
 /** The node's end of one. */
 export class HostedConnection {
