@@ -134,6 +134,7 @@ it("a role whose deletion fails after its first command is gone for all its hold
       yield* Definitions.change("default", [Definitions.put(roles, "old", {}), ...grants])
       let count = 0
       const failing = Effect.provideService(request("DELETE", "/roles/old"), Controller, {
+        leadership: () => undefined,
         submit: (command) => (count++ === 0 ? controller.submit(command) : Effect.die("the leader is lost"))
       })
       expect((yield* Effect.exit(failing))._tag).toBe("Failure")

@@ -45,6 +45,7 @@ const start = async () => {
   let undelivered: Array<() => Promise<unknown>> | undefined
   const unreliable = Effect.map(Controller, (controller) =>
     Controller.of({
+      leadership: () => undefined,
       submit: (command) => {
         if (undelivered === undefined) return controller.submit(command)
         undelivered.push(() => Effect.runPromise(controller.submit(command)))

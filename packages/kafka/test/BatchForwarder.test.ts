@@ -16,7 +16,14 @@ it.live("a batch with acks=0 gets the longer wait for its leader until the shard
     let waitsLonger: (() => boolean) | undefined
     const calls = { append: () => Effect.succeed([0]), read: () => Effect.never, offsetForTimestamp: () => Effect.never }
     const forwarder = yield* makeBatchForwarder.pipe(
-      Effect.provideService(ShardGroups, { register: () => Effect.never, start: Effect.void, progress: () => [] }),
+      Effect.provideService(ShardGroups, {
+        register: () => Effect.never,
+        start: Effect.void,
+        progress: () => [],
+        beforeStop: () => {},
+        replicaOf: () => undefined,
+        pauseCommits: () => Effect.succeed([])
+      }),
       Effect.provideService(TopicPartitions, {
         ...allLocal,
         isOffline: () => isOffline,

@@ -34,7 +34,10 @@ const oneGroup = Layer.succeed(ShardGroups, {
       (only) => ({ get: () => only, all: () => [only] })
     ),
   start: Effect.void,
-  progress: () => []
+  progress: () => [],
+  beforeStop: () => {},
+  replicaOf: () => undefined,
+  pauseCommits: () => Effect.succeed([])
 })
 
 const partitions = [0, 1].map((index) => ({ partition: index, partitionIndex: index, timestamp: -1, offset: 0, leaderEpoch: 0 }))

@@ -31,7 +31,10 @@ const oneGroup = Layer.succeed(ShardGroups, {
       all: () => (isActive() ? [value] : [])
     })),
   start: Effect.void,
-  progress: () => []
+  progress: () => [],
+  beforeStop: () => {},
+  replicaOf: () => undefined,
+  pauseCommits: () => Effect.succeed([])
 })
 
 const services = TopicPartitions.layer.pipe(

@@ -25,7 +25,7 @@ const start = Effect.gen(function* () {
     AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: false })
   )
   const nodes = yield* Effect.replicateEffect(Layer.build(node), 2).pipe(
-    Effect.provide(Context.add(shared, Controller, { submit }))
+    Effect.provide(Context.add(shared, Controller, { leadership: () => undefined, submit }))
   )
   const send = (method: string, path: string, body?: unknown, headers: RequestOptions["headers"] = {}, at = 0) =>
     Effect.provide(api(path, { method, body, headers }), nodes[at % 2] as (typeof nodes)[number])

@@ -198,6 +198,7 @@ export class Activation implements ActiveGroup, LinkOwner {
     this.provide(Metadata, { ...metadata, sync, isStale: () => this.isOver || metadata.isStale() })
     const decidedBy = { groupId: this.groupId, epoch: this.epoch }
     this.provide(Controller, {
+      leadership: () => undefined,
       submit: (command) =>
         deletes(command)
           ? Effect.andThen(sync, controller.submit(command._tag === "ChangeAmqp" ? { ...command, decidedBy } : command))

@@ -58,7 +58,7 @@ export class GroupLinks {
   readonly acceptShared: NodeLinkAcceptor = (carrier) => new SharedConnection(carrier, this.accept)
 
   /** Accepts one link of a shared connection, or a link between two groups of this node. */
-  private readonly accept: NodeLinkAcceptor = (link) => {
+  readonly accept: NodeLinkAcceptor = (link) => {
     let handler: NodeLinkHandler | undefined
     return {
       onFrame: (frame) => {
