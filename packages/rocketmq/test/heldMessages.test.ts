@@ -21,7 +21,10 @@ it.live("held messages above the limit survive a start and can be committed, whi
     yield* (yield* Controller).submit({ _tag: "CreateTopic", ...(yield* stamp), tenant: "default", name: "t", engine: "memory" })
     const topic = topicOf(metadata.image(), "default", "t") ?? expect.unreachable()
     const engine = yield* (yield* ShardEngines.ShardEngines).engine("memory")
-    const shard = yield* engine.open({ tenant: "default", topic: "held", partition: 0 }, { durability: "fsync", cleanup: "compact" })
+    const shard = yield* engine.open(
+      { tenant: "default", topic: "held", partition: 0 },
+      { durability: "fsync", cleanup: "compact" }
+    )
     const ports = { metadata, writers: yield* makePartitionWriters, run: yield* FiberSet.makeRuntime<never>() }
     const start = (bytesMax: number) => HeldRecords.open("default", shard, { ...ports, rules: { heldBytesMax: () => bytesMax } })
     const record = packRecord({ timestampMs: 1, key: undefined, value: Buffer.from("x"), headers: [] })
