@@ -2,6 +2,7 @@ import { imageOfTopics } from "@effectmq/testing/fakes/imageOfTopics"
 import * as Effect from "effect/Effect"
 import { withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { describe, expect, it } from "vitest"
+import { deliveryOverheadBytes } from "../src/sessions/core/outbound/Inflight.js"
 import { MqttWorld } from "./support/MqttWorld.js"
 
 const persistent = { clean: false, properties: { sessionExpiryInterval: 100 } }
@@ -215,7 +216,9 @@ describe("PUBLISH", () => {
   })
 
   it("waits and flies within bounds of bytes too", async () => {
-    const world = await MqttWorld.make({ mqtt: { queueBytesMax: 100, inflightBytesMax: 100 } })
+    // The second message reaches the limit.
+    const bytesMax = deliveryOverheadBytes + 100
+    const world = await MqttWorld.make({ mqtt: { queueBytesMax: bytesMax, inflightBytesMax: bytesMax } })
     const subscriber = world.connect("s")
     subscriber.subscribe("a", { qos: 1 })
     const client = world.connect("p")
