@@ -17,6 +17,8 @@ const histories = [
   "Removals.atMsByTopic",
   "Wire.read",
   "Wire.written",
+  // The newest attempt of each recent sender of forwarded appends.
+  "ForwardedAppends.attemptsBySender",
   // The samples for the dashboard's charts.
   "Context.samples",
   "QueueHistory.frames",
@@ -56,7 +58,8 @@ it.concurrent.for([1, 3])(
   async (nodeCount, { expect }) => {
     const results = await measureRounds({
       nodeCount,
-      countPerKind: 18,
+      // A cluster takes one-time steps of about 70 KB in any round, such as new links and larger hash tables. More objects outweigh those.
+      countPerKind: nodeCount === 1 ? 18 : 36,
       ignoredFields: [...histories, ...workingMemory]
     })
     for (const { bytesPerObject, largestChanges, reachable } of results) {
