@@ -8,13 +8,6 @@ import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { Spans } from "@effectmq/metrics/tracing/Spans"
 import { staleHeader } from "@effectmq/schemas/admin/AdminError"
-import type { Authenticator } from "@effectmq/security/Authenticator"
-import type { Authorizer } from "@effectmq/security/Authorizer"
-import type { Bans } from "@effectmq/security/Bans"
-import * as OptionalParts from "@effectmq/security/OptionalParts"
-import type { RecentChanges } from "@effectmq/security/RecentChanges"
-import type { RecentErrors } from "@effectmq/security/RecentErrors"
-import type { Tenancy } from "@effectmq/security/Tenancy"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
@@ -191,11 +184,12 @@ const look =
     )
   }
 
-const mounted = Layer.effectDiscard(
+/** Answers `/api/v1` while it lives, with the resources of the protocols that `Protocols.layer` has started. */
+export const layerStrict = Layer.effectDiscard(
   Effect.gen(function* () {
     const server = yield* AdminServer
     const { gate } = server
-    if (gate !== undefined) yield* Effect.all([enforceBans(gate), acceptTokens(gate), auditWrongTokens(gate)])
+    yield* Effect.all([enforceBans(gate), acceptTokens(gate), auditWrongTokens(gate)])
     const resources = [...(yield* ServedProtocols).values()].flatMap((one) => one.resources ?? [])
     const served = withResources(resources)
     const whole = yield* WholeChanges.make
@@ -214,20 +208,3 @@ const mounted = Layer.effectDiscard(
     }
   })
 ).pipe(Layer.provide(Layer.mergeAll(HistoryResource.layer, ClientTraces.layer, BackupParticipant.layer)))
-
-type MountError = Layer.Error<typeof mounted>
-
-/** Answers `/api/v1` while it lives, with the resources of the protocols that `Protocols.layer` has started. */
-export const layerStrict: Layer.Layer<never, MountError, Layer.Services<typeof mounted> | Authenticator | Authorizer | Bans> =
-  mounted
-
-type FallsBack = Tenancy | RecentErrors | RecentChanges
-
-/**
- * @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `RecentErrors` or `RecentChanges`. Without an
- * `Authenticator`, an `Authorizer` or `Bans`, the routes that need them answer with an error.
- */
-export const layer: Layer.Layer<never, MountError, Exclude<Layer.Services<typeof mounted>, FallsBack>> = Layer.provide(
-  mounted,
-  OptionalParts.layerFallback()
-)

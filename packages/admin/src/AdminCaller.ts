@@ -26,7 +26,7 @@ export interface AdminCallerService {
 export const nobody: AdminCallerService = { role: undefined, user: undefined }
 export const administrator: AdminCallerService = { role: "administrator", user: undefined }
 
-export class AdminCaller extends Context.Reference("@effectmq/server/AdminCaller", {
+export class AdminCaller extends Context.Reference("@effectmq/admin/AdminCaller", {
   defaultValue: (): AdminCallerService => nobody
 }) {}
 

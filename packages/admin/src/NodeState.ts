@@ -36,7 +36,7 @@ export interface NodeStateService {
   readonly certificates?: Array<Effect.Effect<void, { readonly message: string }>>
 }
 
-export class NodeState extends Context.Service<NodeState, NodeStateService>()("@effectmq/server/NodeState") {}
+export class NodeState extends Context.Service<NodeState, NodeStateService>()("@effectmq/admin/NodeState") {}
 
 const sinceNow = (): (() => number) => {
   const startedMs = performance.now()

@@ -19,7 +19,10 @@ import type { Live } from "@effectmq/schemas/config/Live"
 import type { Resolved, Settings } from "@effectmq/schemas/config/Settings"
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
+import type { AclRules } from "@effectmq/security/acl/core/AclRules"
 import type { Audit } from "@effectmq/security/Audit"
+import type { Authorizer } from "@effectmq/security/Authorizer"
+import type { Bans } from "@effectmq/security/Bans"
 import * as OptionalParts from "@effectmq/security/OptionalParts"
 import type { PasswordHash } from "@effectmq/security/PasswordHash"
 import type { RecentErrors } from "@effectmq/security/RecentErrors"
@@ -28,7 +31,7 @@ import * as Effect from "effect/Effect"
 import type * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import type { Scope } from "effect/Scope"
-import type { RuleTrial } from "./access/AclTrial.js"
+import type { AdminServer } from "./AdminServer.js"
 import type { AdminError } from "./http/AdminRequest.js"
 import type { AdminView, ScrapeEndpoint } from "./protocols/AdminView.js"
 import type { MergedList } from "./http/ListOrder.js"
@@ -102,6 +105,16 @@ export interface ProtocolAdmin {
   storedTopic?(name: string): Result.Result<StoredTopic, string>
 }
 
+/** The rules of a tenant without and with the one that is tried. */
+export interface RuleTrial {
+  readonly before: AclRules
+  readonly after: AclRules
+  /** Where no rule applies. */
+  readonly isAllowed: boolean
+  readonly isSuperuser: (user: string) => boolean
+  readonly rolesOf?: (client: Pick<ConnectedClient, "user" | "external">) => ReadonlyArray<string>
+}
+
 export interface StoredTopic {
   readonly name: string
   /** A client with the right to it creates the topic by using it. */
@@ -109,12 +122,10 @@ export interface StoredTopic {
 }
 
 export interface RecordCodecs {
-  /** undefined: no schema is known for the record. */
-  decoder(topic: Topic): (value: Buffer, headers: ReadonlyArray<RecordHeader>) => DecodedValue | undefined
-  /** The same without holding the event loop: large schemas and payloads are decoded in a worker thread. It is preferred. */
-  yieldingDecoder?(topic: Topic): (value: Buffer, headers: ReadonlyArray<RecordHeader>) => Effect.Effect<DecodedValue | undefined>
-  /** As `yieldingDecoder`, for keys. It is undefined if the topic's keys have no schema. */
-  keyDecoder?(topic: Topic): ((key: Buffer) => Effect.Effect<DecodedValue | undefined>) | undefined
+  /** Gives undefined if no schema is known for the record. Large schemas and payloads are decoded in a worker thread. */
+  decoder(topic: Topic): (value: Buffer, headers: ReadonlyArray<RecordHeader>) => Effect.Effect<DecodedValue | undefined>
+  /** As `decoder`, for keys. It is undefined if the topic's keys have no schema. */
+  keyDecoder(topic: Topic): ((key: Buffer) => Effect.Effect<DecodedValue | undefined>) | undefined
   encode(topic: Topic, subject: string, json: Buffer): Result.Result<Buffer, string>
 }
 
@@ -142,7 +153,8 @@ export interface ReaderTrial extends Pick<RouteStep, "kind" | "name" | "verdict"
   }>
 }
 
-export type ResourceNeeds = Metadata | Controller | Audit | PasswordHash | RecentErrors | ServerSettings
+export type ResourceNeeds =
+  Metadata | Controller | Audit | Authorizer | Bans | PasswordHash | RecentErrors | ServerSettings | AdminServer
 
 export interface Resources {
   /** Role and schemas of each route of `handlers`. */

@@ -24,7 +24,7 @@ export interface ServerSettingsService {
   readonly live: Live<Settings>
 }
 
-export class ServerSettings extends Context.Service<ServerSettings, ServerSettingsService>()("@effectmq/server/ServerSettings") {}
+export class ServerSettings extends Context.Service<ServerSettings, ServerSettingsService>()("@effectmq/admin/ServerSettings") {}
 
 export const make = (atStart: Resolved): ServerSettingsService => {
   const overlaid = new LiveCell<Overlaid>({ resolved: atStart, ignored: [] })

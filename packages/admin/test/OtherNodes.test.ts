@@ -42,7 +42,7 @@ const untilTimerAt = (atMs: number) => Effect.repeat(Effect.yieldNow, { until: (
 it("waits longer than ten seconds for an object of a node that gives signs of life", () =>
   Effect.gen(function* () {
     const [asking, owning] = [yield* transportOf(1), yield* transportOf(2)]
-    const owner = { nodeId: 2, version: "0.8.4", roles: ["broker"], rpcAddress: `${owning.host}:${owning.port}` }
+    const owner = { nodeId: 2, version: "0.11.0", roles: ["broker"], rpcAddress: `${owning.host}:${owning.port}` }
     const image = { ...emptyImage, nodesById: emptyImage.nodesById.set("2", owner as never) }
     const metadata = { image: () => image } as MetadataService
     const apiOf = (transport: typeof asking, app: Effect.Effect<HttpServerResponse.HttpServerResponse>) =>

@@ -41,12 +41,12 @@ it.effect("resumes writes when the coordinator is lost, and does not confirm tha
   }).pipe(Effect.scoped, Effect.provide(Layer.provide(layer, engines)))
 })
 
-const imageWith = (changes: Partial<ShardGroup> = {}, version = "0.7.0"): Image => {
+const imageWith = (changes: Partial<ShardGroup> = {}): Image => {
   const replicas = [1, 2, 3]
   // Without `isStoreless`, each node would have an implicit shard group too.
   const node = {
     name: "",
-    version,
+    version: "0.11.0",
     addresses: [],
     roles: [],
     isStoreless: true,
@@ -77,7 +77,6 @@ it.each<readonly [string, Partial<Capture>, problems: number, warnings: number]>
   ["a follower that is not yet listed as in sync", { after: imageWith({ inSync: [1, 3] }) }, 1, 0],
   ["a single replica without a quorum", { after: imageWith({ replicas: [2] }), hasQuorum: false }, 0, 1],
   ["a node without a quorum", { paused: [], hasQuorum: false }, 0, 1],
-  ["a primary of an older release", { paused: [], after: imageWith({}, "0.6.0") }, 0, 1],
   ["a node without a replica", { nodeIds: [4] }, 0, 1]
 ])("judges the capture of %s", (_, changes, problems, warnings) => {
   const found = checkCapture({

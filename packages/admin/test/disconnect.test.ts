@@ -3,7 +3,7 @@ import { createServer } from "node:http"
 import { type AddressInfo, connect } from "node:net"
 import type { HttpServerRequest } from "effect/http/HttpServerRequest"
 import { expect, it, onTestFinished } from "vitest"
-import { disconnect } from "../src/callers/AdminGuard.js"
+import { disconnect } from "../src/http/disconnect.js"
 
 it("a client of HTTP/1.0 cannot take a response that was cut off for a whole one", async () => {
   const server = createServer().listen(0, "127.0.0.1")

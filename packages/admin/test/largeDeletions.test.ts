@@ -7,7 +7,6 @@ import * as Definitions from "@effectmq/metadata/Definitions"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import type { AmqpDefinition } from "@effectmq/schemas/metadata/AmqpDefinition"
-import { compatibilityLevel, compatibilityLevelName } from "@effectmq/schemas/metadata/CompatibilityLevel"
 import { roleGrants, roles } from "@effectmq/schemas/metadata/Role"
 import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Effect from "effect/Effect"
@@ -20,12 +19,6 @@ import { dispatch } from "../src/http/dispatch.js"
 
 const run = <E>(test: Effect.Effect<void, E, Metadata | Controller>) =>
   Effect.runPromise(Effect.provide(test, MetadataStore.layerMemory()))
-
-const addOldNode = Effect.gen(function* () {
-  yield* Definitions.change("default", [Definitions.put(compatibilityLevel, compatibilityLevelName, { level: 2 })])
-  const node = { nodeId: 2, name: "old", version: "0.7.0", addresses: [], roles: [] }
-  yield* (yield* Controller).submit({ _tag: "RegisterNode", ...(yield* stamp), ...node })
-})
 
 const grant = (user: string, ...names: Array<string>) =>
   Definitions.put(
@@ -45,65 +38,31 @@ const request = (method: string, path: string) =>
     Effect.flatMap((response) => Effect.promise(() => HttpServerResponse.toWeb(response).text()))
   )
 
-it.each([false, true])(
-  "a tenant's AMQP objects go in one command, and stay if the tenant is in use (old node: %s)",
-  (hasOldNode) =>
-    run(
-      Effect.gen(function* () {
-        const [metadata, controller, tenant] = [yield* Metadata, yield* Controller, "acme"]
-        const change = (put: Array<AmqpDefinition>, deleted: Array<string> = []) =>
-          Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant, put, deleted }))
-        const common = { autoDelete: false, arguments: "" }
-        if (hasOldNode) yield* addOldNode
-        yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant, quota: {} })
-        yield* change(
-          Array.from({ length: 2500 }, (_, at) => ({
-            kind: "exchange",
-            name: `x${at}`,
-            type: "direct",
-            internal: false,
-            ...common
-          }))
-        )
-        yield* change([{ kind: "queue", name: "q", ...common }])
-        expect(yield* Effect.flip(deleteUnusedTenant(tenant))).toMatchObject({ reason: "it has queues" })
-        yield* change([], ["queue/q"])
-        const removed: Array<number> = []
-        metadata.onChange(({ amqp }) => removed.push(amqp.removed.size))
-        yield* deleteUnusedTenant(tenant)
-        expect(removed.filter((count) => count > 0)).toEqual([2500])
-        expect(metadata.image().tenantsById.has(tenant)).toBe(false)
-      })
-    )
-)
-
-const exchangesOf = (count: number, nameLength: number) =>
-  Array.from({ length: count }, (_, at): AmqpDefinition => {
-    return {
-      kind: "exchange",
-      name: `${at}`.padStart(nameLength, "x"),
-      type: "direct",
-      internal: false,
-      autoDelete: false,
-      arguments: ""
-    }
-  })
-
-const putAmqp = (put: ReadonlyArray<AmqpDefinition>) =>
-  Effect.flatMap(Effect.all([Controller, stamp]), ([controller, stamped]) =>
-    controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant: "acme", put, deleted: [] })
-  )
-
-it("a tenant in use is refused for its size if older nodes would not allow its deletion once it is unused", () =>
+it("a tenant's AMQP objects go in one command, and stay if the tenant is in use", () =>
   run(
     Effect.gen(function* () {
-      const controller = yield* Controller
-      yield* addOldNode
-      yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant: "acme", quota: {} })
-      yield* putAmqp([{ kind: "queue", name: "q", autoDelete: false, arguments: "" }])
-      for (const nameLength of [1000, 1001]) yield* putAmqp(exchangesOf(600, nameLength))
-      expect(yield* Effect.flip(deleteUnusedTenant("acme"))).toMatchObject({ _tag: "UpgradeNeeded", nodeId: 2 })
-      expect((yield* Metadata).image().amqpByKey.sizeOf("acme")).toBe(1201)
+      const [metadata, controller, tenant] = [yield* Metadata, yield* Controller, "acme"]
+      const change = (put: Array<AmqpDefinition>, deleted: Array<string> = []) =>
+        Effect.flatMap(stamp, (stamped) => controller.submit({ _tag: "ChangeAmqp", ...stamped, tenant, put, deleted }))
+      const common = { autoDelete: false, arguments: "" }
+      yield* controller.submit({ _tag: "CreateTenant", ...(yield* stamp), tenant, quota: {} })
+      yield* change(
+        Array.from({ length: 2500 }, (_, at) => ({
+          kind: "exchange",
+          name: `x${at}`,
+          type: "direct",
+          internal: false,
+          ...common
+        }))
+      )
+      yield* change([{ kind: "queue", name: "q", ...common }])
+      expect(yield* Effect.flip(deleteUnusedTenant(tenant))).toMatchObject({ reason: "it has queues" })
+      yield* change([], ["queue/q"])
+      const removed: Array<number> = []
+      metadata.onChange(({ amqp }) => removed.push(amqp.removed.size))
+      yield* deleteUnusedTenant(tenant)
+      expect(removed.filter((count) => count > 0)).toEqual([2500])
+      expect(metadata.image().tenantsById.has(tenant)).toBe(false)
     })
   ))
 

@@ -2,7 +2,7 @@ import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
 import { administrator, nobody } from "../src/AdminCaller.js"
 import { partBytes } from "../src/forwarding/longAnswers.js"
-import { GatheredBodies, mayImport, sendInParts, takesNoParts } from "../src/forwarding/longBodies.js"
+import { GatheredBodies, mayImport, sendInParts } from "../src/forwarding/longBodies.js"
 
 const request = { method: "POST", url: "/import", body: `x${"😀".repeat(partBytes)}` }
 
@@ -31,11 +31,6 @@ it("a body beyond the limit of bytes is refused and forgotten", () => {
 it("a part whose predecessors have expired is refused", () => {
   const last = { ...request, bodyPart: { id: "expired", from: 5, isLast: true } }
   expect(Effect.runSync(new GatheredBodies().receive(last, () => Effect.die("carried out"))).status).toBe(503)
-})
-
-it("an earlier release never gets the request itself", () => {
-  const answer = sendInParts(request, ({ url }) => Effect.succeed({ status: url === request.url ? 200 : 404, body: "" }))
-  expect(Effect.runSync(answer)).toBe(takesNoParts)
 })
 
 it("only the import of an administrator of the cluster is passed on", () => {

@@ -1,15 +1,23 @@
 /**
  * A long watched answer is compared and sent in slices, and is never decoded as a whole.
  */
+import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import * as Stream from "effect/Stream"
 import { expect, it, onTestFinished, vi } from "vitest"
+import * as AdminServer from "../src/AdminServer.js"
+import * as NodeState from "../src/NodeState.js"
 import * as EventsResource from "../src/watches/EventsResource.js"
 import { answerOfBytes, isSameAnswer } from "../src/watches/answerBytes.js"
 import { portionBytes } from "../src/http/Portion.js"
 import * as Watches from "../src/watches/Watches.js"
 import { dispatch } from "../src/http/dispatch.js"
+
+const server = AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: false }).pipe(
+  Layer.provide([NodeState.layer, PrometheusMeters.layer()])
+)
 
 /** The pieces of the first event. */
 const piecesOf = (answer: Watches.Answer) =>
@@ -21,7 +29,7 @@ const piecesOf = (answer: Watches.Answer) =>
     )
     const pieces = body._tag === "Stream" ? body.stream : Stream.empty
     return [...(yield* Stream.runCollect(Stream.takeUntil(pieces, (piece) => piece.at(-1) === 0x0a)))]
-  }).pipe(Effect.scoped, Effect.runPromise)
+  }).pipe(Effect.scoped, Effect.provide(server), Effect.runPromise)
 
 const eventOf = (body: string) => `data: {"watch":"/list","status":200,"body":${body}}\n\n`
 

@@ -3,7 +3,9 @@ import { once } from "node:events"
 import { createServer, type RequestListener } from "node:http"
 import type { AddressInfo } from "node:net"
 import { Metadata } from "@effectmq/metadata/Metadata"
+import { Authenticator } from "@effectmq/security/Authenticator"
 import * as Effect from "effect/Effect"
+import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished } from "vitest"
 import { errorResponse, ok } from "../src/http/AdminRequest.js"
 import { AdminServer } from "../src/AdminServer.js"
@@ -33,6 +35,7 @@ it("lets the event loop turn between the reads of one request", async () => {
   const served = serveView(view).pipe(
     Effect.provideService(AdminServer, { gate: {}, guarded, listen } as never),
     Effect.provideService(Metadata, {} as never),
+    Effect.provide(Layer.mock(Authenticator, { open: () => true })),
     Effect.scoped
   )
   await Effect.runPromise(served)

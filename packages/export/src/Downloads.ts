@@ -3,7 +3,8 @@
  * and a client that has stopped reading loses its turn.
  */
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
-import { addressOf, disconnect } from "@effectmq/admin/callers/AdminGuard"
+import { addressOf } from "@effectmq/admin/callers/AdminGuard"
+import { disconnect } from "@effectmq/admin/http/disconnect"
 import { AdminError } from "@effectmq/admin/http/AdminRequest"
 import { currentRequester, FairQueue } from "@effectmq/runtime/scheduler/FairQueue"
 import { memoryStage, processMemory } from "@effectmq/runtime/memory/ProcessMemory"

@@ -3,9 +3,9 @@
  */
 import * as HttpServerRequest from "effect/http/HttpServerRequest"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
-import { disconnect } from "@effectmq/admin/callers/AdminGuard"
+import { disconnect } from "@effectmq/admin/http/disconnect"
 import { AdminError, audited, badRequest, notFound, ok, pathPart } from "@effectmq/admin/http/AdminRequest"
-import { checkMayReadTopic } from "@effectmq/admin/callers/CallerRights"
+import { checkMayReadTopic, type RightsNeeds } from "@effectmq/admin/callers/CallerRights"
 import { handle, type RouteRequest } from "@effectmq/admin/http/handle"
 import { checkStillIn } from "@effectmq/admin/watches/EventsResource"
 import type { Resources } from "@effectmq/admin/Protocol"
@@ -89,7 +89,7 @@ export const exportResourcesUpTo = (runningMax?: number): Effect.Effect<Resource
       yield* audited(topic.tenant, "topic-export", topic.name, plan.range.slice(0, 1000))
       const httpRequest = yield* HttpServerRequest.HttpServerRequest
       const stillIn = yield* checkStillIn
-      const admitted = Effect.provide(Effect.andThen(stillIn, checkMayReadTopic(topic)), yield* Effect.context<Metadata>())
+      const admitted = Effect.provide(Effect.andThen(stillIn, checkMayReadTopic(topic)), yield* Effect.context<RightsNeeds>())
       const file = Stream.provideContext((yield* loaded).stream(topic, ranges, { ...plan, format }), context)
       const content = watched(file).pipe(
         Stream.tap(() => admitted),

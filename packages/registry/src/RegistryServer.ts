@@ -22,7 +22,6 @@ export const layer: Layer.Layer<never, AdminListenError, Needs> = Layer.effectDi
   Effect.gen(function* () {
     const { gate, listen } = yield* AdminServer
     const { settings, sources } = (yield* ServerSettings).atStart
-    if (gate === undefined || listen === undefined) return
     if (!settings["registry.http.enabled"] || !settings["node.roles"].includes("broker")) return
     const handler = yield* restHandler(gate, settings["auth.cacheSeconds"])
     for (const key of ["registry.http.port", "registry.https.port"] as const) {

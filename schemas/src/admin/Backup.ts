@@ -10,13 +10,9 @@
  * | `settings.yaml` | what was set in file, environment and flags; no secrets |
  * | `backup.json` | `BackupContents`, the last file: where it is missing, so is more |
  */
-import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
 
 export const backupFormat = 1
-
-/** The release that first answered `BackupRpcs`, and so can be captured together with other nodes. */
-export const backupCallsSince = versionOf("backup-calls")
 
 export const backupNames = {
   contents: "backup.json",

@@ -1,15 +1,9 @@
 /**
  * Settings of identity providers that do not fit together.
  */
+import { isPrivateUrl } from "../limits/isPrivateUrl.js"
 import { keys } from "./Keys.js"
-import type { KeyName, Resolved, Settings } from "./Settings.js"
-
-/** Keys and secrets travel by TLS, except within one machine. */
-export const isPrivateUrl = (text: string): boolean => {
-  if (!URL.canParse(text)) return false
-  const { hostname, protocol } = new URL(text)
-  return protocol === "https:" || (protocol === "http:" && /^(localhost|127(\.\d+){3}|\[::1\])$/.test(hostname))
-}
+import type { KeyName, Resolved, Settings } from "./Resolved.js"
 
 /** The authenticators that these settings turn on. */
 export const configuredAuthenticators = (settings: Settings): ReadonlyArray<string> => [

@@ -2,7 +2,7 @@
  * Values of the cluster's keys that are each right and do not fit together.
  */
 import { hasSomeRoles, isObserver, memberOfText, rolesOf } from "./ClusterNodes.js"
-import type { KeyName, Settings } from "./Settings.js"
+import type { KeyName, Settings } from "./Resolved.js"
 
 const isLoopbackName = (host: string): boolean => host === "localhost" || host === "::1" || /^127(\.\d{1,3}){3}$/.test(host)
 

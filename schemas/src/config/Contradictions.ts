@@ -5,7 +5,7 @@ import { authContradictions } from "./AuthContradictions.js"
 import { clusterContradictions } from "./ClusterContradictions.js"
 import type { ConfigProblem } from "./ConfigError.js"
 import { listenerProtocols } from "./ListenerKeys.js"
-import type { KeyName, Resolved } from "./Settings.js"
+import type { KeyName, Resolved } from "./Resolved.js"
 
 /** Listeners that were told to use one port; one that was told nothing takes another or gives way. */
 const sharedPorts = ({ settings, sources }: Resolved): ReadonlyArray<readonly [KeyName, KeyName]> => {

@@ -10,16 +10,16 @@ import { containsSecret, isSecretName } from "./Redaction.js"
 import { ConfigError, mask } from "./ConfigError.js"
 import type { ConfigProblem, Source } from "./ConfigError.js"
 import { judge, valueOfText } from "./Key.js"
-import type { Key, KeyType } from "./Key.js"
+import type { Key } from "./Key.js"
 import { keys } from "./Keys.js"
 import { nearest } from "./Nearest.js"
+import type { KeyName, Resolved, Settings } from "./Resolved.js"
 import { retiredKeys } from "./retiredKeys.js"
 import { isSecurityKey } from "./SecurityKeys.js"
 import { contradictions } from "./Contradictions.js"
 import { otelSettings } from "./TracingKeys.js"
 
-export type Settings = { readonly [Name in keyof typeof keys]: KeyType<(typeof keys)[Name]> }
-export type KeyName = keyof Settings
+export type { KeyName, Resolved, Settings }
 
 export const keyNames = Object.keys(keys) as ReadonlyArray<KeyName>
 
@@ -55,13 +55,6 @@ export interface SettingsInput {
   readonly environment?: Readonly<Record<string, string | undefined>>
   /** `key=value` each, as given with `--set`; a later one wins. */
   readonly flags?: ReadonlyArray<string>
-}
-
-export interface Resolved {
-  readonly settings: Settings
-  readonly sources: Readonly<Record<KeyName, Source>>
-  /** The given keys that no longer exist. They are ignored. */
-  readonly retired?: ReadonlyArray<ConfigProblem>
 }
 
 interface Given {

@@ -2,7 +2,7 @@
  * How a mirror or a connector logs in at another Kafka cluster.
  */
 import * as Schema from "effect/Schema"
-import { isPrivateUrl } from "../config/AuthContradictions.js"
+import { isPrivateUrl } from "../limits/isPrivateUrl.js"
 
 const text = (lengthMax: number) => Schema.String.check(Schema.isMinLength(1), Schema.isMaxLength(lengthMax))
 

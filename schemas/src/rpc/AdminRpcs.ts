@@ -8,8 +8,6 @@ import * as Schema from "effect/Schema"
 import { TracedPacket } from "../admin/Trace.js"
 
 export const adminChannel = "admin/2"
-/** @deprecated The channel of release 0.5, which nodes no longer speak. */
-export const legacyAdminChannel = "admin/1"
 
 export const AdminRequest = Rpc.make("AdminRequest", {
   payload: {

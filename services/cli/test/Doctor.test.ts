@@ -46,6 +46,7 @@ const healthy: Facts = {
   nodes: [1, 2, 3].map(node),
   processes: [],
   cluster: { clusterId: "c", askedNodeId: 1, leaderId: 1, term: 1, stale: false, nodes: [1, 2, 3].map(member), groups: [group] },
+  compatibility: { level: 12, newestLevel: 12, pending: [] },
   askedAtMs: nowMs - 10,
   answeredAtMs: nowMs + 10,
   backupAgeMsMax: 2 * dayMs

@@ -7,9 +7,9 @@ import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { describe, expect, it } from "vitest"
 import { type CommandInfo, commandTree, findCommand, fullNameOf } from "../src/commandLine/CommandTree.js"
-import { commands as topCommands, effectmq } from "../src/Effectmq.js"
+import { effectmq } from "../src/Effectmq.js"
 import { examplesByCommand } from "../src/commandLine/Examples.js"
-import { examplesOf, find, page, unknownCommand } from "../src/commandLine/Help.js"
+import { examplesOf, page } from "../src/commandLine/Help.js"
 import { bytes, limit, megabytes, milliseconds, period, seconds } from "../src/options/UnitOptions.js"
 import { usageError } from "../src/commandLine/UsageErrors.js"
 import { outcomeOf, wordsOf } from "./parseOnly.js"
@@ -32,12 +32,6 @@ describe("the help", () => {
   it("reaches nested commands", () => {
     expect(commands.length).toBeGreaterThan(150)
     expect(page(findCommand(tree, ["rocketmq", "group", "set"]))).toMatch(/^ +--retries integer /m)
-  })
-
-  it("can be looked up with the functions of release 0.6.0", () => {
-    expect(page(find(effectmq, topCommands, ["config"]))).toMatch(/^ {2}validate +\S/m)
-    const misspelled = ["topic", "creat"]
-    expect(unknownCommand(find(effectmq, topCommands, misspelled), misspelled)).toContain("Did you mean create?")
   })
 
   it("has an example for every command, and none for a command that does not exist", () => {

@@ -92,7 +92,9 @@ describe("config", { timeout }, () => {
   it("refuses a file that is no UTF-8, and says so", async () => {
     const utf16 = join(directory, "utf16.yaml")
     await writeFile(utf16, Buffer.from("\ufeffnode.name: a\n", "utf16le"))
-    expect((await run(["config", "validate", "--config", utf16])).stderr).toContain("is written in UTF-16: save it as UTF-8")
+    expect((await run(["config", "validate", "--config", utf16])).stderr).toMatch(
+      /is not UTF-8 text in line 1\..*UTF-16.*: save it as UTF-8/
+    )
     const latin = join(directory, "latin.yaml")
     await writeFile(latin, Buffer.from("log.level: info\nnode.name: Zürich\n", "latin1"))
     expect(await run(["config", "validate", "--config", latin])).toMatchObject({

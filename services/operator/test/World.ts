@@ -33,6 +33,7 @@ export class World {
   private readonly draining = new Set<number>()
   /** Of running nodes: ticks since their start. */
   private readonly ages = new Map<number, number>()
+  private readonly imagesById = new Map<number, string | undefined>()
   private readonly storing = new Set<number>()
   private version = 0
 
@@ -99,6 +100,13 @@ export class World {
     this.objects.delete(`PersistentVolumeClaim/mq-${id}`)
     this.objects.delete(`Pod/mq-${id}-0`)
     this.ages.delete(id)
+  }
+
+  /** As `kubectl delete statefulset` does, it takes the pods along. */
+  deleteStatefulSets(): this {
+    for (const [key, { kind }] of this.objects) if (kind === "StatefulSet" || kind === "Pod") this.objects.delete(key)
+    this.ages.clear()
+    return this
   }
 
   private voters(): Array<number> {
@@ -189,12 +197,16 @@ export class World {
     const { args = [], image } = spec.containers[0] ?? {}
     const has = (text: string) => args.some((word) => new RegExp(text).test(word))
     if (has("rack=nowhere")) return
-    const runs = image !== "broken" && (has("roles=broker") || this.objects.has(`PersistentVolumeClaim/${set.metadata.name}`))
+    // The image "migrating" is a release that refuses to start while a node of an earlier release runs.
+    const isBesideOther = [...this.ages.keys()].some((other) => this.imagesById.get(other) !== image)
+    const fails = image === "broken" || (image === "migrating" && isBesideOther)
+    const runs = !fails && (has("roles=broker") || this.objects.has(`PersistentVolumeClaim/${set.metadata.name}`))
     const status = runs ? { podIP: "192.0.2.1", conditions: [{ type: "Ready", status: "True" }] } : {}
-    if (!runs && image !== "broken") return
+    if (!runs && !fails) return
     this.objects.set(`Pod/${name}`, { kind: "Pod", metadata: { ...metadata, name }, spec, status } as Pod)
     if (!runs) return
     this.ages.set(id, 0)
+    this.imagesById.set(id, image)
     this.copies ||= Number(this.objects.get("ConfigMap/mq-nodes")?.data?.copies)
     if (has("roles=.*journal")) this.storing.add(id)
     if (!has("roles=meta")) this.parts.set(id, "observer")

@@ -79,6 +79,18 @@ it("stops an upgrade at a node that does not start, and takes it back without to
   expect(others.filter((pod) => world.all("Pod").includes(pod))).toHaveLength(2)
 })
 
+it.each<Partial<ClusterSpec>>([
+  { nodes: { replicas: 3 } },
+  { meta: { replicas: 3 }, journals: { replicas: 3 }, brokers: { replicas: 1 } }
+])("finishes an upgrade that needs a full stop once the StatefulSets are deleted, and keeps the volumes: %j", (pools) => {
+  const world = change(running(pools), { image: "migrating" })
+  expect(text(world, "StatefulSet").match(/"migrating"/g)).toHaveLength(1)
+  const [claims, sets] = [world.all("PersistentVolumeClaim"), names(world, "StatefulSet").sort()]
+  expect(world.deleteStatefulSets().settle().conditionOf("Ready")?.status).toBe("True")
+  expect(text(world, "Pod").match(/"migrating"/g)).toHaveLength(sets.length)
+  expect([world.all("PersistentVolumeClaim"), names(world, "StatefulSet").sort()]).toEqual([claims, sets])
+})
+
 it("does not restart the last working node when a failing image has cost the quorum", () => {
   const world = change(running(), { image: "broken" })
   const [survivor] = world.all("Pod")

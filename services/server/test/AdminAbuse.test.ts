@@ -8,13 +8,12 @@ import * as Effect from "effect/Effect"
 import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
-import * as AdminApi from "../src/admin/AdminApi.js"
 import * as AdminServer from "@effectmq/admin/AdminServer"
-import { api, layer, parts } from "./adminHarness.js"
+import { api, layer, mqttAdminApi, parts } from "./adminHarness.js"
 
 const quick = { headersMs: 50, requestMs: 100, closeMs: 50 }
 
-const impatient = AdminApi.layer.pipe(
+const impatient = mqttAdminApi.pipe(
   Layer.provideMerge(AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: true, timeouts: quick })),
   Layer.provideMerge(parts(settingsWith({ "admin.http.port": 0 })))
 )
@@ -57,7 +56,7 @@ describe("slow clients of the admin server", () => {
         const scope = yield* Scope.make()
         const patient = { ...AdminServer.defaultAdminTimeouts, closeMs: 50 }
         const server = AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: true, timeouts: patient })
-        const whole = AdminApi.layer.pipe(Layer.provideMerge(server), Layer.provideMerge(parts(settingsWith({}))))
+        const whole = mqttAdminApi.pipe(Layer.provideMerge(server), Layer.provideMerge(parts(settingsWith({}))))
         const context = yield* Layer.buildWithScope(whole, scope)
         const { port } = yield* Effect.provide(AdminServer.AdminServer, context)
         const socket = yield* Effect.promise(() => connected(port, text))

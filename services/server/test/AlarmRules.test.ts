@@ -39,6 +39,9 @@ class Node {
   constructor() {
     const sources: AlarmSources = {
       storageError: () => this.error,
+      sharedStoreError: () => undefined,
+      fullHeap: () => undefined,
+      relieveMemory: () => 0,
       tierFault: () => this.tierFault,
       mergeBacklog: () => this.mergeBacklog,
       connections: () => this.connections,

@@ -1,5 +1,5 @@
 /**
- * Tenants, quotas, alarms and the like: the strict names require them, and the deprecated ones use what is there.
+ * The types of the Layers require tenants, quotas, alarms and the other optional parts.
  */
 import type * as AdminApi from "@effectmq/admin/AdminApi"
 import * as Protocols from "@effectmq/admin/Protocols"
@@ -15,15 +15,13 @@ import type { Audit } from "@effectmq/security/Audit"
 import type { Authenticator } from "@effectmq/security/Authenticator"
 import type { Authorizer } from "@effectmq/security/Authorizer"
 import type { Bans } from "@effectmq/security/Bans"
-import { loginPorts } from "@effectmq/security/login/Login"
-import * as OptionalParts from "@effectmq/security/OptionalParts"
+import type * as OptionalParts from "@effectmq/security/OptionalParts"
 import type { RecentChanges } from "@effectmq/security/RecentChanges"
 import * as RecentErrors from "@effectmq/security/RecentErrors"
 import * as Tenancy from "@effectmq/security/Tenancy"
 import * as TenantQuotas from "@effectmq/security/TenantQuotas"
-import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { expect, expectTypeOf, it } from "vitest"
+import { expectTypeOf, it } from "vitest"
 import * as Presets from "../src/Presets.js"
 import { wordOfTheDay } from "./composing.example.js"
 
@@ -32,11 +30,9 @@ type OfLogin = Tenancy.Tenancy | TenantQuotas.TenantQuotas
 type OfMqtt = OfLogin | RecentErrors.RecentErrors | Alarms.Alarms
 type OfKafka = OfLogin | RecentErrors.RecentErrors | Audit
 
-/** The optional parts that a Layer requires. */
-const needs = <A, E, R>(_layer: Layer.Layer<A, E, R>) => expectTypeOf<Extract<R, Parts>>()
 const options = { listeners: [] }
 
-it("the strict names require the optional parts", () => {
+it("the Layers require the optional parts", () => {
   const only = <A, E, R>(layer: Layer.Layer<A, E, R>) => layer as unknown as Extract<R, Parts>
   expectTypeOf(only(MqttServer.layerStrict(options))).toEqualTypeOf<OfMqtt>()
   expectTypeOf(only(KafkaServer.layerStrict(options))).toEqualTypeOf<OfKafka>()
@@ -45,15 +41,8 @@ it("the strict names require the optional parts", () => {
   expectTypeOf(only(Protocols.layer([Kafka.registration]))).toEqualTypeOf<OfKafka>()
   expectTypeOf(only(Protocols.layer([Amqp.registration]))).toEqualTypeOf<OfMqtt | Audit>()
   expectTypeOf(only(Protocols.layer([RocketMq.registration]))).toEqualTypeOf<OfLogin>()
-  type Added = Exclude<Layer.Services<typeof AdminApi.layerStrict>, Layer.Services<typeof AdminApi.layer>>
-  expectTypeOf<Added>().toEqualTypeOf<
-    Tenancy.Tenancy | RecentErrors.RecentErrors | RecentChanges | Authenticator | Authorizer | Bans
-  >()
-})
-
-it("the deprecated names require none", () => {
-  needs(Layer.mergeAll(KafkaServer.layer(options), AmqpServer.layer(options))).toBeNever()
-  needs(Protocols.layer([Kafka.protocol, Amqp.protocol])).toBeNever()
+  type Checked = Tenancy.Tenancy | RecentErrors.RecentErrors | RecentChanges | Authenticator | Authorizer | Bans
+  expectTypeOf<Extract<Layer.Services<typeof AdminApi.layerStrict>, Checked>>().toEqualTypeOf<Checked>()
 })
 
 it("one forgotten part does not compile", () => {
@@ -69,14 +58,4 @@ it("one forgotten part does not compile", () => {
   launch(Layer.provide(rest, [Tenancy.layerNone, Alarms.layerNone]))
   // @ts-expect-error: no Alarms
   launch(Layer.provide(rest, [Tenancy.layerNone, TenantQuotas.layerNone]))
-})
-
-it("a fallback takes the part that is provided to its own user, else none", async () => {
-  const quotas = TenantQuotas.fixed({ messagesPerSecond: 1 })
-  const seen: Array<unknown> = []
-  const user = () =>
-    Layer.provide(Layer.effectDiscard(Effect.map(loginPorts, (ports) => seen.push(ports.quotas))), OptionalParts.layerFallback())
-  const both = Layer.provide(user(), Layer.provide(user(), Layer.succeed(TenantQuotas.TenantQuotas, quotas)))
-  await Effect.runPromise(Effect.provide(Effect.void, Layer.provide(both, [wordOfTheDay, Presets.allowAll])))
-  expect(seen).toEqual([quotas, undefined])
 })

@@ -13,14 +13,13 @@ import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import * as Option from "effect/Option"
 import * as Layer from "effect/Layer"
-import * as AdminApi from "../src/admin/AdminApi.js"
 import * as AdminServer from "@effectmq/admin/AdminServer"
 import { AdminCaller, administrator } from "@effectmq/admin/AdminCaller"
 import { guard } from "@effectmq/admin/callers/AdminGuard"
 import { stillIn } from "@effectmq/admin/watches/EventsResource"
 import { SignIns } from "@effectmq/admin/callers/SignIns"
 import { WrongGuesses } from "@effectmq/admin/callers/WrongGuesses"
-import { api, layer, parts } from "./adminHarness.js"
+import { api, layer, mqttAdminApi, parts } from "./adminHarness.js"
 
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })
 const admin = bearer("right")
@@ -67,7 +66,7 @@ describe("signing in", () => {
       Object.assign(principal, { tenant: "shop", expiresAtMs: undefined })
       expect((yield* post({ user: "vera", password: "hers in the shop" })).status).toBe(401)
     }).pipe(
-      Effect.provide(AdminApi.layer.pipe(Layer.provideMerge(server), Layer.provide(own), Layer.provide(parts(settingsWith({})))))
+      Effect.provide(mqttAdminApi.pipe(Layer.provideMerge(server), Layer.provide(own), Layer.provide(parts(settingsWith({})))))
     )
   })
 
@@ -298,7 +297,7 @@ describe("TLS", () => {
       expect([status, (yield* api("/status")).status]).toEqual([200, 200])
     }).pipe(
       Effect.provide(
-        AdminApi.layer.pipe(
+        mqttAdminApi.pipe(
           Layer.provideMerge(
             AdminServer.layer({
               host: "127.0.0.1",

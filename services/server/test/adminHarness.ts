@@ -6,7 +6,10 @@ import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
 import * as Messaging from "@effectmq/messaging/Messaging"
 import type { AuditEvent } from "@effectmq/security/Audit"
+import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
 import * as AuditLog from "@effectmq/security/AuditLog"
+import * as Bans from "@effectmq/security/Bans"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as PasswordHash from "@effectmq/security/PasswordHash"
 import * as UsersAuthenticator from "@effectmq/security/UsersAuthenticator"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -18,8 +21,10 @@ import { join } from "node:path"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
-import * as AdminApi from "../src/admin/AdminApi.js"
+import * as AdminApi from "@effectmq/admin/AdminApi"
 import * as AdminServer from "@effectmq/admin/AdminServer"
+import { ServedProtocols } from "@effectmq/admin/Protocol"
+import { mqttAdmin } from "@effectmq/mqtt/admin/mqttAdmin"
 import type { SessionFacts } from "@effectmq/mqtt/admin/Sessions"
 import { Sessions } from "@effectmq/mqtt/admin/Sessions"
 import * as NodeState from "@effectmq/admin/NodeState"
@@ -102,13 +107,20 @@ const withoutUsers = (settings: Settings) =>
       auditEvents.length = 0
       return AuditLog.layerMemory(auditEvents)
     }),
+    AclAuthorizer.layerAllowAll,
+    Bans.layerNone,
     sessionsLayer,
     messagesInMemory
   ).pipe(
     Layer.provideMerge(ClusterSettings.layer),
     Layer.provideMerge(Layer.merge(MetadataStore.layerMemory(), settingsLayer(settings))),
-    Layer.provideMerge(Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer))
+    Layer.provideMerge(Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer, OptionalParts.layerNone))
   )
+
+const onlyMqtt = Effect.map(Sessions, (sessions) => new Map([["mqtt", mqttAdmin(sessions)]]))
+
+/** The admin API of a node that serves only MQTT. */
+export const mqttAdminApi = Layer.provide(AdminApi.layerStrict, Layer.effect(ServedProtocols, onlyMqtt))
 
 export const layer = (overrides: Partial<Settings> = {}) => {
   const settings = settingsWith({ "admin.http.port": 0, ...overrides })
@@ -118,7 +130,7 @@ export const layer = (overrides: Partial<Settings> = {}) => {
     token: settings["admin.token"],
     metrics: settings["metrics.enabled"]
   })
-  return AdminApi.layer.pipe(Layer.provideMerge(server), Layer.provideMerge(parts(settings)))
+  return mqttAdminApi.pipe(Layer.provideMerge(server), Layer.provideMerge(parts(settings)))
 }
 
 /** The whole server, on free ports and a folder of its own. */

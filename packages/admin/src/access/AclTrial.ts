@@ -26,6 +26,7 @@ import {
 import { KeyRules, type KeySubject } from "@effectmq/security/acl/core/KeyRules"
 import * as Effect from "effect/Effect"
 import { lookThrough } from "../http/NamePages.js"
+import type { RuleTrial } from "../Protocol.js"
 
 /** The rules of a tenant, in order, and what holds where none applies. */
 export interface RulesOfTenant {
@@ -103,16 +104,6 @@ const withRule = (rules: ReadonlyArray<AclRule>, rule: AclRule): ReadonlyArray<A
   [...rules.filter(({ id }) => id !== rule.id), rule].sort(
     (left, right) => left.position - right.position || (left.id < right.id ? -1 : 1)
   )
-
-/** The rules of a tenant without and with the one that is tried. */
-export interface RuleTrial {
-  readonly before: AclRules
-  readonly after: AclRules
-  /** Where no rule applies. */
-  readonly isAllowed: boolean
-  readonly isSuperuser: (user: string) => boolean
-  readonly rolesOf?: (client: Pick<ConnectedClient, "user" | "external">) => ReadonlyArray<string>
-}
 
 export const trialOf = (
   { defaultEffect, rules }: RulesOfTenant,

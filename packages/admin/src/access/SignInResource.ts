@@ -17,15 +17,12 @@ import { adminCredentials, principalCallers, refusalOf, tenantAndUser } from "..
 /** Anybody may send these bodies. They have a few fields, of which the longest is a token. */
 const withoutLogin = { bytesMax: 128 * 1024, valuesMax: 32 }
 
-const gate = Effect.flatMap(AdminServer, ({ gate }) =>
-  gate === undefined ? Effect.fail(notFound("sign-in is not available here")) : Effect.succeed(gate)
-)
+const gate = Effect.map(AdminServer, (server) => server.gate)
 
 const byPassword = (login: string, password: string, address: string) =>
   Effect.gen(function* () {
     const { authenticator, signedIn } = yield* principalCallers
     const refused = unauthorized("unknown user or wrong password")
-    if (authenticator === undefined) return yield* Effect.fail(refused)
     const { tenant, user } = tenantAndUser((yield* Metadata).image(), login)
     const credentials = { ...adminCredentials(address, user, password), tenant, isTenantNamed: user !== login }
     const principal = yield* Effect.mapError(authenticator.authenticate(credentials), (error) =>
@@ -37,7 +34,7 @@ const byPassword = (login: string, password: string, address: string) =>
   })
 
 const signOn = Effect.flatMap(principalCallers, ({ authenticator, signedIn }) =>
-  authenticator?.signOn === undefined
+  authenticator.signOn === undefined
     ? Effect.fail(notFound("single sign-on is not configured: see auth.token.dashboard.clientId"))
     : Effect.succeed({ flow: authenticator.signOn, signedIn })
 )
@@ -57,9 +54,7 @@ const byCode = (answer: SignOnAnswer, address: string) =>
     return signedIn(yield* Effect.mapError(flow.finish({ ...answer, credentials: adminCredentials(address) }), refusalOf))
   })
 
-const isSignOnOffered = Effect.map(principalCallers, ({ authenticator }) =>
-  ok({ isOffered: authenticator?.signOn !== undefined })
-)
+const isSignOnOffered = Effect.map(principalCallers, ({ authenticator }) => ok({ isOffered: authenticator.signOn !== undefined }))
 
 const beginSignOn = handle(coreRoutes, "POST /sign-in/oidc", function* (request) {
   const redirectUri = yield* ownPage((yield* request.body(withoutLogin)).redirectUri)

@@ -1,7 +1,6 @@
 /**
  * `/users`: who may connect. A password is hashed here and never stored, shown or logged.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { sameUser } from "@effectmq/metadata/core/deciders/preconditions"
 import type { UserImportReport, UserSummary } from "@effectmq/schemas/admin/Users"
 import { defaultTenant } from "@effectmq/schemas/Ids"
@@ -81,9 +80,7 @@ export const secretsOf = (
     const bytes = Buffer.from(password, "utf8")
     const passwordHash = yield* hashing.hash(bytes)
     if (!withScram) return { passwordHash }
-    if (hashing.scramSecrets !== undefined && clusterHas((yield* Metadata).image(), "scram-512")) {
-      return { passwordHash, ...(yield* hashing.scramSecrets(bytes)) }
-    }
+    if (hashing.scramSecrets !== undefined) return { passwordHash, ...(yield* hashing.scramSecrets(bytes)) }
     const scram = yield* hashing.scramVerifier(bytes)
     return scram === undefined ? { passwordHash } : { passwordHash, scram }
   }).pipe(Effect.mapError((error) => new AdminError({ status: 503, error: error._tag, message: error.message })))

@@ -16,7 +16,6 @@ export const deleteUnusedTenant = (
     const [metadata, controller] = [yield* Metadata, yield* Controller]
     const image = yield* metadata.sync
     const refusal = asVirtualHost && virtualHostDeletion(image, tenant) ? undefined : refusalOfDeletion(image, tenant)
-    // A needed upgrade is reported first. Otherwise the caller would empty the tenant and still be unable to delete it.
     if (refusal !== undefined) return yield* Effect.fail(refusal)
     yield* controller.submit({ _tag: "DeleteTenant", ...(yield* stamp), tenant, ...(asVirtualHost && { asVirtualHost }) })
   })

@@ -4,7 +4,6 @@
  *
  * Provide it before the shard groups start.
  */
-import { clusterHas, versionOf } from "@effectmq/schemas/Features"
 import { shardGroupCalls } from "@effectmq/cluster/ShardGroupCalls"
 import { ofPartition, register } from "@effectmq/cluster/ShardGroups"
 import { Controller, randomId, stamp } from "@effectmq/metadata/Controller"
@@ -83,8 +82,6 @@ const make = (options: AuditTopicOptions) =>
 
     const created = Effect.gen(function* () {
       if (topicOf(metadata.image(), defaultTenant, auditTopic) !== undefined) return
-      // An older node would show it as a user's topic.
-      if (!clusterHas(metadata.image(), "shard-groups")) return yield* refused(`not all nodes run ${versionOf("shard-groups")}`)
       const topic = { tenant: defaultTenant, name: auditTopic, partitions: auditChains.length }
       yield* Effect.catchTag(
         controller.submit({ _tag: "CreateTopic", ...(yield* stamp), ...topic }),

@@ -99,6 +99,3 @@ export const processBackupsOf = (backupId: string | undefined) =>
     )
     return Object.assign(parts, { areSound: () => soundCount === parts.length })
   })
-
-/** @deprecated Use `processBackupsOf` with an id. Without one, the processes are captured at different moments. */
-export const processBackups = processBackupsOf(undefined)

@@ -2,7 +2,6 @@
  * Decides whether the replicas that a restore could use were captured with every acknowledged write. A problem is worth another attempt.
  * A warning names a limit that another attempt would not remove.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { groupOf, groupsOf, isOffline } from "@effectmq/metadata/core/placement/Groups"
 import type { Image } from "@effectmq/metadata/core/image/Image"
 import type { ShardGroup } from "@effectmq/schemas/metadata/ShardGroup"
@@ -34,8 +33,7 @@ const verdictOn = (group: ShardGroup, { after, before, hasQuorum, nodeIds, pause
   const caughtUp = paused.find((one) => one.groupId === groupId && one.epoch === epoch)?.caughtUp ?? []
   // A restore prefers only the replicas that the metadata list as in sync.
   const preferred = included.filter((nodeId) => nodeId === primary || inSync.includes(nodeId))
-  if (preferred.length > 0 && preferred.every((nodeId) => caughtUp.includes(nodeId))) return "current"
-  return clusterHas(after, "backup-calls") ? "behind" : "unconfirmed"
+  return preferred.length > 0 && preferred.every((nodeId) => caughtUp.includes(nodeId)) ? "current" : "behind"
 }
 
 export const checkCapture = (capture: Capture): BackupFindings => {
@@ -51,10 +49,7 @@ export const checkCapture = (capture: Capture): BackupFindings => {
       (groups) => `the latest writes to ${groups} may be missing, because a replica was behind or the primary was unavailable`
     ),
     warnings: [
-      ...report(
-        "unconfirmed",
-        (groups) => `the latest writes to ${groups} may be missing, because there was no quorum or a node ran an older release`
-      ),
+      ...report("unconfirmed", (groups) => `the latest writes to ${groups} may be missing, because there was no quorum`),
       ...report(
         "absent",
         (groups) =>

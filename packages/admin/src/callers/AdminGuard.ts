@@ -71,18 +71,6 @@ type Request = HttpServerRequest.HttpServerRequest
 
 export const addressOf = (request: Request): string => Option.getOrElse(request.remoteAddress, () => "")
 
-/** Closes the request's connection, even if the client does not read. */
-export const disconnect = (request: Request): void => {
-  const { httpVersion, socket } = NodeHttpServerRequest.toIncomingMessage(request)
-  try {
-    // HTTP/1.0 has no chunks, so its client, often a proxy, would take an ordinary close for the end of the response.
-    if (httpVersion === "1.0") socket.resetAndDestroy()
-  } catch {
-    // Only a plain TCP socket can be reset. Over TLS, the client misses the closing alert instead.
-  }
-  socket.destroy()
-}
-
 /** A request that was not read from a socket, as in a simulation, never counts as abandoned. */
 export const hasLeft = (request: Request): boolean => NodeHttpServerRequest.toIncomingMessage(request).socket?.destroyed === true
 

@@ -12,9 +12,10 @@ import { Bans } from "@effectmq/security/Bans"
 import { sharePasswordHash } from "@effectmq/security/passwords/core/LoginProof"
 import { findBan } from "@effectmq/security/login/Rights"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { AdminCaller, type AdminCallerService, mayAs } from "../AdminCaller.js"
 import { AdminError } from "../http/AdminRequest.js"
+
+export type RightsNeeds = Metadata | Authorizer | Bans
 
 /** As rules, interceptors and readers see the caller. */
 export const callerClientId = "admin API"
@@ -38,30 +39,27 @@ const userIn = (tenant: string): Effect.Effect<Principal | undefined, never, Met
   })
 
 const isBanned = ({ tenant, user }: Principal) =>
-  Effect.zipWith(AdminCaller, Effect.serviceOption(Bans), (caller, bans) => {
+  Effect.zipWith(AdminCaller, Bans, (caller, bans) => {
     const address = mayAs(caller, "administrator") ? "" : (caller.address ?? "")
-    return Option.isSome(bans) && findBan(bans.value, { tenant, user, clientId: undefined, address }, Date.now()) !== undefined
+    return findBan(bans, { tenant, user, clientId: undefined, address }, Date.now()) !== undefined
   })
 
 /** The caller as a user of the tenant; undefined if it is none, or is banned there. */
-export const principalIn = (tenant: string): Effect.Effect<Principal | undefined, never, Metadata> =>
+export const principalIn = (tenant: string): Effect.Effect<Principal | undefined, never, Metadata | Bans> =>
   Effect.gen(function* () {
     const principal = yield* userIn(tenant)
     return principal === undefined || (yield* isBanned(principal)) ? undefined : principal
   })
 
 /** undefined for an administrator, who could grant itself any right. */
-export const callerPermissions = (tenant: string): Effect.Effect<Permissions | undefined, AdminError, Metadata> =>
+export const callerPermissions = (tenant: string): Effect.Effect<Permissions | undefined, AdminError, RightsNeeds> =>
   Effect.gen(function* () {
     const caller = yield* AdminCaller
     if (isAdministratorOf(caller, tenant)) return undefined
     const principal = yield* principalIn(tenant)
     if (principal === undefined)
       return yield* forbidden(`only administrators and users of tenant ${tenant} may access its messages`)
-    const authorizer = yield* Effect.fromOption(yield* Effect.serviceOption(Authorizer), () =>
-      forbidden("the admin API has no Authorizer, so only administrators may access messages")
-    )
-    return authorizer.permissions({ principal, clientId: callerClientId, address: caller.address ?? "" })
+    return (yield* Authorizer).permissions({ principal, clientId: callerClientId, address: caller.address ?? "" })
   })
 
 export const checkMayRead = (tenant: string, what: string, may: (permissions: Permissions) => boolean) =>
@@ -77,7 +75,7 @@ export const checkMayReadTopic = (topic: Topic) =>
 /** For lists that show some callers more than others: gives a test that records no denial. */
 export const callerMay = (
   tenant: string
-): Effect.Effect<(may: (permissions: Permissions) => boolean) => boolean, never, Metadata> =>
+): Effect.Effect<(may: (permissions: Permissions) => boolean) => boolean, never, RightsNeeds> =>
   Effect.match(callerPermissions(tenant), {
     onFailure: () => () => false,
     onSuccess: (permissions) => (may) => permissions === undefined || may(permissions.quietly ?? permissions)
@@ -94,11 +92,10 @@ export const checkNotDenied = (tenant: string, deed: string, isDenied: (permissi
   Effect.gen(function* () {
     const caller = yield* AdminCaller
     const { address = "", user } = caller
-    const authorizer = yield* Effect.serviceOption(Authorizer)
-    if (user === undefined || isAdministratorOf(caller, tenant) || Option.isNone(authorizer)) return
+    if (user === undefined || isAdministratorOf(caller, tenant)) return
     const principal = (yield* userIn(tenant)) ?? { tenant, user, superuser: false }
     if (yield* isBanned(principal)) return yield* forbidden(`user ${user} is banned in tenant ${tenant}`)
-    if (!isDenied(authorizer.value.permissions({ principal, clientId: callerClientId, address }))) return
+    if (!isDenied((yield* Authorizer).permissions({ principal, clientId: callerClientId, address }))) return
     return yield* forbidden(`user ${user} is not authorized to ${deed}`)
   })
 

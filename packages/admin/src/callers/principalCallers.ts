@@ -11,7 +11,6 @@ import { Bans } from "@effectmq/security/Bans"
 import { findBan } from "@effectmq/security/login/Rights"
 import { managementTagOf, tenantRoleOf } from "@effectmq/security/acl/Roles"
 import * as Effect from "effect/Effect"
-import * as Option from "effect/Option"
 import { mayAs } from "../AdminCaller.js"
 import { type Gate, noRole, unauthorized } from "./AdminGuard.js"
 import { AdminError } from "../http/AdminRequest.js"
@@ -47,7 +46,7 @@ const tagOf = (image: Image, { external, tenant, user }: Principal): ManagementT
   external !== undefined || user === undefined ? undefined : managementTagOf(image, tenant, user)
 
 export const principalCallers = Effect.gen(function* () {
-  const authenticator = Option.getOrUndefined(yield* Effect.serviceOption(Authenticator))
+  const authenticator = yield* Authenticator
   const metadata = yield* Metadata
   const acceptsTags = yield* IsViewCall
   /** For as long as the login and a role hold. `followed`: see `AuthenticatorService.follow`. */
@@ -55,7 +54,7 @@ export const principalCallers = Effect.gen(function* () {
     const { expiresAtMs: endsAtMs = Number.POSITIVE_INFINITY, user } = principal
     let current: Principal | undefined = principal
     const caller = () => {
-      if (current === undefined || authenticator?.holds?.(current) === false) return undefined
+      if (current === undefined || authenticator.holds?.(current) === false) return undefined
       if (Date.now() >= (principal.expiresAtMs ?? endsAtMs)) return undefined
       const { external, tenant } = current
       const role = tenantRoleOf(metadata.image(), current, Date.now())
@@ -88,8 +87,7 @@ export const principalCallers = Effect.gen(function* () {
  */
 export const enforceBans = (gate: Gate) =>
   Effect.gen(function* () {
-    const bans = Option.getOrUndefined(yield* Effect.serviceOption(Bans))
-    if (bans === undefined) return
+    const bans = yield* Bans
     gate.isBanned = (caller, from) => {
       const { tenant = defaultTenant, user } = caller
       const address = mayAs(caller, "administrator") ? "" : from
@@ -106,7 +104,7 @@ export const enforceBans = (gate: Gate) =>
 export const acceptTokens = (gate: Gate) =>
   Effect.gen(function* () {
     const { authenticator, signedIn } = yield* principalCallers
-    if (authenticator?.providersOf?.(listener).some(({ takes }) => takes === "token") !== true) return
+    if (authenticator.providersOf?.(listener).some(({ takes }) => takes === "token") !== true) return
     // Each login has an identity object of its own, which copies of its caller share.
     const byIdentity = new WeakMap<object, SignedIn>()
     gate.tokens = {

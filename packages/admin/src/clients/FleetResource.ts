@@ -1,7 +1,6 @@
 /**
  * What lets a fleet log in fast. `/devices`: users with generated secrets, which are shown once. `/password-policy`: a tenant's hash cost.
  */
-import { clusterHas, versionOf } from "@effectmq/schemas/Features"
 import { retryOnConflict } from "@effectmq/metadata/commands/retryOnConflict"
 import { sameUser } from "@effectmq/metadata/core/deciders/preconditions"
 import { randomBytes } from "node:crypto"
@@ -17,7 +16,7 @@ import { deviceRandomBytes, deviceSecretOf, isDeviceHash } from "@effectmq/secur
 import { passwordPolicyOf } from "@effectmq/security/authentication/TenantPasswords"
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import * as Effect from "effect/Effect"
-import { AdminError, audited, badRequest, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
+import { audited, badRequest, checkIfMatch, ok, okWithTag, readThenWrite, tenant } from "../http/AdminRequest.js"
 import { handle } from "../http/handle.js"
 
 /** Each is a change of its own; those that wait together are written together. */
@@ -30,13 +29,6 @@ const addDevices = handle(coreRoutes, "POST /devices", function* (request) {
   const { names, rotate } = yield* request.body()
   const metadata = yield* Metadata
   const { submit } = yield* Controller
-  if (!clusterHas(metadata.image(), "device-secrets")) {
-    return yield* new AdminError({
-      status: 409,
-      error: "UpgradeNeeded",
-      message: `all nodes must run ${versionOf("device-secrets")} or later`
-    })
-  }
   let outage: string | undefined
   const add = (name: string) =>
     Effect.gen(function* () {

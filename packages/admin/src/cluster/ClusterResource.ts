@@ -22,7 +22,7 @@ import { handle } from "../http/handle.js"
 /** Changes of the cluster belong to no tenant. */
 const auditedChange = (change: string, target: string | number) => audited("", change, String(target))
 
-/** Nodes of earlier releases store data without saying so. */
+/** Old node records lack the role `journal`, so `isStoreless` decides whether a node has it. */
 const rolesOf = ({ nodesById }: Image, nodeId: number) => {
   const node = nodesById.get(String(nodeId))
   return node && NodeRole.literals.filter((role) => (role === "journal" ? node.isStoreless !== true : node.roles.includes(role)))

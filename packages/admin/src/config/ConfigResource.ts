@@ -12,7 +12,7 @@ import { Metadata } from "@effectmq/metadata/Metadata"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { handle } from "../http/handle.js"
-import { runningEntries } from "./ConfigEntries.js"
+import { runningEntries } from "@effectmq/schemas/admin/ConfigEntries"
 import { clashes, configuredNow, ServerSettings } from "../ServerSettings.js"
 import { AdminError, audited, badRequest, notFound, ok, readThenWrite } from "../http/AdminRequest.js"
 

@@ -44,7 +44,6 @@ import { forwardedBody } from "./forwardedBody.js"
 import { bodyOf, requestOf } from "./forwardedHttp.js"
 import { joinLongLists } from "./joinLists.js"
 import { type Answered, textOf } from "./longAnswers.js"
-import { takesNoParts } from "./longBodies.js"
 import { type Asked, answerMsMax, importMsMax, nodeRequests } from "./nodeRequests.js"
 import { byClientId, type ListOrder, type MergedList, mergedLists } from "../http/ListOrder.js"
 import * as Portion from "../http/Portion.js"
@@ -302,7 +301,7 @@ export const make = (
         const isRead = asked.method === "GET"
         for (const target of others().slice(0, isRead ? undefined : 1)) {
           const answer = yield* within(isRead ? readMsMax : importMsMax, begin(target, { ...asked, isForwarded: true }))
-          if (answer !== undefined && answer !== takesNoParts) return responseOf(answer)
+          if (answer !== undefined) return responseOf(answer)
         }
         return yield* Effect.fail(unavailable("this node serves no protocol, and no broker answers: try again later"))
       })
@@ -342,8 +341,6 @@ export const make = (
       if (home?.is === "there") {
         const waitMsMax = isImport ? importMsMax : request.method === "GET" ? readMsMax : answerMsMax
         const answer = yield* within(waitMsMax, begin(home.target, asked))
-        // During a rolling upgrade, a large import is done here, through the metadata.
-        if (answer === takesNoParts) return yield* app
         if (answer !== undefined) return responseOf(answer)
         return yield* Effect.fail(unavailable(`node ${home.target.nodeId}, which has the ${homes?.noun}, does not answer`))
       }

@@ -37,7 +37,7 @@ export const heldAnswersMax = 64
 /** One answer may be larger if no other is ready, so that every list can be read. */
 const heldBytesMax = 256 * 1024 * 1024
 
-/** A call for this position drops the answer. Earlier releases do that too, because it is beyond the end. */
+/** A call for this position drops the answer. */
 const releasePosition = Number.MAX_SAFE_INTEGER
 
 export const overloaded: FirstReply = {

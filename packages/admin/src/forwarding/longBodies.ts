@@ -20,9 +20,6 @@ const gatheredMsMax = 30_000
 
 const taken: Answered = { status: 204, body: "" }
 
-/** The result of `sendInParts` if the other node runs an earlier release. The request was not carried out. */
-export const takesNoParts: Answered = { status: 501, body: "" }
-
 /** The home checks the role only after the last part. Other callers must not be able to fill its room for bodies before that. */
 export const mayImport = (caller: AdminCallerService): boolean => mayAs(caller, "administrator") && caller.tenant === undefined
 
@@ -76,7 +73,7 @@ export class GatheredBodies {
 const endOfPart = (body: string, from: number): number =>
   from + partBytes + ((body.codePointAt(from + partBytes - 1) ?? 0) > 0xffff ? 1 : 0)
 
-/** The last part travels with the request itself. The others go to a path that no release has, so an earlier release answers 404. */
+/** The last part travels with the request itself. If the other node refuses an earlier part, that refusal is the answer. */
 export const sendInParts = <R extends Request, E>(
   request: R,
   send: (request: R) => Effect.Effect<Answered | undefined, E>
@@ -86,8 +83,7 @@ export const sendInParts = <R extends Request, E>(
     for (let from = 0; ; from = endOfPart(body, from)) {
       const end = endOfPart(body, from)
       const part = { ...request, body: body.slice(from, end), bodyPart: { id, from, isLast: end >= body.length } }
-      if (part.bodyPart.isLast) return yield* send(part)
-      const answer = yield* send({ ...part, url: "/body-part" })
-      if (answer?.status !== taken.status) return answer?.status === 404 ? takesNoParts : answer
+      const answer = yield* send(part)
+      if (part.bodyPart.isLast || answer?.status !== taken.status) return answer
     }
   })

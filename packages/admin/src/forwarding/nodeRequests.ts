@@ -21,7 +21,7 @@ export const answerMsMax = 10_000
 
 type SentCaller = AdminCallerService & { readonly tenantRole?: AdminCallerService["role"] }
 
-/** Nodes of release 0.6 would take a role that is limited to a tenant for one of the cluster. Under this name they see none, and refuse. */
+/** Between nodes, a role that is limited to a tenant travels as `tenantRole`, and `role` is always one of the cluster. */
 const toSent = ({ caller, ...asked }: Asked): Asked => {
   const sent: SentCaller | undefined =
     caller?.tenant === undefined ? caller : { ...caller, role: undefined, tenantRole: caller.role }
@@ -30,12 +30,6 @@ const toSent = ({ caller, ...asked }: Asked): Asked => {
 
 const fromSent = (asked: Asked & { readonly caller?: SentCaller }): Asked =>
   asked.caller?.tenant === undefined ? asked : { ...asked, caller: { ...asked.caller, role: asked.caller.tenantRole } }
-
-/**
- * Among changes, only an import has an answer that exceeds a frame. Other changes do not ask for parts, because release 0.8.8 would let
- * their answers compete for its slots.
- */
-const mayHaveLongAnswer = (asked: Asked): boolean => asked.bodyPart !== undefined || /\/definitions\/*(\?|$)/.test(asked.url)
 
 /**
  * Returns how to ask; undefined is no answer. A request that has arrived is carried out whole, also if its caller gives up.
@@ -69,7 +63,7 @@ export const nodeRequests = (nodes: BrokerNodes, importBytesMax: number, answer:
       const reply =
         asked.method === "GET"
           ? Effect.timeout(peer.AdminRequest({ ...asked, takesParts: true, takesStream: true }), answerMsMax)
-          : peer.AdminRequest(mayHaveLongAnswer(asked) ? { ...asked, takesParts: true } : asked)
+          : peer.AdminRequest({ ...asked, takesParts: true })
       return Effect.flatMap(reply, (first) =>
         fetchedAnswer(first, (wanted) => Effect.timeout(peer.AdminAnswerPart(wanted), answerMsMax))
       )

@@ -23,8 +23,6 @@ export interface Page<A> {
 /** Looked at in one turn: about a millisecond. */
 const turnMax = 4000
 
-export { nextTurn } from "@effectmq/schemas/legacy/Ticks"
-
 /** Whether a page in the order of names is asked for, and not the list as it has always been. */
 export const isPaged = ({ after, contains }: PageWanted): boolean => after !== undefined || contains !== undefined
 

@@ -17,8 +17,7 @@ import { Bans } from "@effectmq/security/Bans"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
-import * as Option from "effect/Option"
-import { AdminError, badRequest, knownTenant, ok, tenant } from "../http/AdminRequest.js"
+import { badRequest, knownTenant, ok, tenant } from "../http/AdminRequest.js"
 import { handle, routesOf } from "../http/handle.js"
 import { typedContent } from "../topics/typedContent.js"
 import { subscribersListedMax, sumSubscribers } from "../http/ListOrder.js"
@@ -74,10 +73,7 @@ const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
   const { address, clientId, groups, key, protocol, retain, user } = asked
   if (protocol === "mqtt" && key !== undefined) return yield* badRequest("an MQTT message has no key")
   if (protocol !== "mqtt" && retain === true) return yield* badRequest("only an MQTT message can be retained")
-  const authorizer = yield* Effect.fromOption(
-    yield* Effect.serviceOption(Authorizer),
-    () => new AdminError({ status: 501, error: "NotImplemented", message: "the admin API was composed without an Authorizer" })
-  )
+  const authorizer = yield* Authorizer
   const look = yield* ClusterLook
   const ask = <A>(path: string, parameters: Record<string, string>) =>
     Effect.map(look(`${path}?${new URLSearchParams({ tenant: tenantId, ...parameters })}`, "viewer"), ({ status, text }) => {
@@ -95,7 +91,7 @@ const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
   const servedByName = yield* ServedProtocols
   const served = [...servedByName.values()]
   const storedTopic = servedByName.get("rocketmq")?.storedTopic
-  const bans = Option.getOrUndefined(yield* Effect.serviceOption(Bans))
+  const bans = yield* Bans
   const nowMs = yield* Clock.currentTimeMillis
   const { RouteExplorer } = yield* Effect.promise(() => import("./RouteExplorer.js"))
   const explorer = new RouteExplorer({
@@ -110,7 +106,7 @@ const tryRoute = handle(coreRoutes, "POST /routing/try", function* (request) {
       Effect.map(ask<AmqpRouting>("/amqp/routing", { trial: JSON.stringify(trial) }), ({ result, status }) =>
         status === 404 ? undefined : result
       ),
-    banOf: (publisher) => bans?.find?.({ tenant: tenantId, user: publisher.user, ...connectionOf(publisher) }, nowMs),
+    banOf: (publisher) => bans.find?.({ tenant: tenantId, user: publisher.user, ...connectionOf(publisher) }, nowMs),
     rocketMq: storedTopic && {
       storedTopic,
       groups: (topic, limit) =>

@@ -31,7 +31,7 @@ export interface HistoryService {
   samples(): ReadonlyArray<HistorySample>
 }
 
-export class History extends Context.Service<History, HistoryService>()("@effectmq/server/History") {}
+export class History extends Context.Service<History, HistoryService>()("@effectmq/admin/History") {}
 
 /** How long a sync took since it was asked last; undefined where there was none. */
 const meanSyncMs = (meters: typeof Meters.Service) => {

@@ -17,7 +17,6 @@ import type { RecordCodecs } from "../Protocol.js"
 import { keyMatcherOf, textMatcherOf, viewOf } from "./browsedRecord.js"
 
 type Wanted = typeof BrowseQuery.Type
-type Decoder = ReturnType<NonNullable<RecordCodecs["yieldingDecoder"]>>
 
 /** Of one request, shared evenly by its partitions. Each may do one read. */
 const budget = { records: 100_000, bytes: 64 * 1024 * 1024, ms: 2000, lastReadMs: 1000 }
@@ -26,12 +25,6 @@ const readBytesMax = 128 * 1024
 /** Reading backwards goes by windows of offsets that hold about so many bytes. */
 const windowBytes = 512 * 1024
 const windowRecordsMax = 2000
-
-const decoderOf = (topic: Topic, codecs: RecordCodecs | undefined): Decoder | undefined => {
-  if (codecs?.yieldingDecoder !== undefined) return codecs.yieldingDecoder(topic)
-  const decode = codecs?.decoder(topic)
-  return decode && ((value, headers) => Effect.sync(() => decode(value, headers)))
-}
 
 /** What is covered of one partition. */
 interface Range {
@@ -67,8 +60,8 @@ const offsetsIn = (cursor: string | undefined, { partitions }: Topic): ReadonlyA
 
 export const browseTopic = (topic: Topic, wanted: Wanted, codecs: RecordCodecs | undefined) =>
   Effect.gen(function* () {
-    const decode = decoderOf(topic, codecs)
-    const decodeKey = codecs?.keyDecoder?.(topic)
+    const decode = codecs?.decoder(topic)
+    const decodeKey = codecs?.keyDecoder(topic)
     const all = Array.from({ length: topic.partitions }, (_, partition) => partition)
     const partitions = wanted.partition === undefined ? all : [wanted.partition]
     const find = yield* shardFinder(topic, partitions)

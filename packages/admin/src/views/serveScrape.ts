@@ -18,7 +18,6 @@ import { textOf } from "../forwarding/longAnswers.js"
 export const serveScrape = (endpoint: ScrapeEndpoint, api: ApiApp) =>
   Effect.gen(function* () {
     const { listen } = yield* AdminServer
-    if (listen === undefined) return
     const state = yield* NodeState
     const app = Effect.gen(function* () {
       const { method, url } = yield* HttpServerRequest.HttpServerRequest

@@ -89,7 +89,6 @@ const internal = new AdminError({ status: 500, error: "Internal", message: "the 
 export const serveView = (view: AdminView) =>
   Effect.gen(function* () {
     const { gate, guarded: api, listen } = yield* AdminServer
-    if (gate === undefined || api === undefined || listen === undefined) return
     const metadata = yield* Metadata
     const secret = randomBytes(32)
     const tokensByLogin = new Map<string, string>()
@@ -99,7 +98,7 @@ export const serveView = (view: AdminView) =>
       Effect.gen(function* () {
         const caller = gate.signIns.find(token, Date.now())
         if (caller === undefined) return false
-        if (caller.external === undefined || authenticator === undefined) return true
+        if (caller.external === undefined) return true
         const named = tenantAndUser(metadata.image(), user)
         const credentials = { ...adminCredentials(addressOf(client), named.user, password), tenant: named.tenant }
         const now = yield* Effect.result(authenticator.authenticate(credentials))

@@ -51,7 +51,7 @@ export interface WatchesService {
   onEnd(ended: () => void): () => void
 }
 
-export class Watches extends Context.Service<Watches, WatchesService>()("@effectmq/server/Watches") {}
+export class Watches extends Context.Service<Watches, WatchesService>()("@effectmq/admin/Watches") {}
 
 /** `pathsMax` counts different paths. The pages of many people show the same few. */
 export const make = (look: Look, pathsMax: () => number = () => 1000): Effect.Effect<WatchesService, never, Scope> =>

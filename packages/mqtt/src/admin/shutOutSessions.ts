@@ -1,7 +1,8 @@
 /**
  * What a rule would change for MQTT sessions before it holds.
  */
-import { clientsShownMax, type RuleTrial, subscriptionsShownMax } from "@effectmq/admin/access/AclTrial"
+import { clientsShownMax, subscriptionsShownMax } from "@effectmq/admin/access/AclTrial"
+import type { RuleTrial } from "@effectmq/admin/Protocol"
 import { lookThrough } from "@effectmq/admin/http/NamePages"
 import type { ShutOut, ShutOutClient } from "@effectmq/schemas/admin/Acl"
 import {

@@ -83,26 +83,6 @@ export const recordCodecs = (metadata: MetadataService): RecordCodecs => {
   return {
     decoder: (topic) => {
       const useOf = usesOf(topic)
-      return (value, headers) => {
-        const use = useOf(value, headers)
-        if (use === undefined) return undefined
-        const { options, payload, schema } = use
-        const layout = layoutOf(topic.tenant, payload, options)
-        if (layout instanceof PayloadError) return { schema, error: layout.message }
-        return {
-          schema,
-          ...shownValue(
-            () => codecs.parsed(topic.tenant, layout.schema),
-            payload,
-            layout.start,
-            layout.isFramed,
-            options?.message
-          )
-        }
-      }
-    },
-    yieldingDecoder: (topic) => {
-      const useOf = usesOf(topic)
       return (value, headers) =>
         Effect.suspend(() => {
           const use = useOf(value, headers)

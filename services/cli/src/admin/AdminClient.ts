@@ -48,7 +48,7 @@ export const adminToken = (target: Pick<AdminTarget, "token">): string | undefin
   Option.getOrElse(Option.map(target.token, Redacted.value), () => process.env["EFFECTMQ_ADMIN_TOKEN"])
 
 /**
- * A broker without `admin.token` gives all rights to a local request with a mistyped token, and before release 0.7.1 also with an expired one.
+ * A broker without `admin.token` gives all rights to a local request with a mistyped token.
  * It never gives them to a request from another origin, and it ignores the origin of a request with a valid token.
  */
 const tokenOnlyHeaders = { origin: "null" }
@@ -68,7 +68,7 @@ interface CallOptions {
   readonly mustBeNew?: boolean
   /** Refused unless the object has this `ETag`. With `*`, refused unless it exists. */
   readonly ifMatch?: string | undefined
-  /** The header `Prefer`, which a broker of an earlier release ignores. */
+  /** The header `Prefer`. */
   readonly prefer?: string | undefined
   /** How long the answer may take; default 30 s. */
   readonly answerMsMax?: number

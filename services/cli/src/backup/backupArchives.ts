@@ -1,7 +1,6 @@
 /**
  * Requests the archives of a backup from the admin API.
  */
-import { versionHas, versionOf } from "@effectmq/schemas/Features"
 import { randomUUID } from "node:crypto"
 import * as Effect from "effect/Effect"
 import * as Option from "effect/Option"
@@ -19,7 +18,7 @@ export interface NodeArchive {
 
 export const cutOff = failed("backup failed: the broker stopped sending data. See its log for the cause")
 
-const Identity = Schema.Struct({ nodeId: Schema.Int, version: Schema.String })
+const Identity = Schema.Struct({ nodeId: Schema.Int })
 
 const download = (target: AdminTarget, query: NonNullable<CallInput<"GET /backup">["query"]>): NodeArchive["content"] =>
   Stream.unwrap(
@@ -42,13 +41,9 @@ export const backupArchives = (
     })
     if (nodes.length === 1) return nodes.map((node) => ({ nodeId: node.nodeId, content: download(node, { bytesPerSecond }) }))
     const nodeIds = nodes.map(({ nodeId }) => nodeId)
-    for (const [at, { nodeId, version }] of nodes.entries()) {
+    for (const [at, { nodeId }] of nodes.entries()) {
       if (nodeIds.indexOf(nodeId) < at)
         return yield* failed(`node ${nodeId} was named twice: give the address of each node, not that of a load balancer`)
-      if (!versionHas(version, "backup-calls"))
-        return yield* failed(
-          `node ${nodeId} runs release ${version}: back up each node separately until all run ${versionOf("backup-calls")}`
-        )
     }
     const backupId = randomUUID()
     return nodes.map((node) => ({

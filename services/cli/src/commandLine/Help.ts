@@ -1,17 +1,9 @@
 /**
  * What `--help` prints: one row for each subcommand, argument and option, then examples, all within the width of a terminal.
  */
-import { type CommandInfo, commandTree, findCommand, fullNameOf, nameOf, type Parameter } from "./CommandTree.js"
+import { type CommandInfo, fullNameOf, nameOf, type Parameter } from "./CommandTree.js"
 import { examplesByCommand } from "./Examples.js"
 import { wrap } from "../output/Output.js"
-
-export { unknownCommand } from "./UsageErrors.js"
-
-export type Found = CommandInfo
-
-/** Finds the command whose `page` the words ask for. The signature is that of release 0.6.0; the subcommands are now read from `root`. */
-export const find = (root: Parameters<typeof commandTree>[0], _commands: unknown, words: ReadonlyArray<string>): Found =>
-  findCommand(commandTree(root), words)
 
 type Row = readonly [name: string, about: string]
 

@@ -64,7 +64,7 @@ const show = Command.make(
         if (name === undefined) return yield* print(options.json, yield* call(options, "GET /config"))
         return yield* printOne(options.json, yield* call(options, "GET /config/:key", { params: { key: name } }))
       }
-      const { configEntries } = yield* Effect.promise(() => import("@effectmq/server/ConfigEntries"))
+      const { configEntries } = yield* Effect.promise(() => import("@effectmq/schemas/admin/ConfigEntries"))
       const entries = configEntries(yield* loadSettings(options))
       if (name === undefined) return yield* print(options.json, entries)
       const entry = entries.find((each) => each.key === name)

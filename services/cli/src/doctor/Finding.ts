@@ -34,8 +34,7 @@ export interface Facts {
   /** The second and later processes of those nodes. */
   readonly processes: ReadonlyArray<NodeDiagnostics>
   readonly cluster: ClusterStatus
-  /** Absent if the node that was asked runs a release without compatibility levels. */
-  readonly compatibility?: CompatibilityStatus | undefined
+  readonly compatibility: CompatibilityStatus
   /** The rules and connectors that wait for the end of a mirror. */
   readonly waitingJobs?: ReadonlyArray<WaitingJob>
   /** The clock of this machine just before and just after the nodes read theirs. */

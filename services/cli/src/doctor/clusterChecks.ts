@@ -22,7 +22,7 @@ const uncheckedNodes = ({ cluster, nodes, processes }: Facts): ReadonlyArray<Fin
             "node-unchecked",
             nodeId,
             `The node (release ${version || "unknown"}) runs but reported no diagnostics, so it was not checked.`,
-            "Upgrade the node if it runs release 0.6.0 or earlier. Otherwise see effectmq cluster status."
+            "See effectmq cluster status and the node's log."
           )
     )
 }
@@ -200,11 +200,10 @@ export const backups: Check = {
 
 /** An unfinished upgrade is no finding, because `--strict` would then begin to fail with an upgrade. */
 export const compatibility: Check = {
-  passed: ({ compatibility: status }) =>
-    status === undefined ? "The node runs a release without compatibility levels." : levelText(status),
-  notes: ({ compatibility: status }) => status?.pending.map(changeText) ?? [],
+  passed: ({ compatibility: status }) => levelText(status),
+  notes: ({ compatibility: status }) => status.pending.map(changeText),
   findings: ({ compatibility: status }) =>
-    (status?.migrationNotes ?? []).map((note) =>
+    (status.migrationNotes ?? []).map((note) =>
       note.pausedConnector === undefined
         ? warning("migration-note", undefined, noteText(note), "This note ends with effectmq cluster compatibility raise.")
         : warning(

@@ -5,7 +5,7 @@ import type { JobStatus } from "@effectmq/schemas/admin/Rules"
 import * as Clock from "effect/Clock"
 import * as Effect from "effect/Effect"
 import { type AdminTarget, call } from "../admin/AdminClient.js"
-import { type CliFailure, failed } from "../CliFailure.js"
+import type { CliFailure } from "../CliFailure.js"
 import { diagnose, type Report } from "./diagnose.js"
 import type { CheckName, WaitingJob } from "./Finding.js"
 
@@ -15,8 +15,6 @@ export interface ExamineOptions {
   readonly backupAgeMsMax?: number
   readonly skip?: ReadonlyArray<CheckName>
 }
-
-const isUnknownRoute = ({ message }: CliFailure): boolean => message.startsWith("there is no GET")
 
 const waitingJobsOf = (target: AdminTarget, tenant: string) =>
   Effect.gen(function* () {
@@ -41,13 +39,9 @@ export const examine = (
     // This call comes first so that the next one, whose duration limits the precision of the clock check, has an open connection.
     const cluster = yield* call(target, "GET /cluster")
     const askedAtMs = yield* Clock.currentTimeMillis
-    const all = yield* Effect.mapError(call(target, "GET /diagnostics"), (failure) =>
-      isUnknownRoute(failure) ? failed("this node runs a release without doctor: upgrade it first") : failure
-    )
+    const all = yield* call(target, "GET /diagnostics")
     const answeredAtMs = yield* Clock.currentTimeMillis
-    const compatibility = yield* call(target, "GET /cluster/compatibility").pipe(
-      Effect.catchIf(isUnknownRoute, () => Effect.succeed(undefined))
-    )
+    const compatibility = yield* call(target, "GET /cluster/compatibility")
     const isProcess = ({ processOfNodeId }: (typeof all)[number]) => all.some(({ nodeId }) => nodeId === processOfNodeId)
     const nodes = all.filter((one) => !isProcess(one))
     const processes = all.filter(isProcess)

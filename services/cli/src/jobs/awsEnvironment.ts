@@ -2,9 +2,7 @@
  * The keys, the region and the endpoint of a connector's bucket, from the variables that AWS's own tools read.
  */
 import process from "node:process"
-import { changes } from "@effectmq/schemas/config/Compatibility"
 import * as Effect from "effect/Effect"
-import { type AdminTarget, call } from "../admin/AdminClient.js"
 import { usage } from "../CliFailure.js"
 
 export const awsKeys = Effect.suspend(() => {
@@ -25,24 +23,12 @@ interface Location {
   readonly endpoint: string | undefined
 }
 
-const locationOf = (given: Location, variables: NodeJS.ProcessEnv) => {
-  const { AWS_DEFAULT_REGION, AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3, AWS_IGNORE_CONFIGURED_ENDPOINT_URLS, AWS_REGION } = variables
+/** The options of the command win over the variables. */
+export const awsLocationOf = (given: Location) => {
+  const { AWS_DEFAULT_REGION, AWS_ENDPOINT_URL, AWS_ENDPOINT_URL_S3, AWS_IGNORE_CONFIGURED_ENDPOINT_URLS, AWS_REGION } =
+    process.env
   const region = given.region ?? (AWS_REGION || AWS_DEFAULT_REGION || "us-east-1")
   const configured = AWS_IGNORE_CONFIGURED_ENDPOINT_URLS?.toLowerCase() !== "true" && (AWS_ENDPOINT_URL_S3 || AWS_ENDPOINT_URL)
   const ofRegion = `https://s3.${region}.amazonaws.com${region.startsWith("cn-") ? ".cn" : ""}`
   return { region, endpoint: given.endpoint ?? (configured || ofRegion) }
 }
-
-/** A script for an earlier release can rely on the variables being ignored, so they apply only from their compatibility level on. */
-export const awsLocationOf = (options: AdminTarget & Location) =>
-  Effect.gen(function* () {
-    const [plain, configured] = [locationOf(options, {}), locationOf(options, process.env)]
-    if (plain.region === configured.region && plain.endpoint === configured.endpoint) return plain
-    const { level } = changes["aws-variables"]
-    const status = yield* Effect.option(call(options, "GET /cluster/compatibility"))
-    if (status._tag === "Some" && status.value.level >= level) return configured
-    process.stderr.write(
-      `effectmq: AWS's variables for the region and the endpoint need compatibility level ${level}; the connector uses ${plain.region} at ${plain.endpoint}\n`
-    )
-    return plain
-  })

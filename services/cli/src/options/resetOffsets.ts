@@ -76,11 +76,7 @@ export const resetOffsets = (
       return yield* options.json ? json(changes) : line(`${previewText(changes)}\nThis was a dry run, and nothing was changed.`)
     }
     const warning = `This replaces the offsets of the group ${options.name}`
-    // Brokers before 0.10.0 have no preview.
-    const loss = Effect.match(group.preview(body), {
-      onSuccess: (changes) => `${warning}.\n${previewText(changes)}`,
-      onFailure: () => `${warning}, so its consumers skip or repeat messages.`
-    })
+    const loss = Effect.map(group.preview(body), (changes) => `${warning}.\n${previewText(changes)}`)
     yield* confirmLoss(options, loss)
     yield* group.reset(body)
   })

@@ -14,8 +14,7 @@ const words: { readonly [Standing in NodeStanding]: string } = {
 
 /** What it says of itself comes before what the others think of it. */
 export const stateOf = ({ fenced, report }: ClusterNode): string => {
-  // An older release says no more than that something is wrong.
-  const standing = report?.standing ?? (report?.fault === undefined ? "alive" : "fault")
+  const standing = report?.standing ?? "alive"
   if (standing !== "alive") return words[standing]
   if (fenced) return "fenced"
   return report === undefined ? "no answer" : words.alive

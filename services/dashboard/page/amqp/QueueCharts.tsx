@@ -17,7 +17,7 @@ export const QueueCharts = ({
   readonly history: AmqpQueueHistory | undefined
 }) => {
   const samples = history?.samples ?? []
-  // A new queue has no history yet, and a node of release 0.6.0 keeps none.
+  // A new queue has no history yet.
   if (samples.length < 2) {
     return (
       <>

@@ -19,7 +19,7 @@ export const tokenSource = (cluster: ClusterResource) => {
   return { name: tokenVariable, valueFrom: { secretKeyRef } }
 }
 
-/** The token number in a pod or a StatefulSet. Objects of an older operator name the cluster's Secret, whose token was copied as number 1. */
+/** The token number in a pod or a StatefulSet. An object without a number names the cluster's Secret, whose token is copied as number 1. */
 const keyOf = ({ kind, spec }: KubeObject): string => {
   const pod = (kind === "Pod" ? spec : (spec as { readonly template: PodTemplate }).template.spec) as
     | PodTemplate["spec"]

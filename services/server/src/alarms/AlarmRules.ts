@@ -39,9 +39,9 @@ import { machineBytes } from "../memory/processProbe.js"
 /** Where the rules read; all of it is in memory. */
 export interface AlarmSources {
   storageError(): StorageError | undefined
-  sharedStoreError?(): StorageError | undefined
+  sharedStoreError(): StorageError | undefined
   /** The merge backlog of the engine that is closest to its limit. */
-  mergeBacklog?(): { readonly bytes: number; readonly load: number } | undefined
+  mergeBacklog(): { readonly bytes: number; readonly load: number } | undefined
   tierFault(): string | undefined
   connections(): number
   /** Of the tenant that has most. */
@@ -55,13 +55,13 @@ export interface AlarmSources {
   /** Whether a memory budget is in force. From its mark on, the alarm is raised only as the last stage of the relief. */
   readonly hasBudget?: boolean
   /** undefined unless the heap is nearly full. */
-  fullHeap?(): HeapUse | undefined
+  fullHeap(): HeapUse | undefined
   /** Frees what memory it can, and returns an estimate of the bytes. */
-  relieveMemory?(): number
+  relieveMemory(): number
   /** 99th percentile over the window that ended last; undefined where it is not measured. */
   eventLoopDelaySeconds(): number | undefined
   /** The longest step of a job in the same window. */
-  longestJobStep?(): JobStep | undefined
+  longestJobStep(): JobStep | undefined
   /** Count and sum of all syncs since start. */
   walSyncs(): HistogramSummary
 }
@@ -93,7 +93,7 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       read,
       (count) => `${count} ${what}, ${percent(count, setting(key))} % of ${key}`
     )
-  const isShort = makeShortageCheck(() => sources.relieveMemory?.() ?? 0)
+  const isShort = makeShortageCheck(() => sources.relieveMemory())
   const residentProblem = (raised: boolean): string | undefined => {
     if (sources.hasBudget === true && setting("alarms.memoryPercent") >= markPercent) return undefined
     const bytes = sources.residentBytes()
@@ -119,13 +119,13 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       }
     },
     // Apart from the alarm above, which blocks all AMQP publishers.
-    { name: "object-store-away", check: () => unlessClosed(sources.sharedStoreError?.())?.message },
+    { name: "object-store-away", check: () => unlessClosed(sources.sharedStoreError())?.message },
     above(
       "object-store-behind",
       () => mergeLoadHigh,
-      () => sources.mergeBacklog?.()?.load ?? 0,
+      () => sources.mergeBacklog()?.load ?? 0,
       (load) =>
-        `${Math.round((sources.mergeBacklog?.()?.bytes ?? 0) / 1024 / 1024)} MiB in the object store are not merged yet, ${percent(load, 1)} % of the limit at which writers are slowed`
+        `${Math.round((sources.mergeBacklog()?.bytes ?? 0) / 1024 / 1024)} MiB in the object store are not merged yet, ${percent(load, 1)} % of the limit at which writers are slowed`
     ),
     {
       name: "storage-tier-away",
@@ -145,7 +145,7 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
       () => setting("alarms.eventLoopDelayMs") / 1000,
       () => sources.eventLoopDelaySeconds() ?? 0,
       (seconds) => {
-        const step = sources.longestJobStep?.()
+        const step = sources.longestJobStep()
         const job = step === undefined ? "" : `; the job with the longest step was ${step.name} (${Math.round(step.ms)} ms)`
         return `the event loop is ${milliseconds(seconds)} ms late${job}`
       }
@@ -153,7 +153,7 @@ export const alarmRules = (live: Live<Settings>, sources: AlarmSources): Readonl
     {
       name: memoryHigh,
       check: (raised) => {
-        const heap = sources.fullHeap?.()
+        const heap = sources.fullHeap()
         return heap === undefined ? residentProblem(raised) : heapProblem(heap)
       }
     },

@@ -77,7 +77,7 @@ export const addressOf = (settings: Settings): string => {
   )
 }
 
-/** What a release before 0.2 left in `metadata.sqlite` goes on in the Raft store. */
+/** The Raft store takes over the events that a release before 0.2 stored in `metadata.sqlite`. */
 const store = (settings: Settings, member: Member) => {
   const isAlone = !settings["cluster.join"] && settings["cluster.nodes"].length <= 1
   const filename = join(settings["data.dir"], "metadata.sqlite")

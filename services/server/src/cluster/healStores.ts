@@ -2,7 +2,6 @@
  * Acts on damage that the scrub finds in the Raft store or in RocksDB. Neither can be repaired while it is open, so the node restarts as soon as
  * other nodes have sound copies and can do without it. Its start then sets the store aside and rebuilds it.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { NodeState } from "@effectmq/admin/NodeState"
 import { ClusterControl } from "@effectmq/metadata/ClusterControl"
 import type { Controller } from "@effectmq/metadata/Controller"
@@ -50,8 +49,7 @@ export const healStores = (settings: Settings) =>
         if (store === "rocksdb") {
           const groupIds = groupsWithoutSoundCopy(image, nodeId)
           if (groupIds.length > 0) return `no other node has a sound replica of shard group ${groupIds.join(", ")}`
-        } else if (!clusterHas(image, "metadata-rebuild")) return "some nodes run a release before 0.8.0"
-        else if (!hasSoundMajority(image, yield* control.status, nodeId)) return "the other sound voters are not a majority"
+        } else if (!hasSoundMajority(image, yield* control.status, nodeId)) return "the other sound voters are not a majority"
         return mayRestart(image, nodeId) ? undefined : "some of its shard groups would lose their quorum"
       })
 

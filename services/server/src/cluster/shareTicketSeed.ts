@@ -4,7 +4,6 @@
  * Each broker with a TLS listener exchanges its seed with the live broker of the lowest id, and both keep the preferred one. Until they
  * agree, a client that changes nodes only makes a full handshake.
  */
-import { versionHas } from "@effectmq/schemas/Features"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import * as NodeRpcBrief from "@effectmq/network/nodes/rpc/NodeRpcBrief"
 import type { NodeTransport } from "@effectmq/network/nodes/NodeTransport"
@@ -25,9 +24,7 @@ const exchangeRegularly = (ownNodeId: number) =>
     const exchange = (): void => {
       const [target] = [...metadata.image().nodesById.values()]
         .filter(({ fencedAtMs, nodeId, roles }) => nodeId < ownNodeId && fencedAtMs === undefined && roles.includes("broker"))
-        .flatMap(({ nodeId, rpcAddress: address, version }) =>
-          address !== undefined && versionHas(version, "ticket-calls") ? [{ nodeId, address }] : []
-        )
+        .flatMap(({ nodeId, rpcAddress: address }) => (address !== undefined ? [{ nodeId, address }] : []))
         .sort((left, right) => left.nodeId - right.nodeId)
       peers.retain(target === undefined ? [] : [target.nodeId])
       if (target === undefined) return

@@ -32,7 +32,7 @@ export class Reporter {
     this.log(Effect.logWarning(text))
   }
 
-  /** Release 0.9.0 ignored such arguments, so only a strict broker refuses them. */
+  /** Reports an argument without effect. A strict broker refuses it, and any other logs a warning. */
   ignored(problem: string): void {
     if (this.isStrict) throw new TypeError(problem)
     this.warnOnce(`${problem}, so it is ignored`)

@@ -15,7 +15,7 @@ import * as Effect from "effect/Effect"
 import * as Result from "effect/Result"
 import { allProtocols } from "./AllProtocols.js"
 import * as OtherProcesses from "../processes/OtherProcesses.js"
-import type { ServerProtocol } from "../Server.js"
+import type { ServerProtocol } from "../ServerTypes.js"
 
 const portMax = 65_535
 

@@ -3,7 +3,7 @@
  *
  * Only configured addresses are called, and those that the issuer's own document names; none that a token names. Redirects are not followed.
  */
-import { isPrivateUrl } from "@effectmq/schemas/config/AuthContradictions"
+import { isPrivateUrl } from "@effectmq/schemas/limits/isPrivateUrl"
 import type { HttpRequest } from "@effectmq/runtime/http/HttpMessages"
 import { OutgoingHttp } from "@effectmq/runtime/http/OutgoingHttp"
 import type { Claims } from "../core/Claims.js"

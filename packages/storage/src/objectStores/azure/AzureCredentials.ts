@@ -2,7 +2,7 @@
  * The credentials for Azure Blob Storage, and the node's own ones. The engine, the tier, backups and connectors all find those here.
  */
 import { readVariable } from "@effectmq/runtime/readVariable"
-import { isPrivateUrl } from "@effectmq/schemas/config/AuthContradictions"
+import { isPrivateUrl } from "@effectmq/schemas/limits/isPrivateUrl"
 import type { Settings } from "@effectmq/schemas/config/Settings"
 import * as Effect from "effect/Effect"
 

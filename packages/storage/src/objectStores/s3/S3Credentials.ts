@@ -2,7 +2,7 @@
  * Where the keys for S3 come from: the configuration, a file in the form of AWS's own tools, or a service that issues the keys of a role
  * to a machine, to a container, or for a web identity token. A service is asked only where it was chosen, and at the address that was given.
  */
-import { isPrivateUrl } from "@effectmq/schemas/config/AuthContradictions"
+import { isPrivateUrl } from "@effectmq/schemas/limits/isPrivateUrl"
 import { DiskError, type DiskService, readWhole } from "../../disk/Disk.js"
 import { element } from "./Answer.js"
 import type { S3Keys } from "./Signature.js"

@@ -1,8 +1,10 @@
 import * as Effect from "effect/Effect"
 import * as Fiber from "effect/Fiber"
 import { beforeEach, expect, it, vi } from "vitest"
-import { type JobStep, nodeHost, processScheduler, Scheduler } from "@effectmq/runtime/scheduler/Scheduler"
-import * as Ticks from "../src/legacy/Ticks.js"
+import { finishInSteps, forEachInSteps, inSteps, runInSteps, visitInSteps } from "../src/scheduler/inSteps.js"
+import { type JobStep, nodeHost, processScheduler, Scheduler } from "../src/scheduler/Scheduler.js"
+import { makePause, Steps } from "../src/scheduler/Steps.js"
+import { chargeTurn, inTurnWithRoom, nextTurnOf, untilNextTurnOf } from "../src/scheduler/turns.js"
 
 let nowMs = 0
 let reported: Array<JobStep> = []
@@ -49,25 +51,25 @@ const drivers: Readonly<Record<string, (name: string) => Promise<unknown>>> = {
       function* job() {
         resolve(yield* items(50))
       }
-      Ticks.runInSteps(name, job())
+      runInSteps(name, job())
     }),
-  finishInSteps: (name) => Ticks.finishInSteps(name, items(50)),
-  inSteps: (name) => Effect.runPromise(Ticks.inSteps(name, () => items(50))),
-  visitInSteps: (name) => Effect.runPromise(Ticks.visitInSteps(name, items(50 * 512, 1 / 512), () => {})),
-  forEachInSteps: (name) => Effect.runPromise(Ticks.forEachInSteps(name, items(50), () => Effect.void)),
-  makePause: (name) => withPause(Ticks.makePause(name)),
-  nextTurnOf: (name) => withPause(Ticks.nextTurnOf(name)),
+  finishInSteps: (name) => finishInSteps(name, items(50)),
+  inSteps: (name) => Effect.runPromise(inSteps(name, () => items(50))),
+  visitInSteps: (name) => Effect.runPromise(visitInSteps(name, items(50 * 512, 1 / 512), () => {})),
+  forEachInSteps: (name) => Effect.runPromise(forEachInSteps(name, items(50), () => Effect.void)),
+  makePause: (name) => withPause(makePause(name)),
+  nextTurnOf: (name) => withPause(nextTurnOf(name)),
   untilNextTurnOf: async (name) => {
-    for (const _ of items(50)) await Ticks.untilNextTurnOf(name)
+    for (const _ of items(50)) await untilNextTurnOf(name)
   },
   Steps: async (name) => {
-    const steps = new Ticks.Steps(name)
+    const steps = new Steps(name)
     for (const _ of items(50)) if (steps.isDue()) await steps.pause()
   },
   inTurnWithRoom: (name) =>
     new Promise<void>((resolve) => {
       const job = items(50)
-      const step = (): void => (job.next().done === true ? resolve() : Ticks.inTurnWithRoom(name, step))
+      const step = (): void => (job.next().done === true ? resolve() : inTurnWithRoom(name, step))
       step()
     })
 }
@@ -86,7 +88,7 @@ it("ends 200 jobs of all drivers, in turns of at most 20 ms and one step", async
 
 it("shares the time of first steps among the jobs that begin in one turn, and renews it for the next turn", async () => {
   for (const fromMs of [0, 6 * 16]) {
-    const jobs = Array.from({ length: 6 }, () => Ticks.finishInSteps("job", items(1024, 1 / 64)))
+    const jobs = Array.from({ length: 6 }, () => finishInSteps("job", items(1024, 1 / 64)))
     expect(nowMs - fromMs).toBe(10 + 10 + 4 * 1)
     await turnsUntil(Promise.all(jobs))
   }
@@ -97,16 +99,16 @@ it.each([
   [5, 15],
   [100, 10]
 ])("after other work of %i ms, gives paused jobs %i ms", async (chargedMs, expectedMs) => {
-  const jobs = Array.from({ length: 30 }, () => Ticks.untilNextTurnOf("job").then(() => nowMs++))
-  Ticks.chargeTurn("clients", chargedMs)
+  const jobs = Array.from({ length: 30 }, () => untilNextTurnOf("job").then(() => nowMs++))
+  chargeTurn("clients", chargedMs)
   expect(await turnsUntil(Promise.all(jobs))).toEqual([expectedMs, 30 - expectedMs])
 })
 
 it("reports a job that runs within another under its own name, and does not report a wait for I/O", async () => {
-  const steps = new Ticks.Steps("outer")
+  const steps = new Steps("outer")
   await steps.pause()
   nowMs += 3
-  Ticks.runInSteps("inner", items(2, 100))
+  runInSteps("inner", items(2, 100))
   await turn()
   nowMs += 5000
   if (steps.isTimeOver()) await steps.pause()
@@ -118,9 +120,9 @@ it("reports a job that runs within another under its own name, and does not repo
 })
 
 it("schedules nothing for short jobs, or once long jobs have ended", async () => {
-  await turnsUntil(Ticks.finishInSteps("long", items(100)))
+  await turnsUntil(finishInSteps("long", items(100)))
   const immediates = vi.spyOn(globalThis, "setImmediate")
-  for (let count = 0; count < 100; count++) Ticks.runInSteps("short", items(64, 1 / 128))
+  for (let count = 0; count < 100; count++) runInSteps("short", items(64, 1 / 128))
   await turn()
   await turn()
   expect(immediates).toHaveBeenCalledTimes(2)
@@ -137,23 +139,20 @@ it("goes on after a step that throws, a fiber that is interrupted, and a callbac
       }
     })
   const failure = new Error("broken")
-  Ticks.inTurnWithRoom(() => {
-    nowMs += 50
-    throw failure
-  }, catching)
-  let callbackCount = 0
-  Ticks.inTurnWithRoom(
-    () => events.push("lost its callback"),
-    (task) => callbackCount++ === 0 && setImmediate(task)
+  inTurnWithRoom(
+    "throws",
+    () => {
+      nowMs += 50
+      throw failure
+    },
+    { afterTick: catching }
   )
-  const fiber = Effect.runFork(Effect.map(Ticks.nextTurn, () => events.push("interrupted")))
+  let callbackCount = 0
+  inTurnWithRoom("lost", () => events.push("lost its callback"), {
+    afterTick: (task) => callbackCount++ === 0 && setImmediate(task)
+  })
+  const fiber = Effect.runFork(Effect.map(nextTurnOf("interrupted"), () => events.push("interrupted")))
   await Effect.runPromise(Fiber.interrupt(fiber))
-  await Ticks.untilNextTurn()
+  await untilNextTurnOf("last")
   expect(events).toEqual([failure, "lost its callback"])
-})
-
-it("does not take a string of items for the name of a job", () => {
-  const visited: Array<string> = []
-  Effect.runSync(Ticks.visitInSteps("ab", (item) => (nowMs += visited.push(item))))
-  expect([visited, reported]).toEqual([["a", "b"], [{ name: "unnamed", ms: 3 }]])
 })

@@ -3,23 +3,12 @@ import * as Clock from "effect/Clock"
 import * as Duration from "effect/Duration"
 import * as Effect from "effect/Effect"
 import { afterEach, beforeEach, expect, it, vi } from "vitest"
-import { nodeHost } from "@effectmq/runtime/scheduler/Scheduler"
-import { sortInSteps } from "@effectmq/runtime/scheduler/sortInSteps"
-import {
-  finishAtOnce,
-  finishInSteps,
-  inTurnWithRoom,
-  makeOnePerTurn,
-  makeRatePause,
-  msUntilTick,
-  processScheduler,
-  repeatOnTicks,
-  Scheduler,
-  sleepUntilDue,
-  slicesOf,
-  Ticker,
-  untilShortTurn
-} from "../src/legacy/Ticks.js"
+import { msUntilTick, repeatOnTicks, sleepUntilDue, Ticker } from "../src/clock/Ticks.js"
+import { finishAtOnce, finishInSteps, slicesOf } from "../src/scheduler/inSteps.js"
+import { makeRatePause } from "../src/scheduler/makeRatePause.js"
+import { nodeHost, processScheduler, Scheduler } from "../src/scheduler/Scheduler.js"
+import { sortInSteps } from "../src/scheduler/sortInSteps.js"
+import { inTurnWithRoom, makeOnePerTurn, untilShortTurnOf } from "../src/scheduler/turns.js"
 
 beforeEach(() => {
   const current = vi.spyOn(processScheduler, "current").mockReturnValue(new Scheduler(nodeHost))
@@ -44,12 +33,12 @@ it.each([
   ["4 MiB at a high rate", 2 ** 23, [500, 500]],
   ["two seconds at a low rate", 2 ** 20, [2000, 2000, 2000, 2000]]
 ])("lets a job with a limited rate read %s between two sleeps", async (_, bytesPerSecond, expected) => {
-  const pauseAfter = makeRatePause()
+  const pauseAfter = makeRatePause("job")
   expect(await sleepsOf(Effect.replicateEffect(pauseAfter(2 ** 18, bytesPerSecond), 32))).toEqual(expected)
 })
 
 it("does not apply a lowered rate to the earlier reads of a burst", async () => {
-  const pauseAfter = makeRatePause()
+  const pauseAfter = makeRatePause("job")
   const job = Effect.andThen(pauseAfter(2 ** 21, 2 ** 21), pauseAfter(2 ** 14, 2 ** 10))
   expect(await sleepsOf(job)).toEqual([1000 + 16_000])
 })
@@ -107,7 +96,7 @@ it("shares the time of a turn among the jobs that continue in it", async () => {
     for (let item = 0; item < 100; item++) yield void nowMs++
   }
   let isDone = false
-  const jobs = Promise.all(Array.from({ length: 10 }, () => finishInSteps(job()))).then(() => (isDone = true))
+  const jobs = Promise.all(Array.from({ length: 10 }, () => finishInSteps("job", job()))).then(() => (isDone = true))
   const turnsMs: Array<number> = []
   for (let fromMs = nowMs; !isDone; fromMs = nowMs) {
     await new Promise((resolve) => setImmediate(resolve))
@@ -127,9 +116,9 @@ it("puts off the steps that do not fit into a turn, and lets all jobs advance al
     if (isOver) return
     nowMs += 15
     stepCounts[job]++
-    inTurnWithRoom(step(job))
+    inTurnWithRoom("job", step(job))
   }
-  for (const job of stepCounts.keys()) inTurnWithRoom(step(job))
+  for (const job of stepCounts.keys()) inTurnWithRoom("job", step(job))
   const turnsMs: Array<number> = []
   for (let fromMs = nowMs; nowMs < 70 * 15; fromMs = nowMs) {
     await new Promise((resolve) => setImmediate(resolve))
@@ -142,7 +131,7 @@ it("puts off the steps that do not fit into a turn, and lets all jobs advance al
 })
 
 it("lets one fiber pass in each turn, and the first at once", async () => {
-  const ownTurn = makeOnePerTurn()
+  const ownTurn = makeOnePerTurn("job")
   let passedCount = 0
   for (let count = 0; count < 4; count++) Effect.runFork(Effect.map(ownTurn, () => passedCount++))
   const countsByTurn = [passedCount]
@@ -168,7 +157,7 @@ it.each([
     setImmediate(turn)
   }
   setImmediate(turn)
-  await untilShortTurn()
+  await untilShortTurnOf("job")
   isDone = true
   clock.mockRestore()
   expect(turnCount).toBe(expected)

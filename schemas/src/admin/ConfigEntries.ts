@@ -1,13 +1,13 @@
 /**
  * The settings as rows to show: every key with value, source and words; secrets are masked.
  */
-import type { ConfigEntry } from "@effectmq/schemas/admin/Config"
-import { atStartReason } from "@effectmq/schemas/config/AtStart"
-import { problemToString, sourceToString } from "@effectmq/schemas/config/ConfigError"
-import { dynamicSource, type Overlaid } from "@effectmq/schemas/config/DynamicSettings"
-import type { KeyName, Resolved } from "@effectmq/schemas/config/Settings"
-import { keyNamed, keyNames, mask } from "@effectmq/schemas/config/Settings"
-import { redactValue } from "@effectmq/schemas/config/Redaction"
+import type { ConfigEntry } from "./Config.js"
+import { atStartReason } from "../config/AtStart.js"
+import { problemToString, sourceToString } from "../config/ConfigError.js"
+import { dynamicSource, type Overlaid } from "../config/DynamicSettings.js"
+import type { KeyName, Resolved } from "../config/Settings.js"
+import { keyNamed, keyNames, mask } from "../config/Settings.js"
+import { redactValue } from "../config/Redaction.js"
 
 const shown = (name: KeyName, value: unknown): unknown =>
   value === undefined ? null : keyNamed(name)?.secret === true ? mask : redactValue(value, mask)
