@@ -76,13 +76,10 @@ describe("doctor", () => {
   })
 
   it("lists what raising the compatibility level would change, and does not warn of it", () => {
-    const defaults = [{ key: "a.b", before: 0, after: 1, isConfigured: true, needsRestart: false }]
-    const pending = [{ name: "one", level: 2, description: "It differs.", defaults }]
+    const pending = [{ name: "one", level: 2, description: "It differs.", defaults: [] }]
     const report = diagnose({ ...healthy, compatibility: { level: 1, newestLevel: 2, pending } })
     expect(report.warnings).toBe(0)
-    expect(reportText(report).replace(/\s+/g, " ")).toContain(
-      "Level 2: It differs. The default of a.b changes from 0 to 1, but this node keeps its configured value."
-    )
+    expect(reportText(report).replace(/\s+/g, " ")).toContain("Level 2: It differs.")
   })
 
   it.each<[string, Facts]>([

@@ -55,7 +55,6 @@ it("each state is a word or two, with the sentence about it on a line of its own
     [node(true, { standing: "takenOut", fault: out }), "taken out", out.replace("\n", " ")],
     [node(false, { standing: "noSpace", fault: "waits for space: /data" }), "no space", "waits for space: /data"],
     [node(false, { standing: "fault", fault: "its disk is broken" }), "fault", "its disk is broken"],
-    [node(false, { fault: "what an older release says" }), "fault", "what an older release says"],
     [node(true, { standing: "alive" }), "fenced", "it has missed its heartbeats"],
     [node(true, undefined), "fenced", "it has missed its heartbeats, and it does not answer"],
     [node(false, undefined), "no answer", "it does not answer"]

@@ -9,11 +9,11 @@ import * as Exit from "effect/Exit"
 import * as Layer from "effect/Layer"
 import * as Scope from "effect/Scope"
 import * as AdminServer from "@effectmq/admin/AdminServer"
-import { api, layer, mqttAdminApi, parts } from "./adminHarness.js"
+import { api, layer, adminApi, parts } from "./adminHarness.js"
 
 const quick = { headersMs: 50, requestMs: 100, closeMs: 50 }
 
-const impatient = mqttAdminApi.pipe(
+const impatient = adminApi().pipe(
   Layer.provideMerge(AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: true, timeouts: quick })),
   Layer.provideMerge(parts(settingsWith({ "admin.http.port": 0 })))
 )
@@ -56,7 +56,7 @@ describe("slow clients of the admin server", () => {
         const scope = yield* Scope.make()
         const patient = { ...AdminServer.defaultAdminTimeouts, closeMs: 50 }
         const server = AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: true, timeouts: patient })
-        const whole = mqttAdminApi.pipe(Layer.provideMerge(server), Layer.provideMerge(parts(settingsWith({}))))
+        const whole = adminApi().pipe(Layer.provideMerge(server), Layer.provideMerge(parts(settingsWith({}))))
         const context = yield* Layer.buildWithScope(whole, scope)
         const { port } = yield* Effect.provide(AdminServer.AdminServer, context)
         const socket = yield* Effect.promise(() => connected(port, text))

@@ -2,7 +2,6 @@
 import * as RecentErrors from "@effectmq/security/RecentErrors"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
 import { api, layer } from "./adminHarness.js"
 
 const post = (body?: unknown) => ({ method: "POST", ...(body === undefined ? {} : { body }) })
@@ -38,7 +37,7 @@ describe("one client", () => {
       })
       expect(yield* api("/sessions/here/clear", post())).toMatchObject({ status: 200, body: { messages: 2 } })
       expect((yield* api("/sessions/nobody/clear", post())).status).toBe(404)
-    }).pipe(Effect.provide(Layer.merge(layer().pipe(Layer.provide(RecentErrors.layer)), RecentErrors.layer)))
+    }).pipe(Effect.provide(layer()))
   )
 })
 

@@ -3,8 +3,7 @@ import type { ConnectedClient } from "@effectmq/network/clients/ConnectedClient"
 import * as RecentChanges from "@effectmq/security/RecentChanges"
 import { describe, expect, it } from "@effect/vitest"
 import * as Effect from "effect/Effect"
-import * as Layer from "effect/Layer"
-import { ConsumerGroups } from "@effectmq/kafka/admin/ConsumerGroups"
+import { kafkaAdmin } from "@effectmq/kafka/admin/kafkaAdmin"
 import { api, auditEvents, layer } from "./adminHarness.js"
 
 const ended: Array<string> = []
@@ -18,7 +17,7 @@ const client = (id: number, clientId: string): ConnectedClient => ({
   end: () => void ended.push(clientId)
 })
 
-const kafkaClients = Layer.succeed(ConsumerGroups, {
+const kafka = kafkaAdmin({
   groups: () => Effect.die(new Error("nobody asks for groups here")),
   clients: (tenant) => (tenant === "default" ? [client(1, "billing"), client(2, "reports")] : [])
 })
@@ -37,7 +36,7 @@ describe("connections", () => {
       expect(auditEvents.at(-1)).toMatchObject({ change: "connection-end", target: "billing" })
       expect((yield* api("/connections/kafka-1-9", { method: "DELETE" })).status).toBe(404)
       expect((yield* api("/connections?tenant=none")).status).toBe(404)
-    }).pipe(Effect.provide(layer().pipe(Layer.provide(kafkaClients))))
+    }).pipe(Effect.provide(layer({}, { kafka })))
   )
 })
 
@@ -65,6 +64,6 @@ describe("changes", () => {
         { ...made, target: "anna", count: 1 }
       ])
       expect((yield* api("/changes?limit=1")).body).toHaveLength(1)
-    }).pipe(Effect.provide(Layer.merge(layer().pipe(Layer.provide(RecentChanges.layer)), RecentChanges.layer)))
+    }).pipe(Effect.provide(layer()))
   )
 })

@@ -13,7 +13,7 @@ import { ServedProtocols } from "@effectmq/admin/Protocol"
 import * as AdminServer from "@effectmq/admin/AdminServer"
 import { NodeState } from "@effectmq/admin/NodeState"
 import { processStep } from "../src/processes/ProcessPart.js"
-import { mqttAdminApi, parts, request } from "./adminHarness.js"
+import { adminApi, parts, request } from "./adminHarness.js"
 
 const startNode = (
   links: MemoryNodes,
@@ -26,7 +26,7 @@ const startNode = (
     const metadata = Context.get(own, Metadata)
     const node = { ...other, name: "other", version: "1", addresses: [], roles: ["broker"] as const, registeredAtMs: 0 }
     const nodesById = metadata.image().nodesById.set(String(other.nodeId), { ...node, rpcAddress: `node-${other.nodeId}:1` })
-    const api = hasProtocols ? mqttAdminApi : Layer.provide(AdminApi.layerStrict, Layer.succeed(ServedProtocols, new Map()))
+    const api = hasProtocols ? adminApi() : Layer.provide(AdminApi.layerStrict, Layer.succeed(ServedProtocols, new Map()))
     const server = yield* api.pipe(
       Layer.provideMerge(AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: true })),
       Layer.provide(links.layer(nodeId)),

@@ -19,7 +19,7 @@ import { guard } from "@effectmq/admin/callers/AdminGuard"
 import { stillIn } from "@effectmq/admin/watches/EventsResource"
 import { SignIns } from "@effectmq/admin/callers/SignIns"
 import { WrongGuesses } from "@effectmq/admin/callers/WrongGuesses"
-import { api, layer, mqttAdminApi, parts } from "./adminHarness.js"
+import { api, layer, adminApi, parts } from "./adminHarness.js"
 
 const bearer = (token: string) => ({ authorization: `Bearer ${token}` })
 const admin = bearer("right")
@@ -66,7 +66,7 @@ describe("signing in", () => {
       Object.assign(principal, { tenant: "shop", expiresAtMs: undefined })
       expect((yield* post({ user: "vera", password: "hers in the shop" })).status).toBe(401)
     }).pipe(
-      Effect.provide(mqttAdminApi.pipe(Layer.provideMerge(server), Layer.provide(own), Layer.provide(parts(settingsWith({})))))
+      Effect.provide(adminApi().pipe(Layer.provideMerge(server), Layer.provide(own), Layer.provide(parts(settingsWith({})))))
     )
   })
 
@@ -297,7 +297,7 @@ describe("TLS", () => {
       expect([status, (yield* api("/status")).status]).toEqual([200, 200])
     }).pipe(
       Effect.provide(
-        mqttAdminApi.pipe(
+        adminApi().pipe(
           Layer.provideMerge(
             AdminServer.layer({
               host: "127.0.0.1",

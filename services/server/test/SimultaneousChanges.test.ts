@@ -7,7 +7,7 @@ import { expect, it } from "@effect/vitest"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
-import { api, mqttAdminApi, parts, type RequestOptions, wholeServer } from "./adminHarness.js"
+import { api, adminApi, parts, type RequestOptions, wholeServer } from "./adminHarness.js"
 
 /** `atOnce` holds the commands of its requests back until every request has read the image and submitted one. */
 const start = Effect.gen(function* () {
@@ -20,7 +20,7 @@ const start = Effect.gen(function* () {
       Effect.andThen(controller.submit(command))
     )
   const node = Layer.provideMerge(
-    mqttAdminApi,
+    adminApi(),
     AdminServer.layer({ host: "127.0.0.1", port: 0, token: undefined, metrics: false })
   )
   const nodes = yield* Effect.replicateEffect(Layer.build(node), 2).pipe(

@@ -11,6 +11,8 @@ import * as AuditLog from "@effectmq/security/AuditLog"
 import * as Bans from "@effectmq/security/Bans"
 import * as OptionalParts from "@effectmq/security/OptionalParts"
 import * as PasswordHash from "@effectmq/security/PasswordHash"
+import * as RecentChanges from "@effectmq/security/RecentChanges"
+import * as RecentErrors from "@effectmq/security/RecentErrors"
 import * as UsersAuthenticator from "@effectmq/security/UsersAuthenticator"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -23,7 +25,7 @@ import * as Result from "effect/Result"
 import * as Layer from "effect/Layer"
 import * as AdminApi from "@effectmq/admin/AdminApi"
 import * as AdminServer from "@effectmq/admin/AdminServer"
-import { ServedProtocols } from "@effectmq/admin/Protocol"
+import { type ProtocolAdmin, ServedProtocols } from "@effectmq/admin/Protocol"
 import { mqttAdmin } from "@effectmq/mqtt/admin/mqttAdmin"
 import type { SessionFacts } from "@effectmq/mqtt/admin/Sessions"
 import { Sessions } from "@effectmq/mqtt/admin/Sessions"
@@ -109,6 +111,8 @@ const withoutUsers = (settings: Settings) =>
     }),
     AclAuthorizer.layerAllowAll,
     Bans.layerNone,
+    RecentChanges.layer,
+    RecentErrors.layer,
     sessionsLayer,
     messagesInMemory
   ).pipe(
@@ -117,12 +121,15 @@ const withoutUsers = (settings: Settings) =>
     Layer.provideMerge(Layer.mergeAll(PrometheusMeters.layer(), NodeState.layer, OptionalParts.layerNone))
   )
 
-const onlyMqtt = Effect.map(Sessions, (sessions) => new Map([["mqtt", mqttAdmin(sessions)]]))
+type OtherProtocols = Readonly<Record<string, ProtocolAdmin>>
 
-/** The admin API of a node that serves only MQTT. */
-export const mqttAdminApi = Layer.provide(AdminApi.layerStrict, Layer.effect(ServedProtocols, onlyMqtt))
+/** The admin API of a node that serves MQTT and these other protocols. */
+export const adminApi = (others: OtherProtocols = {}) => {
+  const served = Effect.map(Sessions, (sessions) => new Map(Object.entries({ mqtt: mqttAdmin(sessions), ...others })))
+  return Layer.provide(AdminApi.layerStrict, Layer.effect(ServedProtocols, served))
+}
 
-export const layer = (overrides: Partial<Settings> = {}) => {
+export const layer = (overrides: Partial<Settings> = {}, others: OtherProtocols = {}) => {
   const settings = settingsWith({ "admin.http.port": 0, ...overrides })
   const server = AdminServer.layer({
     host: settings["admin.http.host"],
@@ -130,7 +137,7 @@ export const layer = (overrides: Partial<Settings> = {}) => {
     token: settings["admin.token"],
     metrics: settings["metrics.enabled"]
   })
-  return mqttAdminApi.pipe(Layer.provideMerge(server), Layer.provideMerge(parts(settings)))
+  return adminApi(others).pipe(Layer.provideMerge(server), Layer.provideMerge(parts(settings)))
 }
 
 /** The whole server, on free ports and a folder of its own. */
