@@ -3,12 +3,12 @@
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type { PeerMatches, Route } from "./routing/core/RouteTable.js"
+import type { Route } from "./routing/core/RouteTable.js"
 import type { RemoteMembers } from "./subscribers/RemoteMembers.js"
 import type { Message } from "./messages/Message.js"
 import type { Acknowledger, PendingPublish } from "./routing/Publish.js"
 import type { RemoteCursor } from "./retained/RetainedEntry.js"
-import type { LogEntry, OpenPublish } from "./subscribers/Subscriber.js"
+import type { LogEntry } from "./subscribers/Subscriber.js"
 
 /** The will of a client, as another group publishes it. */
 export interface KeptWill {
@@ -26,13 +26,13 @@ export type RetainedWritten = (error: StorageError | undefined, isRefused: boole
 /** The tenant's retained messages in the shard groups that own them. */
 export interface RetainedOwners {
   /** Whether every online group has handed over its messages in the current layout. */
-  readonly isSettled?: boolean
+  readonly isSettled: boolean
   /** An offline group has no copy of a message that was removed before this time. */
-  readonly removalsNeededSinceMs?: number
+  readonly removalsNeededSinceMs: number
   /** `waitedMs`: how long ago the message should have been published. */
   write(message: Message, done: RetainedWritten | undefined, waitedMs?: number): void
   /** Counts and logs a failed write whose publisher cannot be told. */
-  noteDropped?(message: Message, error: StorageError): void
+  noteDropped(message: Message, error: StorageError): void
   /** A retained message is going to this group's subscribers. */
   noteLive(message: Message): void
   /** `position` is that of an earlier cursor, to go on from. */
@@ -44,31 +44,29 @@ export interface SpacePeers {
   /** The id of this shard group. */
   readonly nodeId: number
   /** The cluster has no other group. */
-  readonly isAlone?: boolean
+  readonly isAlone: boolean
   /** undefined while this group stores all retained messages itself. */
-  readonly retained?: RetainedOwners | undefined
-  /** Undefined until all nodes can transfer the messages of shared subscriptions. */
-  readonly sharedMembers?: RemoteMembers | undefined
+  readonly retained: RetainedOwners | undefined
+  /** Undefined if the cluster has no other group. */
+  readonly sharedMembers: RemoteMembers | undefined
   /** Calls back once the other groups have the messages that were published so far, or are offline. */
-  whenForwarded?(callback: () => void): void
+  whenForwarded(callback: () => void): void
   /** Whether another group is behind in this group's log. */
-  readonly readsAgain?: boolean
+  readonly readsAgain: boolean
   /** A message with destinations has committed in the log. */
-  committed?(publish: PendingPublish): void
-  readAgain?(entry: LogEntry, route: Route): void
+  committed(publish: PendingPublish): void
+  readAgain(entry: LogEntry, route: Route): void
   /** Whether the cluster may have gone on without this group, which would not know it yet. */
-  readonly mayBeBehind?: boolean
+  readonly mayBeBehind: boolean
   /** Whether the message waits: it is not certain whom it is for. */
   isHolding(message: Message, isWill: boolean): boolean
   hold(message: Message, acknowledger: Acknowledger | undefined, token: number): number
   /** Calls back when every online group has applied the current subscriptions. */
   whenTold(callback: () => void): void
-  /** While the cluster has nodes of release 0.6.0, sends a retained message to the groups that have no subscriber for it. */
-  spread(publish: OpenPublish, known: PeerMatches | undefined): void
   /** Whether a client of another group has the filter to itself. */
   isExclusive(filter: string): boolean
   /** Whether another group has a match for the topic, apart from the stand-in that this exclusive filter announces. */
-  hasRealMatch?(topic: string, standInFilter: string): boolean
+  hasRealMatch(topic: string, standInFilter: string): boolean
   /** A client of this group has it, or has it no more. */
   setExclusive(filter: string, isHeld: boolean): void
   /** Sets the will that is published for the client if this group is lost. undefined withdraws it. */
@@ -76,10 +74,10 @@ export interface SpacePeers {
   /** A client has come to this group or another. */
   clientCame(clientId: string, startsNew: boolean): void
   /**
-   * Called when the cluster went on without this group: clients that were connected before have missed messages. `areWillsPublished` says
-   * whose wills another group has published. May be called again for the same time.
+   * Called when the cluster went on without this group: clients that were connected before have missed messages. `isWillPublished` says
+   * whether another group has published a client's will. May be called again for the same time.
    */
-  onFenced: (beforeMs: number, areWillsPublished: boolean | ((clientId: string, connection?: number) => boolean)) => void
+  onFenced: (beforeMs: number, isWillPublished: (clientId: string, connection?: number) => boolean) => void
   /** Another client, of another group, has the filter to itself, which one of this group has too. */
   onExclusiveLost: (filter: string) => void
   /** Writes where the others stand. */

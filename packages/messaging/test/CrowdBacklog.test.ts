@@ -175,7 +175,7 @@ it("a full queue keeps wills and forwarded messages, in order, and no turn has m
   const { outcomes, world } = fleet(1100, false, small)
   const { space } = world
   const acknowledged: Array<number> = []
-  const acknowledger: Acknowledger = { isWill: true, acknowledged: (token) => void acknowledged.push(token) }
+  const acknowledger: Acknowledger = { publishedWill: {}, acknowledged: (token) => void acknowledged.push(token) }
   for (let number = 0; number < 40; number++)
     space[number % 2 === 0 ? "publish" : "receive"](messageOf(number, 1, large), acknowledger, number)
   expect([space.isBroadcastQueueFull, space.counters.deliveries, acknowledged]).toEqual([true, 500, []])

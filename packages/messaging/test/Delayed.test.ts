@@ -55,7 +55,7 @@ it("a message that is scheduled twice keeps its source id, also across a restart
 
 it("messages that fall due together are published a thousand in a turn, and cancelled ones not at all", () => {
   const time = new ManualTime()
-  const delayed = Effect.runSync(Delayed.open(new ManualShard(), time, { countMax: 1e4, bytesMax: 1e8, countsOverhead: true }))
+  const delayed = Effect.runSync(Delayed.open(new ManualShard(), time, { countMax: 1e4, bytesMax: 1e8 }))
   const message = new Message("alarm", Buffer.from("x"), 0, 1, 0, false, undefined, time.nowMs(), 0, "sensor", undefined)
   const ids = Array.from({ length: 6000 }, (_, at) =>
     delayed.schedule(message, time.nowMs() + ((at * 7919) % 6000), undefined, 0)

@@ -2,7 +2,7 @@ import { sourceIdOf } from "@effectmq/eventsource/deduplication/SourceId"
 import * as fc from "fast-check"
 import { expect, it } from "vitest"
 import { parseChoices } from "../src/messages/SharedChoices.js"
-import { ForwardFrameBuilder, readForwardFrame, toRecordBatch } from "../src/cluster/forwarding/ForwardFrame.js"
+import { ForwardFrameBuilder, readForwardFrame } from "../src/cluster/forwarding/ForwardFrame.js"
 import { Message } from "../src/messages/Message.js"
 import { readMessages } from "../src/messages/MessageRecord.js"
 
@@ -57,17 +57,16 @@ const fieldsOf = (message: Message, number: number) => {
   }
 }
 
-it("keeps all fields and numbers of its messages, also as a record batch for release 0.6.0", async () => {
+it("keeps all fields and numbers of its messages", async () => {
   const builder = new ForwardFrameBuilder()
   await fc.assert(
     fc.property(fc.array(messages, { minLength: 1, maxLength: 12 }), (given) => {
       for (const message of given) builder.append(message)
       const frame = builder.finish(3, 2 ** 40)
-      const [read, converted]: [Array<unknown>, Array<unknown>] = [[], []]
+      const read: Array<unknown> = []
       readForwardFrame(frame, (message, number) => void read.push(fieldsOf(message, number)))
-      readMessages(toRecordBatch(frame), undefined, (message, number) => void converted.push(fieldsOf(message, number)))
       const expected = given.map((message, index) => fieldsOf(message, 2 ** 40 + index))
-      expect([read, converted]).toEqual([expected, expected])
+      expect(read).toEqual(expected)
     })
   )
 })

@@ -2,16 +2,8 @@
  * What durable shared groups write down, and what a restart finds of it.
  */
 import { readFileSync } from "node:fs"
-import {
-  decodeHandOuts,
-  decodeSnapshot,
-  encodeHandOuts,
-  encodeSnapshot,
-  type GroupPlace,
-  handOutsKey,
-  readGroupKey,
-  snapshotKey
-} from "@effectmq/messaging/shared/core/GroupRecords"
+import { decodeHandOuts, decodeSnapshot, encodeHandOuts, encodeSnapshot, handOutsKey, readGroupKey, snapshotKey } from "@effectmq/messaging/shared/core/GroupRecords"
+import type { GroupPlace } from "@effectmq/messaging/subscribers/GroupSnapshot"
 import { GroupStore } from "../src/shared/GroupStore.js"
 import { MessageLog } from "../src/log/MessageLog.js"
 import { SharedGroup } from "../src/subscribers/SharedGroup.js"

@@ -92,7 +92,7 @@ const keeperOf = (ids: ReadonlyArray<string>, delaySeconds: number) => {
   for (const clientId of ids) lost.set(clientId, { message: messageOf(clientId), delaySeconds })
   const lose = () => {
     for (const word of lost.whole(2)) if (word.is === "wills") wills.learn(1, word.changes, true)
-    finishAtOnce(wills.publish(1, false, false))
+    finishAtOnce(wills.publish(1, false))
   }
   lose()
   countSteps()
@@ -163,9 +163,9 @@ const withHeldWills = () => {
   const gate = new PublishGate({ time, ownership: soleOwnership }, outage, () => {})
   const published: Array<string> = []
   space.publish = ({ publisher }) => published.push(publisher)
-  const hold = (clientId: string) => gate.hold(space, messageOf(clientId), { isWill: true, acknowledged() {} }, 0)
+  const hold = (clientId: string) => gate.hold(space, messageOf(clientId), { publishedWill: {}, acknowledged() {} }, 0)
   for (const clientId of clientIds) hold(clientId)
-  outage.willsHandled(space.tenant, ["c299"])
+  outage.willsHandled(space.tenant, ["c299"], [1])
   countSteps()
   gate.renew(true)
   gate.release()

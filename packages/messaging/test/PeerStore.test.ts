@@ -34,28 +34,19 @@ it("writes the golden records", () => {
   const store = Effect.runSync(PeerStore.open(shard, World.make().time, () => "k3x9", "restored-7"))
   store.setFilter(2, "sensors/+/ü", [4, 0])
   store.setPosition(2, [5, 1])
-  store.setCopied(2, { log: "p0q1", position: 17 })
   store.heardFrom = [9, 3]
   store.setHeard(2, { log: "p0q1", positions: [6, 2], ahead: [[0, 8]] })
   store.setHeard(3, { log: "z7", positions: [0, 0] })
   store.setFilter(2, "sensors/+/ü", undefined)
   store.flush()
   shard.commit()
-  expect(linesOf(shard)).toBe(golden)
+  expect(linesOf(shard)).toBe(golden.replace(/^copied\/.*\n/m, ""))
 })
 
 const goldenWills = readFileSync(new URL("../../../schemas/golden/state-peers-wills-1.txt", import.meta.url), "utf8")
 
-const openWithWills = (shard: Parameters<typeof PeerStore.open>[0], history: string, recordsWills = true) =>
-  Effect.runSync(
-    PeerStore.open(
-      shard,
-      World.make().time,
-      () => "k3x9",
-      history,
-      () => recordsWills
-    )
-  )
+const openWithWills = (shard: Parameters<typeof PeerStore.open>[0], history: string) =>
+  Effect.runSync(PeerStore.open(shard, World.make().time, () => "k3x9", history))
 
 it("writes and reads the golden records of wills", () => {
   const shard = new ManualShard()
@@ -69,17 +60,24 @@ it("writes and reads the golden records of wills", () => {
   expect([...openWithWills(shardOf(goldenWills), "first").wills.all()]).toEqual([[2, "plant/ü", 1798700000000]])
 })
 
-it("discards the records of wills after a restore, and beside an older release", () => {
+it("discards the records of wills after a restore", () => {
   expect([...openWithWills(shardOf(goldenWills), "restored").wills.all()]).toEqual([])
-  expect([...openWithWills(shardOf(goldenWills), "first", false).wills.all()]).toEqual([])
 })
 
 it("reads the golden records", () => {
   const store = Effect.runSync(PeerStore.open(shardOf(`${golden}filter/3/a\t[1]`), World.make().time, () => "new", "restored-7"))
   expect([store.log, [...store.filters()], store.position(2), store.heardFrom]).toEqual(["k3x9", [[3, "a", [1]]], [5, 1], [9, 3]])
-  expect([store.copied(2), store.heard(2), store.heard(3)]).toEqual([
-    { log: "p0q1", position: 17 },
+  expect([store.heard(2), store.heard(3)]).toEqual([
     { log: "p0q1", positions: [6, 2], ahead: [[0, 8]] },
     { log: "z7", positions: [0, 0] }
   ])
+})
+
+it("removes the position of a copy of retained messages that an earlier release has stored", () => {
+  const shard = shardOf(golden)
+  const store = openWithWills(shard, "restored-7")
+  store.removeCopied(2)
+  store.flush()
+  shard.commit()
+  expect(linesOf(shard).slice(golden.length)).toMatch(/^copied\/2\s*$/)
 })

@@ -71,19 +71,3 @@ it("a will that could not be stored is left to the client's group when that retu
   answerLate()
   expect([...standIn.handBack(2)]).toEqual([])
 })
-
-it("the keeper reports no connections for the wills of an older release", () => {
-  const space = {
-    tenant: "default",
-    rules: new PublishRules(),
-    delayed: { mayPublish: () => true },
-    time: { nowMs: () => 1 },
-    publish: () => 0
-  } as unknown as TenantSpace
-  const [lost, standIn] = [willsOf(space), willsOf(space)]
-  const message = new Message("t", Buffer.from("gone"), 0, 4, 0, false, undefined, 1, 0, "client", undefined)
-  lost.set("client", { message, delaySeconds: 0, user: undefined })
-  for (const word of lost.whole(1)) standIn.learn(2, JSON.parse(JSON.stringify(word)).changes, true, false)
-  finishAtOnce(standIn.publish(2, false))
-  expect([...standIn.handBack(2)]).toEqual([{ is: "willsHandled", tenant: "default", clientIds: ["client"] }])
-})

@@ -246,24 +246,6 @@ describe("subscribers on other nodes", () => {
     expect(after.received).toEqual(["new"])
   })
 
-  it("in a clean session get what a node had not yet passed on when it was upgraded from 0.6.0", async () => {
-    const oldRelease = vi.spyOn(PeerGroups.prototype, "withEnds").mockImplementation((word) => word)
-    cluster = await PeerCluster.start(1, 2)
-    const two = cluster.subscriber(2, "two").subscribe("t")
-    await cluster.routed(2)
-    cluster.links.cut(1, 2)
-    cluster.publish(1, "t", "old", { qos: 2, origin: "q:1:1:1:publisher" })
-    const { log } = cluster.space(1)
-    await eventually(() => expect(Array.from({ length: log.sourceCount }, (_, at) => log.dispatched(at))).toContain(1))
-    await cluster.stop(1)
-    oldRelease.mockRestore()
-    cluster.links.heal()
-    await cluster.start(1)
-    cluster.publish(1, "t", "new", { qos: 2, origin: "q:1:1:2:publisher" })
-    await eventually(() => expect(two.received).toContain("new"))
-    expect(two.received).toEqual(["old", "new"])
-  })
-
   it.each([
     { what: "a new registration", isFence: false },
     { what: "a fence that is already over", isFence: true }

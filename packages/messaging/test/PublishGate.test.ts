@@ -53,7 +53,7 @@ it("holds a will beyond its limit, so that no retry publishes it after the keepe
   const refused: Array<string> = []
   const hold = (clientId: string, isWill: boolean) => {
     const message = new Message("t", payload, 0, payload.length, 2, false, undefined, 0, 0, clientId, undefined)
-    gate.hold(space, message, { isWill, acknowledged: (_, error) => error && refused.push(clientId) }, 0)
+    gate.hold(space, message, { publishedWill: isWill ? {} : undefined, acknowledged: (_, error) => error && refused.push(clientId) }, 0)
   }
   for (const clientId of clientIds) hold(clientId, true)
   hold("publisher", false)
@@ -65,6 +65,6 @@ it("holds the QoS 0 wills of its own clients up to a higher limit", () => {
   const gate = new PublishGate({ time, ownership: soleOwnership }, new OwnOutage(time, () => []), () => {})
   const payload = Buffer.alloc(1024 * 1024)
   const will = new Message("t", payload, 0, payload.length, 0, false, undefined, 0, 0, "c", undefined)
-  const results = Array.from({ length: 513 }, () => gate.hold(space, will, { isWill: true, acknowledged: () => {} }, 0))
+  const results = Array.from({ length: 513 }, () => gate.hold(space, will, { publishedWill: {}, acknowledged: () => {} }, 0))
   expect([gate.heldCount, results.indexOf(false)]).toEqual([512, 512])
 })

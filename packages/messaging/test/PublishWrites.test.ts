@@ -27,7 +27,7 @@ const setUp = () => {
       message,
       { source: 0, streams: bindings } as unknown as Route,
       1,
-      { isWill: retain, acknowledged: () => {} },
+      { publishedWill: retain ? {} : undefined, acknowledged: () => {} },
       0
     )
     writes.write(publish, true)

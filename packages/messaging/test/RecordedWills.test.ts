@@ -16,8 +16,8 @@ const willOf = (qos: QoS, atMs: number, retain = false) =>
   new Message("wills", Buffer.from("gone"), 0, 4, qos, retain, undefined, atMs, 0, "client", undefined)
 
 /** Group 1 has a client with a will, and group 2 keeps the will. */
-const withKeptWill = async ({ delaySeconds = 0, qos = 2 as QoS, retain = false, tenant = "default", version = "1" } = {}) => {
-  const cluster = await PeerCluster.startAs(version, 1, 2)
+const withKeptWill = async ({ delaySeconds = 0, qos = 2 as QoS, retain = false, tenant = "default" } = {}) => {
+  const cluster = await PeerCluster.start(1, 2)
   onTestFinished(() => cluster.remove())
   const peersOf = (nodeId: number) => cluster.space(nodeId).peers as TenantPeers
   const groupsOf = (nodeId: number) => peersOf(nodeId)["peers"] as PeerGroups
@@ -36,7 +36,7 @@ const withKeptWill = async ({ delaySeconds = 0, qos = 2 as QoS, retain = false, 
     cluster.say(1, undefined)
     await cluster.start(1, async () => {
       if (tenant !== "default") await cluster.open(1, tenant)
-      cluster.space(1).publish(willOf(qos, Date.now()), { isWill: true, willConnection, acknowledged() {} })
+      cluster.space(1).publish(willOf(qos, Date.now()), { publishedWill: { willConnection }, acknowledged() {} })
       expect(groupsOf(1).gate.heldCount).toBe(1)
     })
     await eventually(() => expect(groupsOf(1).gate.heldCount).toBe(0))
@@ -116,14 +116,6 @@ it("a keeper that stops while it forwards a will does not record it", async () =
   expect([isAcknowledged, records().map(([, clientId]) => clientId)]).toEqual([true, ["client"]])
 })
 
-it.each(["0.7.0", "0.8.0"])("no record is written beside release %s", async (version) => {
-  const { cluster, records } = await withKeptWill({ version })
-  const watcher = cluster.subscriber(2, "watcher").subscribe("wills")
-  cluster.say(1, 1)
-  await eventually(() => expect(watcher.received).toEqual(["gone"]))
-  expect(records()).toEqual([])
-})
-
 it("the records of a group that has left the cluster are removed after a restart", async () => {
   const { cluster, peersOf, records, restartKeeper } = await withKeptWill()
   cluster.say(1, 1)
@@ -134,7 +126,7 @@ it("the records of a group that has left the cluster are removed after a restart
 
 it("a report without news of an outage reaches the restored sessions", () => {
   const onFenced = vi.fn()
-  const outage = new OwnOutage(World.make().time, () => [{ space: { tenant: "default" }, onFenced }])
+  const outage = new OwnOutage(World.make().time, () => [{ space: { tenant: "default", interruptionListeners: [] }, onFenced }])
   outage.willsHandled("default", ["client"], [connection])
   outage.sessionsRestored()
   expect(onFenced).toHaveBeenCalledWith(0, expect.anything())
@@ -144,7 +136,7 @@ it("a report without news of an outage reaches the restored sessions", () => {
 const smallRecords = (onFull = () => {}) => {
   const rows = new Map<string, unknown>()
   const set = (key: string, value: unknown) => void (value === undefined ? rows.delete(key) : rows.set(key, value))
-  return new WillRecords({ set }, rows, () => true, { bytesMax: () => 300, onFull })
+  return new WillRecords({ set }, rows, { bytesMax: () => 300, onFull })
 }
 
 it("wills beyond the limit are reported without a record", () => {
@@ -161,7 +153,7 @@ it("wills beyond the limit are reported without a record", () => {
 
 it("a restarted keeper reads one record in each step", () => {
   const rows = new Map(["a", "b", "c"].map((clientId) => [`will/1/${clientId}`, connection]))
-  const records = new WillRecords({ set() {} }, rows, () => true)
+  const records = new WillRecords({ set() {} }, rows)
   expect([...records.open(false)].length).toBe(3)
   expect([...(records.takeRecalled().get(1)?.report() ?? [])].filter(Boolean).length).toBe(3)
 })

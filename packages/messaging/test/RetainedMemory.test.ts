@@ -9,27 +9,26 @@ import { Retained } from "../src/retained/Retained.js"
 const message = (topic: string, payload: Buffer) =>
   new Message(topic, payload, 0, payload.length, 1, true, undefined, 1000, 0, "publisher", undefined)
 
-const open = (countsOverhead: boolean) => {
-  const limits = { messagesMax: 1e6, bytesMax: 100_000, payloadBytesMax: 1e6, countsOverhead }
+const open = (bytesMax = 100_000) => {
+  const limits = { messagesMax: 1e6, bytesMax, payloadBytesMax: 1e6 }
   return Effect.runSync(Retained.open(new ManualShard(), new ManualTime(), limits))
 }
 
-it("the limit counts the entries and every level of their topics, unless the cluster counts only the content", () => {
-  const capacity = (countsOverhead: boolean, suffix: string) => {
-    const retained = open(countsOverhead)
+it("the limit counts the entries and every level of their topics", () => {
+  const capacity = (suffix: string) => {
+    const retained = open()
     while (retained.publish(message(`d/${1000 + retained.count}${suffix}`, Buffer.alloc(64)), undefined));
     const { count } = retained
     for (const entry of retained.match("#")) retained.delete(entry.message.topic)
     expect(retained.bytes).toBe(0)
     return count
   }
-  expect(capacity(false, "/xyz12")).toBe(Math.floor(100_000 / 76))
-  expect(capacity(true, "/xyz12")).toBeLessThan(250)
-  expect(capacity(true, "/".repeat(100))).toBeLessThan(11)
+  expect(capacity("/xyz12")).toBeLessThan(250)
+  expect(capacity("/".repeat(100))).toBeLessThan(11)
 })
 
 it("keeps every byte value, in small and large payloads", () => {
-  const retained = open(true)
+  const retained = open()
   for (const length of [256, 257]) {
     const payload = Buffer.from(Array.from({ length }, (_, at) => at))
     retained.publish(message("a", payload), undefined)
@@ -38,16 +37,16 @@ it("keeps every byte value, in small and large payloads", () => {
 })
 
 it("far over the limit, a topic still takes a message that is no larger than its last one", () => {
-  const retained = open(false)
+  const retained = open(1e8)
   for (let at = 0; at < 1000; at++) retained.publish(message(`d/${at}`, Buffer.alloc(64)), undefined)
-  retained.limits = { ...retained.limits, countsOverhead: true }
+  retained.limits = { ...retained.limits, bytesMax: 100_000 }
   expect(retained.refuses(message("d/1", Buffer.alloc(65)))).toBe(true)
   retained.publish(message("d/1", Buffer.alloc(64, 1)), undefined)
   expect(retained.get("d/1")?.message.payload).toEqual(Buffer.alloc(64, 1))
 })
 
 it("keeps nothing of the buffer in which correlation data came", () => {
-  const retained = open(true)
+  const retained = open()
   const chunk = Buffer.alloc(65_536, 7)
   retained.publish(
     new Message("a", chunk, 0, 1, 1, true, { correlationData: chunk.subarray(1, 3) }, 1, 0, "", undefined),
@@ -57,8 +56,7 @@ it("keeps nothing of the buffer in which correlation data came", () => {
 })
 
 it("a search finds a topic whose message is replaced during a pause", () => {
-  const retained = open(false)
-  retained.limits = { ...retained.limits, bytesMax: 1e6 }
+  const retained = open(1e8)
   for (let at = 0; at < 12_000; at++) retained.publish(message(`d/${at}/other`, Buffer.from("x")), undefined)
   retained.publish(message("d/last/state", Buffer.from("old")), undefined)
   const paused: Array<() => void> = []

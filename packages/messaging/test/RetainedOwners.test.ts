@@ -8,8 +8,8 @@ import type { TenantPeers } from "../src/cluster/TenantPeers.js"
 import { RetainedLayout } from "../src/cluster/retained/RetainedLayout.js"
 import { RetainedPages } from "../src/cluster/retained/RetainedPages.js"
 import { Message } from "../src/messages/Message.js"
-import { appendRemoval } from "../src/messages/MessageRecord.js"
-import type { RetainedLimits } from "../src/retained/Retained.js"
+import { appendMessage, appendRemoval } from "../src/messages/MessageRecord.js"
+import type { RetainedLimits } from "../src/retained/RetainedLimits.js"
 import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
 
@@ -100,14 +100,29 @@ it("are copied to a node that comes back with an empty disk before it is fenced"
 })
 
 it("that every group stored before an upgrade end up with their holders alone", async () => {
-  const on = (cluster = await PeerCluster.startAs("0.6.0", 1, 2, 3, 4))
-  await retainAll(on, 200)
+  const on = (cluster = await PeerCluster.start(1, 2, 3, 4))
+  const builder = new RecordBatchBuilder()
+  for (const name of names(200))
+    appendMessage(builder, new Message(`devices/${name}/state`, Buffer.from(name), 0, 4, 1, true, undefined, 1, 0, "", undefined))
+  const batch = builder.finish()
+  for (const nodeId of [1, 2, 3, 4]) {
+    const { retained } = on.space(nodeId)
+    retained.merge(batch)
+    await new Promise((resolve) => retained.whenDurable(resolve))
+  }
   expect(counts(on, 1, 2, 3, 4)).toEqual([200, 200, 200, 200])
-  on.version = "1"
-  for (const nodeId of [1, 2, 3, 4]) on.say(nodeId, undefined)
+  for (const nodeId of [1, 2, 3, 4]) await on.stop(nodeId)
+  await Promise.all([1, 2, 3, 4].map((nodeId) => on.start(nodeId)))
   expect(await on.retained(4, "#")).toEqual(names(200))
   await eventually(() => expect(sum(counts(on, 1, 2, 3, 4))).toBe(400))
   expect(await on.retained(2, "#")).toEqual(names(200))
+})
+
+it("of a node's own figures stay on that node", async () => {
+  const on = (cluster = await PeerCluster.start(1, 2))
+  await on.send(1, "$SYS/broker/clients/connected", "10", { retain: true })
+  await on.send(2, "$SYS/broker/clients/connected", "20", { retain: true })
+  expect([await on.retained(1, "$SYS/#"), await on.retained(2, "$SYS/#")]).toEqual([["10"], ["20"]])
 })
 
 it("hold up a subscription until a publish that missed it has reached its owner", async () => {
@@ -165,7 +180,7 @@ it("are not replaced by the wills that a group publishes after a long restore", 
     const acknowledged = () => void on.node(1).acknowledged.push(0)
     for (const id of ids) {
       const will = new Message(`devices/${id}`, Buffer.from("offline"), 0, 7, 1, true, undefined, Date.now(), 0, id, id)
-      on.space(1).publish(will, { isWill: true, waitedMs, acknowledged })
+      on.space(1).publish(will, { publishedWill: { waitedMs }, acknowledged })
     }
   })
   await eventually(() => expect(on.node(1).acknowledged).toHaveLength(ids.length))
@@ -308,7 +323,7 @@ it("count the refused removals of wills and delayed messages, and can be removed
   const removal = new Message(topic, Buffer.alloc(0), 0, 0, 1, true, undefined, Date.now(), 0, "device", undefined)
   const acknowledged = vi.fn()
   const space = on.space(1)
-  space.publish(removal, { isWill: true, acknowledged })
+  space.publish(removal, { publishedWill: {}, acknowledged })
   space.delayed.schedule(removal, Date.now(), undefined, 0)
   await eventually(() => expect([peersOf(on, 1).counters.dropped, space.delayed.count]).toEqual([2, 0]))
   expect(acknowledged.mock.calls.map(([, error]) => error)).toEqual([undefined])

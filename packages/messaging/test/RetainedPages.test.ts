@@ -130,7 +130,7 @@ it("a stalled reader holds its result only for a lease, SUBACK waits three secon
   expect(longSearches()).toBe(5)
 })
 
-it.each([true, false])("a link postpones reads only if its caller allows that (%s)", (mayPostpone) => {
+it("a link postpones the reads whose searches have not finished", () => {
   const { pages, retained, time } = groupWithFleet()
   const sizes: Array<number> = []
   const stream = { saturated: false, send: (frame: Buffer) => sizes.push(decodeFrame(frame).batch.length) }
@@ -138,11 +138,11 @@ it.each([true, false])("a link postpones reads only if its caller allows that (%
   const parts = { time, pages, order: new WriteOrder(time), layoutId: "", withStore }
   const reads = Array.from({ length: 140 }, (_, number) => [number, "default", "#", 0, ""] as const)
   const host = new RetainedHost(stream as unknown as NodeStream, parts, new Set())
-  host.onFrame(encodeFrame(mayPostpone ? { is: "read", reads, mayPostpone } : { is: "read", reads }))
+  host.onFrame(encodeFrame({ is: "read", reads }))
   time.endTick()
   time.advance(200)
   expect(sizes).toHaveLength(140)
-  expect(sizes.filter((size) => size === 0)).toHaveLength(mayPostpone ? 12 : 0)
+  expect(sizes.filter((size) => size === 0)).toHaveLength(12)
 })
 
 it("QoS 0 writes beyond the limit for an owner are counted, and logged once a minute", () => {

@@ -57,6 +57,16 @@ it.each([
   expect(valueOf(retained)).toBe("new")
 })
 
+it("a copy that the store has already is not written again", () => {
+  const shard = new ManualShard()
+  const retained = open({}, shard)
+  for (let round = 0; round < 2; round++) {
+    retained.merge(changes(message("once", 10)))
+    retained.flush()
+  }
+  expect(shard.endOffset()).toBe(1)
+})
+
 it("a publish after a removal is newer than that, whatever the clocks say", () => {
   const retained = open()
   retained.merge(changes(message("", 20)))
@@ -67,7 +77,7 @@ it("a burst of publishes does not carry a topic's time into the future, where it
   const retained = open()
   for (let count = 0; count < 5000; count++) retained.replace(message(`value ${count}`, 10), () => {})
   expect(valueOf(retained)).toBe("value 4999")
-  retained.merge(changes(message("from the next owner", 12)), true)
+  retained.merge(changes(message("from the next owner", 12)))
   expect(valueOf(retained)).toBe("from the next owner")
 })
 
@@ -99,15 +109,13 @@ it("the stores of a process share one limit, and forget removals only when no ol
 it.each([
   { mebibytes: 128, more: {} },
   { mebibytes: 16, more: { processRemovalsBytesMax: 1024 } }
-])("a removal that cannot be refused displaces the oldest ones beyond $mebibytes MiB", ({ mebibytes, more }) => {
+])("a removal is refused and displaces no other once $mebibytes MiB of them are needed", ({ mebibytes, more }) => {
   const retained = open(more)
   const removals = retained.removals as Removals
   removals.share(new RemovalBudget(), () => "outage")
   removals.add("oldest", 1)
   for (let at = 0; at < mebibytes; at++) removals.add({ length: 1024 * 1024 } as string, 1)
   expect([retained.replace(message("", 20), () => {}), removals.atMs("oldest")]).toEqual([false, 1])
-  expect(retained.replace(message("", 20), () => {}, false)).toBe(true)
-  expect([removals.atMs("oldest"), removals.atMs("t")]).toEqual([undefined, 20])
 })
 
 it.each([false, true])(
@@ -125,9 +133,9 @@ it.each([false, true])(
       () => outageSinceMs
     )
     retained.sweep()
-    retained.merge(changes(message("old", 10)), true)
+    retained.merge(changes(message("old", 10)))
     expect(valueOf(retained)).toBeUndefined()
-    retained.merge(changes(message("of a new tenant", 20)), true)
+    retained.merge(changes(message("of a new tenant", 20)))
     expect(valueOf(retained)).toBe("of a new tenant")
   }
 )

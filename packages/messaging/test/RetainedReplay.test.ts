@@ -1,6 +1,7 @@
 import { LowestOffsets } from "@effectmq/messaging/retained/LowestOffsets"
 import { Message } from "@effectmq/messaging/messages/Message"
-import { Retained, type RetainedCursor } from "../src/retained/Retained.js"
+import { Retained } from "../src/retained/Retained.js"
+import type { RetainedCursor } from "../src/retained/RetainedEntry.js"
 import { RetainedReplay } from "../src/retained/RetainedReplay.js"
 import { TopicIndex } from "@effectmq/messaging/topics/core/TopicIndex"
 import * as Effect from "effect/Effect"

@@ -31,7 +31,7 @@ const whileStoring = async (delaySeconds = 0, holdsOwnCopy = true) => {
   const publishedByOwn: Array<string> = []
   own["take"] = ({ payload }) => publishedByOwn.push(String(payload))
   const hold = (text: string, willConnection: number) =>
-    own.publish(willOf(text), { isWill: true, willConnection, acknowledged() {} })
+    own.publish(willOf(text), { publishedWill: { willConnection }, acknowledged() {} })
   cluster.say(1, 1)
   if (holdsOwnCopy) hold("own", connection)
   await eventually(() => expect(attempts).toHaveLength(1))
@@ -138,7 +138,7 @@ it.each([connection - 1, connection + 1])("the will of connection %d is not skip
   const { answer, comeBack, hold, ownPeers, publishedByOwn, released } = await whileStoring(0.001, false)
   const answers: Array<boolean> = []
   ownPeers.onFenced = (_, isHandled) => {
-    if (typeof isHandled === "function") answers.push(isHandled("client", connection), isHandled("client", other))
+    answers.push(isHandled("client", connection), isHandled("client", other))
   }
   await comeBack()
   hold("other", other)
@@ -146,15 +146,6 @@ it.each([connection - 1, connection + 1])("the will of connection %d is not skip
   await released()
   expect(publishedByOwn).toEqual(["other"])
   expect(answers.slice(0, 2)).toEqual([true, false])
-})
-
-it("a report of an older release, which names no connection, covers no connection after the outage", () => {
-  const { time } = World.make()
-  const outage = new OwnOutage(time, () => [])
-  outage.willsHandled("default", ["client"])
-  outage.noticed(false)
-  const isHandled = outage.handledWills()
-  expect([0, 1].map((laterMs) => isHandled("default", "client", time.nowMs() + laterMs))).toEqual([true, false])
 })
 
 it("a second outage before the report publishes the same will only once, but a newer will too", async () => {

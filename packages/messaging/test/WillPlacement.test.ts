@@ -8,7 +8,7 @@ import { everyGroup, noGroup } from "../src/cluster/wills/PeerWills.js"
 import { Router } from "../src/cluster/routes/Router.js"
 
 /** The keepers of the wills of many clients of group 1. The other groups are numbered from 2. */
-const keepersAmong = (others: ReadonlyArray<Partial<KnownGroup>>, isMixed = false): ReadonlyArray<number> => {
+const keepersAmong = (others: ReadonlyArray<Partial<KnownGroup>>): ReadonlyArray<number> => {
   const time = new ManualTime()
   const peers = new PeerGroups({
     groupId: 1,
@@ -26,7 +26,7 @@ const keepersAmong = (others: ReadonlyArray<Partial<KnownGroup>>, isMixed = fals
     isNear: false,
     ...other
   }))
-  peers.follow(known, false, isMixed)
+  peers.follow(known, false)
   return [...new Set(Array.from({ length: 100 }, (_, index) => peers.willKeeperOf("default", `client-${index}`)))].sort()
 }
 
@@ -41,8 +41,4 @@ it("passes over groups that the loss of one node may take offline together with 
 it("gives a will to every group if no single one survives all faults, and to none if none survives any", () => {
   expect(keepersAmong([{ failsTogether: "sometimes" }, { failsTogether: "always" }])).toEqual([everyGroup])
   expect(keepersAmong([{ failsTogether: "always" }, { isOffline: true }])).toEqual([noGroup])
-})
-
-it("gives a will to every group while the cluster has a node of release 0.6.0", () => {
-  expect(keepersAmong([{}, {}], true)).toEqual([everyGroup])
 })

@@ -57,10 +57,7 @@ it("remembers as many topics as the tenant has stored, and as many more as its l
   expect([admit(4, 3, 500), admit(5, 3, 500)]).toEqual([false, true])
 })
 
-it.each([
-  [true, { refused: [1] }, "online"],
-  [false, {}, undefined]
-] as const)("a removal is refused only if its caller reads refusals (%s)", (readsRefusedRemovals, answer, state) => {
+it("the owner lists a removal as refused if it has no room to remember it", () => {
   const time = new ManualTime()
   const shard = new ManualShard()
   const retained = Effect.runSync(Retained.open(shard, time, { messagesMax: 10, bytesMax: 1000, payloadBytesMax: 100 }, true))
@@ -78,11 +75,12 @@ it.each([
     number: 1,
     tenant: "default",
     layout: "",
-    ...(readsRefusedRemovals && { readsRefusedRemovals })
+    groupId: 2,
+    waitedMs: 0
   } as const
   new RetainedHost(stream as unknown as NodeStream, parts, new Set()).onFrame(encodeFrame(header, builder.finish()))
   time.endTick()
   shard.commit()
-  expect(answers).toEqual([{ is: "written", number: 1, ...answer }])
-  expect(retained.get("state")?.message.payload.toString()).toBe(state)
+  expect(answers).toEqual([{ is: "written", number: 1, refused: [1] }])
+  expect(retained.get("state")?.message.payload.toString()).toBe("online")
 })

@@ -109,7 +109,7 @@ it("a will says how long the restore has delayed it", async () => {
   for (const clientId of ["delayed", "moved"]) before.connect(clientId, { ...persistent(1000), ...willOf(clientId, 100) })
   const waitedMsByTopic: Record<string, number | undefined> = {}
   const spy = vi.spyOn(TenantSpace.prototype, "publish").mockImplementation(({ retain, topic }, acknowledger) => {
-    if (retain && acknowledger?.isWill === true) waitedMsByTopic[topic] = acknowledger.waitedMs?.()
+    if (retain && acknowledger?.publishedWill !== undefined) waitedMsByTopic[topic] = acknowledger.publishedWill.waitedMs?.()
     return 0
   })
   onTestFinished(() => spy.mockRestore())

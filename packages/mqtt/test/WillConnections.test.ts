@@ -17,7 +17,7 @@ it("the keeper's copy and the published will name the same connection, and a rep
   expect(second.closed).toBe(false)
   second.machine.onIdle()
 
-  const published = publish.mock.calls.flatMap(([, acknowledger]) => acknowledger?.willConnection ?? [])
+  const published = publish.mock.calls.flatMap(([, acknowledger]) => acknowledger?.publishedWill?.willConnection ?? [])
   expect(new Set(kept).size).toBe(2)
   expect(published).toEqual(kept)
 })

@@ -4,17 +4,15 @@
  * | first byte | the frame is |
  * | --- | --- |
  * | `{` | a `PeerMessage` in JSON. Unknown kinds and fields are ignored |
- * | 0 | a record batch of messages. Its producer id is the tenant's index among those that the caller has named. Its base sequence is the source of the caller's log that holds the messages, or -1 if no log does and the offsets are message numbers, or -2 for changes of retained messages |
+ * | 0 | a record batch of messages. Its producer id is the tenant's index among those that the caller has named. Its base sequence is the source of the caller's log that holds the messages |
  * | 1 | the offsets of the records of the next batch, if they have gaps |
- * | 2 | numbered messages in the compact form of `ForwardFrame`, for a host whose `welcome` has `routes` |
+ * | 2 | numbered messages in the compact form of `ForwardFrame`, which are in no log |
  */
 import * as Schema from "effect/Schema"
 import { kind, orLaterKinds } from "../json/CheckedJson.js"
 import { ExternalIdentity } from "../metadata/ExternalIdentity.js"
 
 export const brokerStreamChannel = "broker/2"
-/** The channel of release 0.5. A node accepts a link on it only to refuse the caller. */
-export const brokerChannel = "broker/1"
 
 const Int = Schema.Number
 const Text = Schema.String
@@ -29,7 +27,7 @@ export type RouteChange = readonly [filter: string, kinds: number]
 export const NamedTenant = Schema.Struct({
   name: Text,
   log: Text,
-  /** By source, the committed end of that log when the caller named the tenant. Release 0.6.0 does not send it. */
+  /** By source, the committed end of that log when the caller named the tenant. A vacant index has none. */
   ends: optional(Offsets)
 })
 export type NamedTenant = typeof NamedTenant.Type
@@ -47,12 +45,10 @@ export type WillChange = typeof WillChange.Type
 /** For each shared subscription with members in several shard groups, the group that was chosen for a message. */
 export const SharedChoices = Schema.Record(Text, Int)
 
-const copy = { tenant: Text, position: Int, log: optional(Text) }
-
 export const PeerMessage = orLaterKinds(
   Schema.Union([
-    /** The caller's first message. `start` identifies its activation, and `router` its process. Release 0.6.0 sends no `router`. */
-    kind("hello", { start: Text, tenants: Schema.Array(NamedTenant), router: optional(Text) }),
+    /** The caller's first message. `start` identifies its activation, and `router` its process. */
+    kind("hello", { start: Text, tenants: Schema.Array(NamedTenant), router: Text }),
     /** Names the next index, or a vacant one. In the list of `hello`, a vacant index has an empty name. */
     kind("tenant", { tenant: NamedTenant, index: optional(Int) }),
     /** The caller has retired the tenant, whose index is now vacant. The host repeats this message after its last `acks` for the tenant's log. */
@@ -61,10 +57,6 @@ export const PeerMessage = orLaterKinds(
     kind("confirmed", { number: Int }),
     /** The caller has the routes that `welcome` named. From now on the confirmations of its process count for it. */
     kind("synced", {}),
-    /** The caller has sent the changes of its retained messages up to the position. */
-    kind("copied", copy),
-    /** The answer to `copied`, after release 0.4.1 with the name of the host's log. */
-    kind("kept", copy),
     /** The host considers the caller offline. */
     kind("fenced", {}),
     /** The host does not know its own subscribers yet. With a `lineage`, publishers wait for it until it repeats this with `isSlow`. */
@@ -81,16 +73,12 @@ export const PeerMessage = orLaterKinds(
       logs: Schema.Array(Schema.Tuple([Text, Text, Offsets])),
       /** As `logs`, with one past the highest offsets that have arrived, if messages have arrived beyond the positions. */
       reached: optional(Schema.Array(Schema.Tuple([Text, Text, Offsets]))),
-      /** The host's own tenants. */
-      tenants: optional(Schema.Array(NamedTenant)),
-      /** The number of the host's latest route change. Only one link of each process carries the routes. Release 0.6.0 sends them on every link, and omits this. */
-      routes: optional(Int),
-      /** The host understands `retired`, and the `index` of `tenant`. */
+      /** The number of the host's latest route change. Only one link of each process carries the routes. */
+      routes: Int,
+      /** Always true. Release 0.10.0 sends `retired`, and the `index` of `tenant`, only to a host that sets this. */
       reusesIndexes: Flag,
       /** The cluster went on without the caller. */
       wasLost: Flag,
-      /** The host has also published the wills of all the caller's clients. */
-      areWillsPublished: Flag,
       /** How long this message has waited for wills of the caller's clients that the host was storing. */
       delayedMs: optional(Int)
     }),
@@ -98,15 +86,15 @@ export const PeerMessage = orLaterKinds(
     kind("willsHandled", {
       tenant: Text,
       clientIds: Schema.Array(Text),
-      /** For each client, the timestamp that the will had in `wills`, if it identifies the connection. Release 0.7.0 omits this. */
-      connections: optional(Schema.Array(Int))
+      /** For each client, the timestamp that the will had in `wills`, which identifies the connection. */
+      connections: Schema.Array(Int)
     }),
     /** Wills that the caller publishes if the host goes offline. Without `isOnlyCopy`, every group has them and the lowest one publishes. */
     kind("wills", {
       tenant: Text,
       changes: Schema.Array(WillChange),
       isOnlyCopy: Flag,
-      /** The timestamp of each will identifies its connection. Up to release 0.7.0 it is the time of the change. */
+      /** Always true. Without this, release 0.10.0 does not take the timestamp of a will for the number of its connection. */
       namesConnections: Flag
     }),
     /** `isWhole` marks a part of the whole table, which ends with `whole`. */
@@ -118,6 +106,3 @@ export const PeerMessage = orLaterKinds(
   ])
 )
 export type PeerMessage = typeof PeerMessage.Type
-
-/** The names in release 0.6.0. */
-export { NamedTenant as TenantWord, PeerMessage as PeerWord }

@@ -25,11 +25,11 @@ export const RetainedHeader = orLaterKinds(
       number: Int,
       tenant: Text,
       layout: Text,
-      groupId: Schema.optional(Int),
-      waitedMs: Schema.optional(Int),
-      /** The caller understands `tooLarge` in the answer. */
+      groupId: Int,
+      waitedMs: Int,
+      /** Always true. Release 0.10.0 uses `tooLarge` in its answer only if this is set. */
       readsTooLarge: Schema.optional(Schema.Boolean),
-      /** The caller fails a removal that is listed in `refused`. */
+      /** Always true. Release 0.10.0 refuses a removal only if this is set. */
       readsRefusedRemovals: Schema.optional(Schema.Boolean)
     }),
     /** Messages and removals that another group stored. The newer one of a topic stays. */
@@ -42,7 +42,7 @@ export const RetainedHeader = orLaterKinds(
       tooLarge: Schema.optional(Schema.Array(Int)),
       failure: Schema.optional(Schema.Struct({ reason: Schema.Literals(["full", "io"]), message: Text }))
     }),
-    /** `mayPostpone`: while the host is still searching, it may answer with a `page` that has no batch. The caller then asks again. */
+    /** While the host is still searching, it may answer with a `page` that has no batch, and the caller asks again. Release 0.10.0 does that only with `mayPostpone`, which is always true. */
     kind("read", { reads: Schema.Array(RetainedRead), mayPostpone: Schema.optional(Schema.Boolean) }),
     /** Answers the reads that found nothing. */
     kind("none", { numbers: Schema.Array(Int) }),
@@ -51,6 +51,3 @@ export const RetainedHeader = orLaterKinds(
   ])
 )
 export type RetainedHeader = typeof RetainedHeader.Type
-
-/** Its former name. */
-export { RetainedHeader as RetainedWord }

@@ -10,16 +10,12 @@
  * | `outage/<node>` | identifies the outage of that node during which its filters were stored |
  * | `incomplete` | the time since when some node has been offline or has not handed over its retained messages |
  * | `position/<node>` | the next offsets that the node wants |
- * | `copied/<node>` | `Copied` |
+ * | `copied/<node>` | `Copied`, which is no longer written. A node removes the rows that it finds |
  * | `heard` | offsets in this node's log: messages that have arrived from other nodes since `heard/<node>` was written are stored from here on |
  * | `heard/<node>` | `Heard` |
  * | `will/<node>/<client id>` | the connection of that node's client whose will this node has published or cancelled |
  */
-import { versionOf } from "../Features.js"
 import * as Schema from "effect/Schema"
-
-/** The keys `will/` are written only if every node runs this release or a later one. */
-export const willRecordsSince = versionOf("will-records")
 
 const Offsets = Schema.Array(Schema.Number)
 

@@ -37,7 +37,6 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     delayed: {
       countMax: settings["kafka.delayed.countMax"],
       bytesMax: settings["kafka.delayed.bytesMax"],
-      countsOverhead: true
     },
     transactions: {
       version: settings["kafka.transactions.version"] === 1 ? 1 : 2,

@@ -149,7 +149,6 @@ export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
       heldSettings: { bytesMax: "kafka.delayed.bytesMax", countMax: "kafka.delayed.countMax" },
       heldCountMax: () => options.current.delayed?.countMax ?? defaultLimits.countMax,
       heldBytesMax: () => options.current.delayed?.bytesMax ?? defaultLimits.bytesMax,
-      countsOverhead: () => options.current.delayed?.countsOverhead ?? false
     }
     const writers = yield* makePartitionWriters
     const groups = yield* register(({ ownership }) => activate(engineName, { metadata, ownership, rules, writers }), nodeId)

@@ -1,7 +1,6 @@
 /**
  * The brokers of the cluster as each of them sees the others: who is there, and whose business a name is. A node alone has none of it.
  */
-import { versionHas } from "@effectmq/schemas/Features"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import {
   generalGroupsOf,
@@ -28,13 +27,9 @@ export interface BrokerNodes {
   lost(): ReadonlyArray<number>
   /** The node that looks after a name: the same one on all nodes that see the same others. */
   keeperOf(name: string): NodeTarget
-  /** @deprecated It runs a release before 0.6.0, which cannot run beside this one. */
-  isLegacy?(nodeId: number): boolean
-  /** It runs release 0.6.0 or older. */
-  isBeforeScaleOut?(nodeId: number): boolean
   /** The version of this node's metadata, and a version since which the nodes and groups have not changed. */
-  version?(): number
-  changedAtVersion?(): number
+  version(): number
+  changedAtVersion(): number
   /** The listener is called when nodes or groups change. `wasOffline`: this group may have gone offline. Returns how to stop. */
   onChange(listener: (wasOffline?: boolean) => void): () => void
 }
@@ -42,8 +37,7 @@ export interface BrokerNodes {
 /** A shard group calls other groups through the transport of nodes, whose targets then carry the group's id as `nodeId`. */
 export const groupIdOf = (target: { readonly nodeId: number }): number => target.nodeId
 
-/** Releases before 0.4 share no clients. */
-const takesPart = ({ version, roles }: NodeState): boolean => roles.includes("broker") && !/^0\.[0-3]\./.test(version)
+const takesPart = ({ roles }: NodeState): boolean => roles.includes("broker")
 
 /** Each bit of the text and of the number decides about all bits of the result (FNV-1a, then the end of MurmurHash3). */
 const weightOf = (nodeId: number, name: string): number => {
@@ -70,19 +64,12 @@ export const keeperAmong = <Node extends { readonly nodeId: number }>(nodes: Rea
 /** A node or a shard group, as others call it. */
 export interface Peer extends NodeTarget {
   readonly isLost: boolean
-  /** @deprecated It runs a release before 0.6.0, which cannot run beside this one. */
-  readonly isLegacy?: boolean
-  /** The release of its node. */
-  readonly version?: string | undefined
 }
-
-export const isLegacyNode = (node: NodeState | undefined): boolean =>
-  node !== undefined && !versionHas(node.version, "shard-groups")
 
 const nodesOf = ({ nodesById }: Image): ReadonlyArray<Peer> =>
   [...nodesById.values()].filter(takesPart).flatMap((node) => {
     const { fencedAtMs, nodeId, rpcAddress: address } = node
-    return address === undefined ? [] : [{ nodeId, address, isLost: fencedAtMs !== undefined, isLegacy: isLegacyNode(node) }]
+    return address === undefined ? [] : [{ nodeId, address, isLost: fencedAtMs !== undefined }]
   })
 
 /** The groups, under their own numbers and at the addresses of their owners. */
@@ -90,15 +77,7 @@ export const groupPeersOf = (image: Image, groups = groupsOf(image)): ReadonlyAr
   groups.flatMap((group) => {
     const owner = ownerNodeOf(image, group.groupId)
     if (isImplicit(group) && (owner?.rpcAddress === undefined || !takesPart(owner))) return []
-    return [
-      {
-        nodeId: group.groupId,
-        address: owner?.rpcAddress ?? "",
-        isLost: isOffline(image, group),
-        isLegacy: isLegacyNode(owner),
-        version: owner?.version
-      }
-    ]
+    return [{ nodeId: group.groupId, address: owner?.rpcAddress ?? "", isLost: isOffline(image, group) }]
   })
 
 const viewOf = (peersOf: (image: Image) => ReadonlyArray<Peer>): Effect.Effect<BrokerNodes | undefined> =>
@@ -113,11 +92,7 @@ const viewOf = (peersOf: (image: Image) => ReadonlyArray<Peer>): Effect.Effect<B
         // The whole image would keep the topics and users alive that are deleted later.
         image: { groupsById: image.groupsById, nodesById: image.nodesById, version: image.version },
         alive: [own, ...others.filter(({ isLost }) => !isLost)],
-        lost: others.flatMap(({ isLost, nodeId }) => (isLost ? [nodeId] : [])),
-        legacy: others.flatMap(({ isLegacy, nodeId }) => (isLegacy === true ? [nodeId] : [])),
-        older: others.flatMap(({ nodeId, version }) =>
-          version === undefined || versionHas(version, "scale-out") ? [] : [nodeId]
-        )
+        lost: others.flatMap(({ isLost, nodeId }) => (isLost ? [nodeId] : []))
       }
     }
     let known = read(metadata.image())
@@ -126,8 +101,6 @@ const viewOf = (peersOf: (image: Image) => ReadonlyArray<Peer>): Effect.Effect<B
       transport,
       alive: () => now().alive,
       lost: () => now().lost,
-      isLegacy: (nodeId) => now().legacy.includes(nodeId),
-      isBeforeScaleOut: (nodeId) => now().older.includes(nodeId),
       version: () => metadata.image().version,
       changedAtVersion: () => now().image.version,
       keeperOf: (name) => keeperAmong(now().alive, name),
@@ -155,7 +128,7 @@ export interface BrokerGroups {
   readonly nodeId: number
   /** undefined while no other node, and perhaps none at all, serves the group. */
   ownerOf(groupId: number): NodeTarget | undefined
-  epochOf?(groupId: number): number
+  epochOf(groupId: number): number
   /** A node with a group, if this one is not about to have one. */
   standIn(name: string): NodeTarget | undefined
   /** The groups that may have sessions and are offline. */

@@ -10,55 +10,48 @@ const sameOutageMs = 3_000
 
 interface AffectedSpace {
   readonly tenant: string
-  readonly interruptionListeners?: Iterable<(beforeMs: number) => void>
+  readonly interruptionListeners: Iterable<(beforeMs: number) => void>
 }
 
 export class OwnOutage {
   private endedAtMs = Number.NEGATIVE_INFINITY
-  private areAllWillsHandled = false
-  /** By tenant and client id, the connection whose will was handled. It is null if an older release has not named it. */
-  private handledByTenant = new Map<string, Map<string, number | null>>()
+  /** By tenant and client id, the connection whose will was handled. */
+  private handledByTenant = new Map<string, Map<string, number>>()
 
   constructor(
     private readonly time: Time,
     private readonly tenants: () => Iterable<Pick<SpacePeers, "onFenced"> & { readonly space: AffectedSpace }>
   ) {}
 
-  willsHandled(tenant: string, clientIds: ReadonlyArray<string>, connections?: ReadonlyArray<number>): void {
-    const handled = this.handledByTenant.get(tenant) ?? new LargeMap<string, number | null>()
+  willsHandled(tenant: string, clientIds: ReadonlyArray<string>, connections: ReadonlyArray<number>): void {
+    const handled = this.handledByTenant.get(tenant) ?? new LargeMap<string, number>()
     this.handledByTenant.set(tenant, handled)
-    for (const [at, clientId] of clientIds.entries()) handled.set(clientId, connections?.[at] ?? null)
+    for (const [at, clientId] of clientIds.entries()) handled.set(clientId, connections[at])
   }
 
   /** Another group says that it went on without this one. Clients that connected while it delayed its report are not affected. */
-  noticed(areAllWillsHandled: boolean, delayedMs = 0): void {
+  noticed(delayedMs = 0): void {
     const endedAtMs = this.time.nowMs() - delayedMs
-    this.areAllWillsHandled ||= areAllWillsHandled
     if (Math.abs(endedAtMs - this.endedAtMs) > sameOutageMs) this.endedAtMs = endedAtMs
     this.endClients()
   }
 
   /** Sessions may have been restored after the report. */
   sessionsRestored(): void {
-    if (this.areAllWillsHandled || this.handledByTenant.size > 0) this.endClients()
+    if (this.handledByTenant.size > 0) this.endClients()
   }
 
   /** Returns a test for the wills that other groups have handled. It stays valid after `clear`. */
   handledWills(): (tenant: string, clientId: string, connection?: number) => boolean {
-    const { areAllWillsHandled, endedAtMs, handledByTenant } = this
+    const { handledByTenant } = this
     return (tenant, clientId, connection) => {
-      const handled = handledByTenant.get(tenant)
-      if (!areAllWillsHandled && handled?.has(clientId) !== true) return false
-      if (connection === undefined) return true
-      const reported = handled?.get(clientId) ?? null
-      // The number of a connection follows the clock, so a report without one covers the connections up to the end of the outage.
-      return reported === null ? connection <= endedAtMs : connection === reported
+      const reported = handledByTenant.get(tenant)?.get(clientId)
+      return reported !== undefined && (connection === undefined || connection === reported)
     }
   }
 
   /** The group accepts messages again, and no will of the outage is held any more. */
   clear(): void {
-    this.areAllWillsHandled = false
     if (this.handledByTenant.size > 0) this.handledByTenant = new Map()
   }
 
@@ -67,7 +60,7 @@ export class OwnOutage {
     // A keeper that has restarted may report wills without knowing of the outage. Time 0 covers the restored sessions and no others.
     const endedAtMs = Math.max(0, this.endedAtMs)
     for (const peers of this.tenants()) {
-      for (const listener of peers.space.interruptionListeners ?? []) listener(endedAtMs)
+      for (const listener of peers.space.interruptionListeners) listener(endedAtMs)
       peers.onFenced(endedAtMs, (clientId, connection) => isHandled(peers.space.tenant, clientId, connection))
     }
   }

@@ -13,8 +13,6 @@ import type { RouteFeed } from "./routes/RouteFeed.js"
 /** The messages on their way to one tenant's subscribers in the group. */
 export interface TenantMessages {
   readonly tenant: string
-  /** Whether messages of the log are on their way to the group. */
-  readonly hasUnacknowledged?: boolean
   /** The group accepts messages, and says where it stands in the sources of the tenant's log. */
   attach(theirs?: ReadonlyArray<number>): void
   detach(): void
@@ -24,20 +22,12 @@ export interface TenantMessages {
   /** Appends a copy of the message to the log, from which the group will get it. */
   appendCopy(publish: OpenPublish): void
   /** The group will not get the message, so the shared subscriptions for which it was chosen need other members. */
-  takeBack?(message: Message): void
+  takeBack(message: Message): void
   /** Sends messages for stored subscriptions by way of the log until the group has caught up. */
   useLog(): void
   /** Publishers no longer wait for the group. */
   release(): void
   end(): void
-}
-
-/** One tenant's retained messages on their way to the group, while the cluster has nodes of release 0.6.0. */
-export interface TenantRetained {
-  readonly isUnderWay: boolean
-  begin(): void
-  kept(position: number, log?: string): void
-  pump(): void
 }
 
 /** The link on which the group publishes to this one. */
@@ -47,7 +37,7 @@ export interface IncomingLink {
   flush(): void
   fenced(): void
   takeDeferred(): void
-  forgetIfUnused?(tenant: string): void
+  forgetIfUnused(tenant: string): void
   close(reason: string): void
 }
 
@@ -68,10 +58,6 @@ export class PeerGroup {
   readonly inbox: PeerInbox
   /** By the tenant's index. */
   readonly forwarders = new Map<number, TenantMessages>()
-  /** By tenant. */
-  readonly copies = new Map<string, TenantRetained>()
-  /** The group may have missed retained messages. */
-  isBehind = true
   isOffline = false
   /** As in `KnownGroup`. */
   outage: string | undefined
@@ -79,8 +65,6 @@ export class PeerGroup {
   isNear = false
   /** The group was offline, and does not know that yet. */
   wasLost = false
-  /** This group published the wills of all its clients when it went offline. */
-  areWillsPublished = false
   /** This group has had its routes at least once since it was activated. */
   hasBeenSynced = false
   /** Carries this group's routes to the group's process. */
@@ -145,9 +129,9 @@ export class PeerGroup {
     return this.link !== undefined && this.hasBeenSynced
   }
 
-  /** Whether it accepts messages for stored subscriptions that are in no log. Release 0.6.0 does not report a failure to store them. */
+  /** Whether it accepts messages for stored subscriptions that are in no log. */
   get takesDirect(): boolean {
-    return this.link !== undefined && !this.queue.isLegacy && this.isAwaited
+    return this.link !== undefined && this.isAwaited
   }
 
   hasConfirmed(number: number): boolean {
@@ -167,28 +151,24 @@ export class PeerGroup {
     this.isContinuing = lineage !== undefined
     if (this.isContinuing && !isSlow) return
     this.isStarting = true
-    this.isBehind = true
     this.useLog()
     for (const forwarder of this.forwarders.values()) forwarder.release()
   }
 
   welcomed(
     link: NodeLink,
-    { failed, lineage, live, routes, start }: Extract<PeerMessage, { readonly is: "welcome" }>,
+    { failed, lineage, live, start }: Extract<PeerMessage, { readonly is: "welcome" }>,
     positionsOf: (tenant: string) => ReadonlyArray<number> | undefined
   ): void {
     this.restarted(lineage ?? start)
     this.isStarting = false
     this.link = link
-    this.queue.isLegacy = routes === undefined
     this.failed(failed)
     this.queue.resume(live)
     // The messages in the queue are older than their copies in the log.
     if (lineage !== undefined) this.queue.flush(link)
     this.positionsOf = positionsOf
     if (this.hasBeenSynced) this.attachForwarders()
-    if (this.isBehind) for (const copy of this.copies.values()) copy.begin()
-    this.isBehind = false
     this.mark()
   }
 
@@ -207,14 +187,12 @@ export class PeerGroup {
   unlinked(link: NodeLink): void {
     if (this.link !== link) return
     this.link = undefined
-    for (const copy of this.copies.values()) if (copy.isUnderWay) this.isBehind = true
     for (const forwarder of this.forwarders.values()) forwarder.detach()
   }
 
   wentOffline(): void {
     this.isOffline = true
     this.wasLost = true
-    this.isBehind = true
     this.isConfirming = false
     this.abandonQueue()
     for (const forwarder of this.forwarders.values()) forwarder.release()
@@ -225,7 +203,6 @@ export class PeerGroup {
   drained(): void {
     this.queue.flush(this.link)
     for (const forwarder of this.forwarders.values()) forwarder.pump()
-    for (const copy of this.copies.values()) copy.pump()
   }
 
   markForwarder(forwarder: TenantMessages): void {
@@ -255,7 +232,7 @@ export class PeerGroup {
     this.useLog()
     const { dropped, shared } = this.queue.takeShared()
     this.counters.abandoned += dropped + this.queue.drop()
-    for (const [tenant, message] of shared) this.forwarders.get(tenant)?.takeBack?.(message)
+    for (const [tenant, message] of shared) this.forwarders.get(tenant)?.takeBack(message)
   }
 
   private attachForwarders(): void {
@@ -264,10 +241,7 @@ export class PeerGroup {
 
   private restarted(start: string): void {
     // The clients without a stored session ended with the previous activation.
-    if (this.start !== undefined && this.start !== start) {
-      this.abandonQueue()
-      this.isBehind = true
-    }
+    if (this.start !== undefined && this.start !== start) this.abandonQueue()
     this.start = start
   }
 }

@@ -46,7 +46,6 @@ export class PeerGroups implements TenantHost, RouterMember {
   readonly gate: PublishGate
   /** Sessions are restored, so the other groups may get their routes. */
   isRestored = false
-  isMixed = false
   /** The group is departing, and leaves new messages of the others to its next activation. */
   isDeferring = false
   readonly carried: PeerGroupsParts["carried"]
@@ -88,10 +87,6 @@ export class PeerGroups implements TenantHost, RouterMember {
     return this.groupsById.size
   }
 
-  get transfers() {
-    return this.parts.transfers?.() ?? "none"
-  }
-
   /** Bytes on their way to other groups. */
   get waitingBytes(): number {
     let bytes = 0
@@ -122,11 +117,8 @@ export class PeerGroups implements TenantHost, RouterMember {
   // --- membership
 
   /** Takes what the metadata say of the other groups and of this one. */
-  follow(known: ReadonlyArray<KnownGroup>, isOwnOffline: boolean, isMixed: boolean): void {
+  follow(known: ReadonlyArray<KnownGroup>, isOwnOffline: boolean): void {
     const ids = new Set(known.map(({ groupId }) => groupId))
-    const wasMixed = this.isMixed
-    this.isMixed = isMixed
-    if (isMixed !== wasMixed) this.releasesChanged()
     for (const group of [...this.groupsById.values()]) if (!ids.has(group.groupId)) this.remove(group)
     // This comes first: the routes and wills that this group has of the others are outdated, and nothing below may act on them.
     if (isOwnOffline && !this.isOwnOffline) this.wentOfflineItself()
@@ -146,11 +138,10 @@ export class PeerGroups implements TenantHost, RouterMember {
     }
     if (isOwnOffline !== this.isOwnOffline) this.joinDeadline.restart()
     this.isOwnOffline = isOwnOffline
-    for (const group of lost) group.areWillsPublished = isMixed && isLowest && group.hasBeenSynced
     const jobsOf = ({ groupId }: PeerGroup) =>
-      Array.from(this.tenants(), ({ wills }) => wills.publish(groupId, isLowest, isMixed))
+      Array.from(this.tenants(), ({ wills }) => wills.publish(groupId, isLowest))
     runInSteps("messaging.peer-groups", oneAfterAnother(lost.flatMap(jobsOf)))
-    this.placeWills(known, isMixed !== wasMixed)
+    this.placeWills(known)
     this.confirmed()
     this.look()
   }
@@ -208,16 +199,9 @@ export class PeerGroups implements TenantHost, RouterMember {
     for (const tenant of this.tenants()) tenant.remove(group)
   }
 
-  private releasesChanged(): void {
-    if (!this.isMixed) for (const tenant of this.tenants()) tenant.endCopies()
-    else for (const group of this.groupsById.values()) group.isBehind = true
-    // The copies of retained messages begin with a welcome.
-    if (this.isMixed) for (const link of this.outbound) link.close("a node of an older release has joined")
-  }
-
-  private placeWills(known: ReadonlyArray<KnownGroup>, isForced: boolean): void {
+  private placeWills(known: ReadonlyArray<KnownGroup>): void {
     const keepers = willKeepersAmong(known)
-    if (!isForced && JSON.stringify(keepers) === JSON.stringify(this.willKeepers)) return
+    if (JSON.stringify(keepers) === JSON.stringify(this.willKeepers)) return
     this.willKeepers = keepers
     for (const { wills } of this.tenants()) {
       const steps = wills.rebalance()
@@ -226,7 +210,6 @@ export class PeerGroups implements TenantHost, RouterMember {
   }
 
   willKeeperOf(tenant: string, clientId: string): number {
-    if (this.isMixed) return everyGroup
     return this.willKeepers.length === 0 ? noGroup : keeperAmong(this.willKeepers, `${tenant}\0${clientId}`).nodeId
   }
 
@@ -243,10 +226,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.retained?.opened(tenant)
     for (const { group, welcome } of this.outbound) if (welcome !== undefined) this.renameIfLost(tenant, group, welcome)
     for (const link of this.outbound) link.tell(this.namedTenants[index] as NamedTenant, vacantIndex)
-    for (const group of this.groupsById.values()) {
-      tenant.add(group)
-      if (group.link !== undefined) tenant.copyRetained(group, [])?.begin()
-    }
+    for (const group of this.groupsById.values()) tenant.add(group)
     const waiting = this.openingByName.get(space.tenant)
     this.openingByName.delete(space.tenant)
     for (const use of waiting ?? []) use(tenant)
@@ -255,7 +235,7 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   /** No tenant is idle during an outage, because the returning group must learn which retained messages were removed. */
   isIdle(name: string): boolean {
-    const isSteady = this.retained?.isSettled === true && !this.isMixed && !this.isOwnOffline && this.gate.heldCount === 0
+    const isSteady = this.retained?.isSettled === true && !this.isOwnOffline && this.gate.heldCount === 0
     return isSteady && [...this.groupsById.values()].every(({ isAwaited }) => isAwaited) && this.tenant(name)?.isIdle === true
   }
 
@@ -264,8 +244,8 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.tenantsByName.delete(name)
     tenant.retire()
     this.namedTenants[tenant.index] = vacant
-    for (const link of this.outbound) link.retire?.(name, tenant.index)
-    for (const { host } of this.groupsById.values()) host?.forgetIfUnused?.(name)
+    for (const link of this.outbound) link.retire(name, tenant.index)
+    for (const { host } of this.groupsById.values()) host?.forgetIfUnused(name)
     this.retained?.forget(tenant)
     this.router.release(name)
   }
@@ -313,10 +293,6 @@ export class PeerGroups implements TenantHost, RouterMember {
     return log === undefined ? word : { ...word, ends: Array.from({ length: log.sourceCount }, (_, at) => log.dispatched(at)) }
   }
 
-  logOf(name: string): string | undefined {
-    return this.namedTenants[this.indexOf(name)]?.log
-  }
-
   retainedOwners(tenant: TenantPeers): RetainedOwners | undefined {
     return this.retained?.of(tenant)
   }
@@ -350,7 +326,6 @@ export class PeerGroups implements TenantHost, RouterMember {
   callerSynced(group: PeerGroup): void {
     group.isConfirming = true
     group.wasLost = false
-    group.areWillsPublished = false
     for (const { wills } of this.tenants()) wills.handedBack(group.groupId)
     this.confirmed()
   }

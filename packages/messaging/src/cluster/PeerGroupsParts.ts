@@ -8,7 +8,7 @@ import type { PeerGroup } from "./PeerGroup.js"
 import type { NamedTenant } from "./links/PeerMessages.js"
 import type { GateParts } from "./PublishGate.js"
 import type { Router } from "./routes/Router.js"
-import type { TenantPeers, Transfers } from "./TenantPeers.js"
+import type { TenantPeers } from "./TenantPeers.js"
 
 export interface PeerGroupsParts extends GateParts {
   readonly groupId: number
@@ -17,7 +17,6 @@ export interface PeerGroupsParts extends GateParts {
   /** Set if the previous activation has handed over. */
   readonly carried?: CarriedPeers | undefined
   readonly router: Router
-  readonly transfers?: () => Transfers
   /** Opens a tenant. `join` follows. */
   readonly open: (tenant: string) => void
   readonly warn: (message: string, fields: Readonly<Record<string, unknown>>) => void
@@ -28,7 +27,7 @@ export interface OutgoingLink {
   readonly group: PeerGroup
   readonly welcome: LogPositions | undefined
   tell(tenant: NamedTenant, vacantIndex?: number): void
-  retire?(tenant: string, index: number): void
+  retire(tenant: string, index: number): void
   checkSynced(): void
   close(reason: string): void
 }

@@ -5,7 +5,7 @@
  */
 import { jsonCodec } from "@effectmq/eventsource/tables/StateCodec"
 import { StateTable } from "@effectmq/eventsource/tables/StateTable"
-import { type Copied, type Heard, peerStateSchema } from "@effectmq/schemas/state/PeerState"
+import { type Heard, peerStateSchema } from "@effectmq/schemas/state/PeerState"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
@@ -15,7 +15,10 @@ import type { Time } from "@effectmq/runtime/clock/Time"
 import { StoredFilters } from "./routes/StoredFilters.js"
 import { WillRecords, type WillRecordsLimit } from "./wills/WillRecords.js"
 
-export type { Copied, Heard }
+export type { Heard }
+
+/** Only a node of a cluster has this topic. */
+export const peersTopic = "__peers"
 
 export type Place = readonly [source: number, offset: number]
 
@@ -30,11 +33,10 @@ export class PeerStore {
     shard: Shard,
     time: Time,
     private readonly newName: () => string,
-    recordsWills: () => boolean,
     willsLimit: WillRecordsLimit | undefined
   ) {
     this.table = new StateTable(shard, time, jsonCodec(peerStateSchema), this.found)
-    this.wills = new WillRecords(this.table, this.found, recordsWills, willsLimit)
+    this.wills = new WillRecords(this.table, this.found, willsLimit)
   }
 
   static open(
@@ -42,11 +44,10 @@ export class PeerStore {
     time: Time,
     newName: () => string,
     history?: string,
-    recordsWills: () => boolean = () => false,
     willsLimit?: WillRecordsLimit
   ): Effect.Effect<PeerStore, StorageError | OffsetOutOfRange> {
     return Effect.gen(function* () {
-      const store = new PeerStore(shard, time, newName, recordsWills, willsLimit)
+      const store = new PeerStore(shard, time, newName, willsLimit)
       yield* store.table.replay()
       // A restored log may be shorter than what the others have read. Under a new name they count anew.
       const isRestored = (store.found.get("history") ?? history) !== history
@@ -111,12 +112,9 @@ export class PeerStore {
     this.replace("incomplete", sinceMs)
   }
 
-  copied(groupId: number): Copied | undefined {
-    return this.found.get(copiedKey(groupId)) as Copied | undefined
-  }
-
-  setCopied(groupId: number, copied: Copied | undefined): void {
-    this.replace(copiedKey(groupId), copied)
+  /** Removes a row that earlier releases stored while every group kept all retained messages. */
+  removeCopied(groupId: number): void {
+    this.replace(copiedKey(groupId), undefined)
   }
 
   /** Where this group's own log is to be looked through; undefined where nobody has said so yet. */

@@ -9,7 +9,7 @@ import { Steps } from "@effectmq/runtime/scheduler/Steps"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
 import type { Message } from "../messages/Message.js"
-import { type Acknowledger, outOfOrder, willOf } from "../routing/Publish.js"
+import { type Acknowledger, outOfOrder } from "../routing/Publish.js"
 import type { TenantSpace } from "../space/TenantSpace.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { defaultForwardingLimits, type ForwardingLimits } from "../limits/BufferLimits.js"
@@ -78,7 +78,7 @@ export class PublishGate implements OwnershipWaiter {
 
   /** Returns false if the message is refused. */
   hold(space: TenantSpace, message: Message, acknowledger: Acknowledger | undefined, token: number): boolean {
-    const will = willOf(acknowledger)
+    const will = acknowledger?.publishedWill
     const fault = acknowledger === undefined || will !== undefined ? undefined : this.parts.fault?.()
     const isOwnWill = will !== undefined && will.isOfOtherGroup !== true
     const { heldBytesMax, heldWillBytesMax } = this.parts.limits?.() ?? defaultForwardingLimits
@@ -139,7 +139,7 @@ export class PublishGate implements OwnershipWaiter {
 
   private pass({ space, message, acknowledger, token }: Held): void {
     this.heldBytes -= message.sizeBytes
-    const will = willOf(acknowledger)
+    const will = acknowledger?.publishedWill
     const isHandled =
       will !== undefined && will.isOfOtherGroup !== true && this.skipWill(space.tenant, message.publisher, will.willConnection)
     if (isHandled) acknowledger?.acknowledged(token, undefined, 0, -1, -1)

@@ -5,13 +5,13 @@ import type { Barrier } from "./core/Barrier.js"
 import { groupKey } from "../routing/core/GroupNodes.js"
 import { exclusivePrefix, groupPrefix, OwnRoutes, storedKind } from "./core/OwnRoutes.js"
 import { filterOfGroup, kindsOf, type PeerTable, type SharedInterest, type TableListener } from "./core/PeerTable.js"
-import type { PeerMatches, Route } from "../routing/core/RouteTable.js"
+import type { Route } from "../routing/core/RouteTable.js"
 import { isNodeFigure } from "../topics/core/TopicFilter.js"
 import type { Message } from "../messages/Message.js"
 import { wasReceived } from "../messages/MessageRecord.js"
 import type { Acknowledger, PendingPublish } from "../routing/Publish.js"
 import type { KeptWill, RetainedOwners, SpacePeers } from "../SpacePeers.js"
-import type { LogEntry, OpenPublish } from "../subscribers/Subscriber.js"
+import type { LogEntry } from "../subscribers/Subscriber.js"
 import type { TenantSpace } from "../space/TenantSpace.js"
 import type { RemovalBudget, RemovalNeed } from "../retained/Removals.js"
 import { Forwarder } from "./forwarding/Forwarder.js"
@@ -19,27 +19,18 @@ import { LogName } from "./forwarding/LogName.js"
 import { OfflineFilters } from "./routes/OfflineFilters.js"
 import type { PeerGroup } from "./PeerGroup.js"
 import type { PeerOrigin } from "./forwarding/PeerInbox.js"
-import type { NamedTenant } from "./links/PeerMessages.js"
 import { type PeerMatch, PeerRoute, type RouteContext } from "./routes/PeerRoute.js"
 import type { PeerStore } from "./PeerStore.js"
 import { PeerWills } from "./wills/PeerWills.js"
-import { RetainedCopy } from "../legacy/RetainedCopy.js"
 import { SharedChoice, type Turns } from "./forwarding/SharedChoice.js"
 import { membersElsewhere, SharedPeers } from "./forwarding/SharedPeers.js"
-
-/** `live` needs all nodes to know transfers. `stored` also needs the compatibility level, because a log then has records of them. */
-export type Transfers = "none" | "live" | "stored"
 
 /** What the tenants of a group have in common. */
 export interface TenantHost {
   readonly groupId: number
   readonly barrier: Barrier
   readonly router: { readonly removals: RemovalBudget }
-  /** The cluster has nodes of release 0.6.0. */
-  readonly isMixed: boolean
   readonly peerCount: number
-  /** Which messages of shared subscriptions the cluster can transfer between groups. */
-  readonly transfers?: Transfers
   /** The other groups are to get a numbered change of routes. */
   markRoutes(tenant: TenantPeers): void
   markWills(tenant: TenantPeers): void
@@ -64,7 +55,6 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   private readonly offline: OfflineFilters
   private readonly sharedPeers: SharedPeers
   private readonly forwarders = new Map<number, Forwarder>()
-  private readonly copies = new Map<PeerGroup, RetainedCopy>()
   private readonly turnsBySubscription = new WeakMap<SharedInterest, Turns>()
   /** The topics of a fleet match the same shared subscriptions, and share what is prepared for them. */
   private readonly routesBySignature = new Map<string, PeerRoute>()
@@ -97,7 +87,6 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
       groupId: this.groupId,
       forwarders: this.forwarders,
       tables: [table, this.offline.table],
-      canStore: () => peers.transfers === "stored",
       isUncertain: () => this.offline.unknown.size > 0 || peers.mayBeBehind
     })
     space.routes.watcher = this.own
@@ -151,10 +140,9 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.wills.forget(groupId)
     this.wills.handedBack(groupId)
     this.forwarders.delete(groupId)
-    this.copies.delete(group)
     this.store.setPosition(groupId, undefined)
     this.store.setHeard(groupId, undefined)
-    this.store.setCopied(groupId, undefined)
+    this.store.removeCopied(groupId)
     this.invalidated()
   }
 
@@ -169,7 +157,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     const { retained } = this
     if (retained === undefined) return "none"
     for (const { group } of this.forwarders.values()) if (group.isOffline && group.hasSubscribers) return "outage"
-    return retained.isSettled === false ? "handover" : "none"
+    return retained.isSettled ? "none" : "handover"
   }
 
   /** No group has a route or a will in the tenant, and nothing is being sent or written. */
@@ -208,7 +196,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
   }
 
   get sharedMembers(): SharedPeers | undefined {
-    return this.isAlone || (this.peers.transfers ?? "none") === "none" ? undefined : this.sharedPeers
+    return this.isAlone ? undefined : this.sharedPeers
   }
 
   whenForwarded(callback: () => void): void {
@@ -263,14 +251,6 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
     this.peers.whenTold(callback)
   }
 
-  spread(publish: OpenPublish, known: PeerMatches | undefined): void {
-    const { message } = publish
-    if (!this.peers.isMixed || isNodeFigure(message.topic)) return
-    for (const [groupId, forwarder] of this.forwarders) {
-      if (known?.has(groupId) !== true) forwarder.send(message, message.qos > 0 ? publish : undefined)
-    }
-  }
-
   committed(publish: PendingPublish): void {
     for (const groupId of publish.destinations?.groupIds ?? []) this.forwarders.get(groupId)?.committed(publish)
   }
@@ -292,10 +272,7 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
       const { group } = forwarder
       forwarder.releasePassed()
       this.store.setPosition(groupId, forwarder.positions)
-      const copy = this.copies.get(group)
-      copy?.settle()
-      if (copy?.log !== undefined) this.store.setCopied(groupId, { log: copy.log, position: copy.position })
-      else if (!this.peers.isMixed) this.store.setCopied(groupId, undefined)
+      this.store.removeCopied(groupId)
       for (const [of, name, positions] of group.inbox.positions()) {
         if (of === tenant) this.store.setHeard(groupId, { log: name, positions, ahead: group.inbox.ahead(tenant) })
       }
@@ -308,27 +285,6 @@ export class TenantPeers implements SpacePeers, TableListener, RouteContext {
 
   flush(): void {
     this.store.flush()
-  }
-
-  /** Creates the copy to the group, if the cluster needs one and there is none yet. `theirs` are the tenants that the group has named. */
-  copyRetained(group: PeerGroup, theirs: ReadonlyArray<NamedTenant>): RetainedCopy | undefined {
-    const { tenant, retained } = this.space
-    const log = theirs.find(({ name }) => name === tenant)?.log
-    const known = this.copies.get(group)
-    known?.follow(log)
-    if (known !== undefined || !this.peers.isMixed) return undefined
-    const copied = this.store.copied(group.groupId)
-    const copy = new RetainedCopy(group, { tenant, index: this.index, retained }, copied?.position ?? 0, copied?.log)
-    copy.follow(log)
-    this.copies.set(group, copy)
-    group.copies.set(tenant, copy)
-    return copy
-  }
-
-  /** The last node of release 0.6.0 has been upgraded. */
-  endCopies(): void {
-    for (const group of this.copies.keys()) group.copies.delete(this.space.tenant)
-    this.copies.clear()
   }
 
   // --- routes

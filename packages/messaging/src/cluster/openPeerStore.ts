@@ -1,7 +1,6 @@
 /**
  * Opens a tenant's `PeerStore` with what the metadata and the options say about its shard group and its records of wills.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { groupOf } from "@effectmq/metadata/core/placement/Groups"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Shard } from "@effectmq/storage/Shard"
@@ -23,8 +22,7 @@ const tooManyWills = "further wills get no record, and can arrive twice after a 
 export const openPeerStore = (shard: Shard, { groupId, metadata, tenant, time }: Owner, willBytesMax: () => number | undefined) =>
   Effect.flatMap(Effect.context<never>(), (services) => {
     const history = groupOf(metadata.image(), groupId)?.history
-    const recordsWills = () => clusterHas(metadata.image(), "will-records")
     const onFull = () =>
       void Effect.runForkWith(services)(Effect.annotateLogs(Effect.logWarning(tooManyWills), { tenant, groupId }))
-    return PeerStore.open(shard, time, newName, history, recordsWills, { bytesMax: willBytesMax, onFull })
+    return PeerStore.open(shard, time, newName, history, { bytesMax: willBytesMax, onFull })
   })

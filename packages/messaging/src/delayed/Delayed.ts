@@ -37,10 +37,8 @@ import type { Time } from "@effectmq/runtime/clock/Time"
 export interface DelayedLimits {
   /** Messages that may wait at one time. */
   readonly countMax: number
-  /** Of all of them, topics and properties included. */
+  /** The memory that it takes to keep all of them, including their topics and properties. */
   readonly bytesMax: number
-  /** Whether `bytesMax` also counts the memory that it takes to keep each message. Default false. */
-  readonly countsOverhead?: boolean
 }
 
 /** Who published a message that waits, and when. */
@@ -217,7 +215,7 @@ export class Delayed {
 
   /** What those that wait cost to keep. */
   get bytes(): number {
-    return this.sizeBytes + (this.limits.countsOverhead === true ? this.overheadBytes : 0)
+    return this.sizeBytes + this.overheadBytes
   }
 
   /** Whether its disks have no room for publishers. `schedule` ignores that. */

@@ -51,13 +51,12 @@ import { mayWriteTopic } from "../topics/TopicRights.js"
 export interface HeldRules {
   /** Whether the user who sent a delayed record may still write it. Absent: yes. */
   mayWrite?(topic: Topic, owner: RecordOwner, record: LogRecord): boolean
+  /** Limits the memory that it takes to keep the records. */
   heldBytesMax(): number
   /** Absent: 1,000,000. */
   heldCountMax?(): number
   /** The settings of those two limits. A refusal names the one that is reached. */
   readonly heldSettings?: { readonly bytesMax: KeyName; readonly countMax: KeyName }
-  /** Whether `heldBytesMax` also counts the memory that it takes to keep each record. Absent: no. */
-  countsOverhead?(): boolean
   /** When a producer is first asked about a held record, and how often afterwards. */
   checkTimes(): { readonly afterMs: number; readonly intervalMs: number }
 }
@@ -94,8 +93,7 @@ const answerBytesMax = 2 * 1024 * 1024
 
 const limitsOf = ({ rules }: HeldPorts) => ({
   countMax: rules.heldCountMax?.() ?? defaultCountMax,
-  bytesMax: processMemory.stateLimit(rules.heldBytesMax()),
-  countsOverhead: rules.countsOverhead?.() ?? false
+  bytesMax: processMemory.stateLimit(rules.heldBytesMax())
 })
 
 /** The target is stored in place of the delayed message's topic. The payload is the packed record. */

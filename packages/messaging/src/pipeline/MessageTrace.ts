@@ -8,7 +8,7 @@ import { type Attributes, type Span, type SpansService, spanTimeMs } from "@effe
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { MessageSource } from "../Interceptor.js"
 import { Message } from "../messages/Message.js"
-import { type Acknowledger, type PublishedWill, willOf } from "../routing/Publish.js"
+import type { Acknowledger } from "../routing/Publish.js"
 
 /** A client, and the topic, exchange or queue that it uses. */
 export type Endpoint = Pick<MessageSource, "tenant" | "protocol" | "destination" | "clientId">
@@ -37,15 +37,6 @@ export const withoutTraceParent = (message: Message): Message | undefined => {
   const rest = { ...properties, userProperties }
   return new Message(topic, payload, 0, payload.length, qos, retain, rest, publishedAtMs, expiresAtMs, publisher, origin)
 }
-
-/** A spread would lose the methods of a class. */
-const copyOf = (will: PublishedWill): Required<PublishedWill> => ({
-  isWill: true,
-  willConnection: will.willConnection,
-  waitedMs: () => will.waitedMs?.() ?? 0,
-  isOfOtherGroup: will.isOfOtherGroup === true,
-  isWithdrawn: () => will.isWithdrawn?.() === true
-})
 
 /** From the broker's receipt of a message until it is taken over. */
 export class PublishTrace {
@@ -93,9 +84,8 @@ export class PublishTrace {
     }
     const later = inner?.deliverLater?.bind(inner)
     const whenOriginDurable = inner?.whenOriginDurable?.bind(inner)
-    const will = willOf(inner)
     const traced: Acknowledger = {
-      ...(will && copyOf(will)),
+      publishedWill: inner?.publishedWill,
       acknowledged,
       refused: (...refusal) => inner?.refused?.(...refusal),
       storedInPart: (token) => inner?.storedInPart?.(token),

@@ -4,7 +4,7 @@
 import type { Topic } from "@effectmq/schemas/metadata/Topic"
 import type { RecordHeader } from "@effectmq/schemas/record/RecordHeaders"
 import { compacts } from "@effectmq/storage/Shard"
-import { payloadBytesMax } from "../publisher/BrokerPublisher.js"
+import { payloadBytesMax } from "../limits/payloadBytesMax.js"
 import { streamTopicOf } from "../topics/core/StreamTopic.js"
 import { headerText } from "../messages/MessageHeaders.js"
 import { Draft, type Refusal } from "./Draft.js"

@@ -116,9 +116,6 @@ export class BrokerPublisher extends Context.Service<BrokerPublisher, BrokerPubl
   "@effectmq/messaging/BrokerPublisher"
 ) {}
 
-/** Of a payload for MQTT, for a topic, or for an exchange on another node. */
-export const payloadBytesMax = 10 * 1024 * 1024
-
 /** The failure of a publish that was not written. */
 export const unavailable = (reason: string): PublishFailure => ({ code: "unavailable", reason, isOutcomeUnknown: false })
 

@@ -16,7 +16,7 @@ import { permissionsOf } from "./senderOf.js"
 
 const calls = { callTimeoutMs: 15_000, callsMax: 100_000, backOffMsMax: 100 }
 
-/** A node of 0.7.0 does not say whether the outcome is unknown, so it must be assumed to be. */
+/** Unless the other node says that nothing was written, the outcome counts as unknown. */
 const fromOtherNode = (failure: PublishFailure | undefined): PublishFailure | undefined =>
   failure?.code === "unavailable"
     ? writeFailed(failure.reason, { isOutcomeUnknown: failure.isOutcomeUnknown !== false })

@@ -12,18 +12,8 @@ import { makePartitionWriters } from "@effectmq/topics/PartitionWriters"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
-import {
-  BrokerPublisher,
-  type BrokerPublisherService,
-  type Content,
-  type Destination,
-  type PublishDone,
-  payloadBytesMax,
-  type Sender,
-  settleRefusal,
-  unavailable,
-  writeFailed
-} from "./BrokerPublisher.js"
+import { BrokerPublisher, type BrokerPublisherService, type Content, type Destination, type PublishDone, type Sender, settleRefusal, unavailable, writeFailed } from "./BrokerPublisher.js"
+import { payloadBytesMax } from "../limits/payloadBytesMax.js"
 import { PublishRules } from "../topics/core/PublishRules.js"
 import { makeExchangeRoute } from "./ExchangeRoute.js"
 import { TopicWriters } from "./TopicWriters.js"

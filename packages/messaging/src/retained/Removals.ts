@@ -2,7 +2,7 @@
  * When retained messages were removed. Without it, an older copy that a returning shard group sends would bring one back.
  *
  * Invariant: no removal is forgotten while an older copy may arrive. At a limit, clients' further removals are refused instead.
- * The exception is a removal from a node of release 0.8.3 or earlier, which cannot be refused (see `makeRoom`), and a replay beyond its limit.
+ * The exception is a replay beyond its limit.
  * The shard keeps a tombstone for a day, so the removals that are still needed are written again before that. See `renew`.
  */
 import { definiteError } from "@effectmq/storage/WriteOutcome"
@@ -137,8 +137,8 @@ export class Removals {
       this.forgottenCount += this.shrinkTo(this.sizeBytes - stepBytes)
   }
 
-  /** Forgets the oldest removals of a store that is too large for itself or for the process, even if they are needed. */
-  makeRoom(): void {
+  /** Forgets the oldest removals of a store that is too large for itself or for the process. */
+  private makeRoom(): void {
     const bytesMax = this.budget.sizeBytes > this.processBytesMax ? usualBytesMax : this.unneededBytesMax
     if (this.sizeBytes > bytesMax) this.shrinkTo(this.sizeBytes - stepBytes)
   }

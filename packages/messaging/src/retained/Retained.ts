@@ -28,14 +28,6 @@ import { type RetainedLookup, type RetainedRange, RetainedReplay } from "./Retai
 import { appendMessage, messageAt, readMessages } from "../messages/MessageRecord.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 
-export type { RetainedCursor, RetainedEntry } from "./RetainedEntry.js"
-export type { RetainedLimits } from "./RetainedLimits.js"
-
-/** Of changes read at once. */
-const changesBytesMax = 256 * 1024
-const retryMs = 1000
-/** Between two looks at a change that is not committed yet. */
-const uncommittedMs = 10
 const replacedShare = 1.125
 const quietMs = 60_000
 /** Nodes looked at by one `sweep`: it goes on where the last one stopped. */
@@ -135,10 +127,9 @@ export class Retained {
     return this.lastSequence
   }
 
-  /** What they cost to keep. */
+  /** The memory that it takes to keep and index them. */
   get bytes(): number {
     const contentBytes = this.sizeBytes - this.volatileBytes
-    if (this.limits.countsOverhead !== true) return contentBytes
     return contentBytes + this.overheadBytes + this.entries.memoryBytes - this.volatileIndexBytes
   }
 
@@ -148,11 +139,10 @@ export class Retained {
   }
 
   /** Whether a bound has no room for the message: who can tell its publisher asks before, and does not publish it then. */
-  refuses(message: Message, isCopy = false): boolean {
+  refuses(message: Message): boolean {
     const size = message.payloadEnd - message.payloadStart
     if (size === 0 || isNodeFigure(message.topic)) return false
-    // A copy from another group was acknowledged there, and may be the only one.
-    const lacksMemory = !isCopy && this.isHeapFull() && this.entries.get(message.topic) === undefined
+    const lacksMemory = this.isHeapFull() && this.entries.get(message.topic) === undefined
     if (size <= this.limits.payloadBytesMax && this.hasRoom(message) && !lacksMemory) return false
     this.refusedCount++
     this.refusedTopic = message.topic
@@ -173,7 +163,7 @@ export class Retained {
    * Keeps or removes the topic's message; `done` when that is durable. False where a bound refuses it and there was none (`done` is then
    * not called).
    */
-  publish(message: Message, done: ((error: StorageError | undefined) => void) | undefined, isCopy = false): boolean {
+  publish(message: Message, done: ((error: StorageError | undefined) => void) | undefined): boolean {
     const size = message.payloadEnd - message.payloadStart
     const { publishedAtMs: atMs } = message
     if (isNodeFigure(message.topic)) {
@@ -187,7 +177,7 @@ export class Retained {
       this.table.write({ key: message.topic, value: undefined, atMs, done })
       return true
     }
-    if (this.refuses(message, isCopy)) {
+    if (this.refuses(message)) {
       if (!this.remove(message.topic)) return false
       this.table.write({ key: message.topic, value: undefined, atMs, done })
       return true
@@ -210,17 +200,11 @@ export class Retained {
 
   // --- in a cluster
 
-  /**
-   * Stores a publish as the owner of its topic, whatever the publisher's clock says. `done` is always called. False if a limit refuses it.
-   * If `mayRefuse` is false, a removal is always stored.
-   */
-  replace(message: Message, done: (error: StorageError | undefined) => void, mayRefuse = true): boolean {
+  /** Stores a publish as the owner of its topic, whatever the publisher's clock says. `done` is always called. False if a limit refuses it. */
+  replace(message: Message, done: (error: StorageError | undefined) => void): boolean {
     if (this.refusesRemoval(message)) {
-      if (mayRefuse) {
-        done(undefined)
-        return false
-      }
-      this.removals?.makeRoom()
+      done(undefined)
+      return false
     }
     const { refusedCount } = this
     if (!this.publish(this.asOwnersNewest(message), done)) done(undefined)
@@ -281,38 +265,19 @@ export class Retained {
     return beforeMs === undefined || beforeMs < message.publishedAtMs ? message : message.with({ publishedAtMs: beforeMs + 1 })
   }
 
-  /** One past the newest change. */
-  get changesEnd(): number {
-    this.table.flush()
-    return this.shard.endOffset()
-  }
-
-  /** Reads changes from an offset on; without any where they cannot be read now. */
-  changes(from: number, done: (batches: ReadonlyArray<Uint8Array>, nextOffset: number) => void): void {
-    this.shard.read(Math.max(from, this.shard.startOffset()), { bytesMax: changesBytesMax }).pipe(
-      Effect.match({
-        onSuccess: ({ batches, nextOffset }) =>
-          nextOffset > from ? done(batches, nextOffset) : void this.time.after(uncommittedMs, () => done([], from)),
-        onFailure: () => void this.time.after(retryMs, () => done([], from))
-      }),
-      Effect.runFork
-    )
-  }
-
-  /** Takes in another group's changes that are newer. `isHandover`: the other group drops its copies, so no limit may refuse them. */
-  merge(batch: Uint8Array, isHandover = false): void {
+  /** Takes in another group's changes that are newer. That group drops its copies, so no limit may refuse them. */
+  merge(batch: Uint8Array): void {
     readMessages(
       batch,
       undefined,
       (message) => {
         if (this.hasNewer(message) || this.has(message)) return
-        if (isHandover) this.table.write({ key: message.topic, value: this.put(new KeptMessage(message)) })
-        else this.publish(message, undefined, true)
+        this.table.write({ key: message.topic, value: this.put(new KeptMessage(message)) })
       },
       (topic, atMs) => {
         const before = this.entries.get(topic)
         if (before !== undefined && before.publishedAtMs > atMs) return
-        const isNews = isHandover && (this.removals?.atMs(topic) ?? 0) < atMs
+        const isNews = (this.removals?.atMs(topic) ?? 0) < atMs
         if (this.remove(topic, atMs) || isNews) this.table.write({ key: topic, value: undefined, atMs, done: undefined })
       }
     )

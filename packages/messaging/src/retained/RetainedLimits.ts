@@ -3,11 +3,9 @@
  */
 export interface RetainedLimits {
   readonly messagesMax: number
-  /** The total size of the messages, including their topics and properties. */
+  /** The memory that it takes to keep and index the messages, including their topics and properties. */
   readonly bytesMax: number
   readonly payloadBytesMax: number
-  /** Whether `bytesMax` also counts the memory that it takes to keep and index each message. Default false. */
-  readonly countsOverhead?: boolean
   /** In a cluster, the memory for the removals that are kept while a shard group is offline. Default 112 MiB. */
   readonly removalsBytesMax?: number | undefined
   /** The same for all tenants and shard groups of the process. Default 256 MiB. */

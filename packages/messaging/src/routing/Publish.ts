@@ -13,7 +13,6 @@ import type { LogEntry } from "../subscribers/Subscriber.js"
 
 /** What a space needs to know about a will. In a cluster, either the client's shard group or the group that keeps the will publishes it. */
 export interface PublishedWill {
-  readonly isWill: boolean
   /** Identifies the connection that set the will, as the timestamp of its `KeptWill` does. */
   readonly willConnection?: number | undefined
   /** How long the will has been due. In a cluster it replaces no retained message that another group has accepted since. */
@@ -24,16 +23,10 @@ export interface PublishedWill {
   isWithdrawn?(): boolean
 }
 
-/** The will that is being published, or undefined for any other message. */
-export const willOf = (acknowledger: Acknowledger | undefined): PublishedWill | undefined =>
-  acknowledger?.isWill === true ? (acknowledger as PublishedWill) : undefined
-
-/**
- * Is notified once per publish, when the broker has taken the message over and the publisher may be acknowledged.
- * The acknowledger of a will also implements `PublishedWill`. Read those members through `willOf`.
- * They are optional members here only for compatibility: programs written against 0.9.0 set and read them on an `Acknowledger`.
- */
-export interface Acknowledger extends Partial<PublishedWill> {
+/** Is notified once per publish, when the broker has taken the message over and the publisher may be acknowledged. */
+export interface Acknowledger {
+  /** Present only if the message is a will. */
+  readonly publishedWill?: PublishedWill | undefined
   /**
    * @param token as given to `publish`
    * @param matched subscribers and streams that the message was for; 0 is MQTT's "no matching subscribers"
@@ -99,11 +92,11 @@ export class PendingPublish implements LogEntry {
 
   /** A will has no publisher who could be told of a refusal. */
   get isWill(): boolean {
-    return willOf(this.acknowledger) !== undefined
+    return this.acknowledger?.publishedWill !== undefined
   }
 
   get waitedMs(): number {
-    return willOf(this.acknowledger)?.waitedMs?.() ?? 0
+    return this.acknowledger?.publishedWill?.waitedMs?.() ?? 0
   }
 
   whenOriginDurable(write: () => void): void {

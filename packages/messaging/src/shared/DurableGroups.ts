@@ -1,7 +1,8 @@
 /**
  * The shared groups of a tenant, and the feeds of those whose members' sessions outlive their connections.
  */
-import { type GroupPlace, type Holder, placeKey } from "./core/GroupRecords.js"
+import { placeKey } from "./core/GroupRecords.js"
+import type { GroupPlace, Holder } from "../subscribers/GroupSnapshot.js"
 import { isTransferHolder } from "./GroupOverflow.js"
 import type { GroupStore } from "./GroupStore.js"
 import type { FeedReader, LogFeed } from "../log/LogFeed.js"

@@ -6,7 +6,7 @@
  * - At QoS 2 the hand-out is durable before the transfer's record is appended. A restart looks for that record, so it transfers once.
  */
 import { groupKey } from "../routing/core/GroupNodes.js"
-import type { GroupPlace, Holder } from "./core/GroupRecords.js"
+import type { GroupPlace, Holder } from "../subscribers/GroupSnapshot.js"
 import type { MessageLog } from "../log/MessageLog.js"
 import type { Message } from "../messages/Message.js"
 import type { Overflow, SharedGroup } from "../subscribers/SharedGroup.js"
@@ -81,7 +81,7 @@ export class GroupOverflow implements Overflow {
     const { group, owner } = this
     if (group.online && (!this.isStalled || this.passedCount >= this.quota)) return 0
     const { remote } = owner
-    if (remote?.canStore !== true || owner.isDeparting) return 0
+    if (remote === undefined || owner.isDeparting) return 0
     return remote.canTransfer(this.key, this.need) ? transfersMax - this.transferCount : 0
   }
 

@@ -10,7 +10,7 @@
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { ChosenRoutes } from "../routing/core/ChosenRoutes.js"
 import { groupKey } from "../routing/core/GroupNodes.js"
-import type { Holder } from "./core/GroupRecords.js"
+import type { Holder } from "../subscribers/GroupSnapshot.js"
 import { emptyRoute, type Route, type RouteTable } from "../routing/core/RouteTable.js"
 import type { Message } from "../messages/Message.js"
 import type { Acknowledger } from "../routing/Publish.js"
@@ -102,7 +102,7 @@ export class SharedSubscriptions implements OverflowOwner {
     if (!this.withoutMembers.has(group)) return
     const { remote } = this
     const { counters, routes } = this.space
-    if (group.feed !== undefined && !group.isDrained && remote?.canStore === true && remote.mayExist(groupKey(group))) return
+    if (group.feed !== undefined && !group.isDrained && remote?.mayExist(groupKey(group)) === true) return
     counters.sharedDropped += group.waitingCount
     this.withoutMembers.delete(group)
     routes.removeGroup(group)
@@ -112,7 +112,7 @@ export class SharedSubscriptions implements OverflowOwner {
   /** To be called when all sessions are restored. The groups that were passing their backlog on continue with that. */
   restore(isBegun: (holder: Holder) => boolean): void {
     const { groupStore, routes } = this.space
-    for (const subscription of this.remote?.canStore === true ? groupStore.storedNames() : []) {
+    for (const subscription of this.remote === undefined ? [] : groupStore.storedNames()) {
       const group = routes.group(subscription.filter, subscription.name) ?? this.createWithoutMembers(subscription)
       group.durable = true
       routes.watcher?.grouped(group)
@@ -171,7 +171,8 @@ export class SharedSubscriptions implements OverflowOwner {
    */
   routeOf(message: Message, route: Route, received: Route, mayBeRepeated: boolean): Route {
     const ownId = this.space.peers?.nodeId
-    const isLiveTransfer = isTransfer(message) && this.remote?.canStore !== true
+    // A transfer can still arrive after the last other group has left the cluster.
+    const isLiveTransfer = isTransfer(message) && this.remote === undefined
     let { groups } = route
     for (const subscription of chosenSubscriptions(message.shared ?? {})) {
       const { filter, groupId, name } = subscription
@@ -229,7 +230,7 @@ export class SharedSubscriptions implements OverflowOwner {
     if (remote === undefined || message.qos === 0) return "unwanted"
     const key = groupKey(subscription)
     const isLogged = own === undefined ? this.isStoredElsewhere(subscription) : own.feed !== undefined && own.qos > 0
-    if (isLogged && remote.canStore) {
+    if (isLogged) {
       space.receive(transferOf(message, key, remote.groupId), this.dropIfFailed)
       return "placed"
     }
@@ -262,8 +263,7 @@ export class SharedSubscriptions implements OverflowOwner {
   }
 
   private isStoredElsewhere(subscription: SubscriptionName): boolean {
-    const { remote } = this
-    return this.durable.isRestored && remote?.canStore === true && remote.isStored(groupKey(subscription))
+    return this.durable.isRestored && this.remote?.isStored(groupKey(subscription)) === true
   }
 
   private make({ filter, name }: SubscriptionName): SharedGroup {

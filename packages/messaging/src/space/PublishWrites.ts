@@ -28,8 +28,7 @@ import { tooManyRemovals } from "../retained/Removals.js"
 /** A part of a publish that is waited for by itself. It is open until its first `done`. */
 const partOf = (whole: PendingPublish, done: (error: StorageError | undefined) => void): PendingPublish => {
   const acknowledger: Acknowledger = {
-    isWill: whole.isWill,
-    waitedMs: () => whole.waitedMs,
+    publishedWill: whole.isWill ? { waitedMs: () => whole.waitedMs } : undefined,
     acknowledged: (_, error) => done(error),
     refused: (_, reason, isOverLimit) => whole.refused(reason, isOverLimit)
   }
@@ -208,7 +207,7 @@ export class PublishWrites {
         if (isRefused) publish.refused("a limit of retained messages is reached", true)
         if (error !== tooManyRemovals || !isRetriedByTimer(publish)) return publish.done(error)
         // After a failure, the message would be delivered again every second until the outage ends.
-        owners.noteDropped?.(message, error)
+        owners.noteDropped(message, error)
         publish.done(undefined)
       }
       return owners.write(message, written, publish.waitedMs)

@@ -7,7 +7,6 @@
  */
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { isDeletedTenant } from "@effectmq/metadata/views/TenantRetirement"
-import { clusterHas } from "@effectmq/schemas/Features"
 import { logTopic, spaceStateTopics } from "@effectmq/schemas/ReservedTopics"
 import type { ShardEnginesService } from "@effectmq/storage/ShardEngines"
 import type { EngineName } from "@effectmq/schemas/Ids"
@@ -169,7 +168,7 @@ export class Retirement {
   private isIdle(space: TenantSpace, { holders }: Usage): boolean {
     const { tenant } = space
     const image = this.parts.metadata.image()
-    if (!isDeletedTenant(image, tenant) || !clusterHas(image, "tenant-removal")) return false
+    if (!isDeletedTenant(image, tenant)) return false
     return isEmpty(space) && this.parts.arePeersIdle(tenant) && [...holders].every((holder) => holder.isIdle(tenant))
   }
 

@@ -29,7 +29,7 @@ export const reachesOnlyStandIns = ({ peers, routes }: TenantSpace, topic: strin
   if (crowd !== undefined || groups.length > 0 || streams.some(({ taker }) => taker !== publisher)) return false
   return (
     direct.every(({ subscriber }) => subscriber.clientId === standInClientId) &&
-    peers?.hasRealMatch?.(topic, announcedFilter) !== true
+    peers?.hasRealMatch(topic, announcedFilter) !== true
   )
 }
 

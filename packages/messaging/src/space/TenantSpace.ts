@@ -14,7 +14,7 @@ import { receivedRoute, type Route, type RouteTable } from "../routing/core/Rout
 import { type PublishRuleOptions, PublishRules } from "../topics/core/PublishRules.js"
 import type { Delayed } from "../delayed/Delayed.js"
 import type { GroupStore } from "../shared/GroupStore.js"
-import type { Holder } from "../shared/core/GroupRecords.js"
+import type { Holder } from "../subscribers/GroupSnapshot.js"
 import { isForPublisherItself } from "../subscribers/Match.js"
 import { type BroadcastLimits, defaultBroadcastLimits } from "../limits/BufferLimits.js"
 import type { Crowd } from "../routing/core/Crowd.js"
@@ -31,7 +31,7 @@ import type { MessageLog } from "../log/MessageLog.js"
 import type { Message } from "../messages/Message.js"
 import type { Pipeline } from "../pipeline/Pipeline.js"
 import type { MessageEvent } from "../messages/MessageEvent.js"
-import { PendingPublish, type Acknowledger, willOf } from "../routing/Publish.js"
+import { PendingPublish, type Acknowledger } from "../routing/Publish.js"
 import type { Retained } from "../retained/Retained.js"
 import type { SharedGroup, SharedStrategy } from "../subscribers/SharedGroup.js"
 import { SpaceCounters } from "../limits/SpaceCounters.js"
@@ -41,10 +41,6 @@ import type { Streams } from "../bound/Streams.js"
 import type { LogEntry, Match, Subscriber, Subscription } from "../subscribers/Subscriber.js"
 import type { SubscribeRequest } from "../subscribers/SubscribeRequest.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
-
-export { SpaceCounters } from "../limits/SpaceCounters.js"
-export type { SpacePeers } from "../SpacePeers.js"
-export type { SubscribeRequest } from "../subscribers/SubscribeRequest.js"
 
 export interface TenantSpaceOptions extends PublishRuleOptions {
   readonly sharedStrategy: SharedStrategy
@@ -143,7 +139,7 @@ export class TenantSpace implements StreamReaders {
    */
   publish(message: Message, acknowledger?: Acknowledger, token = 0): number {
     const { peers } = this
-    if (peers?.isHolding(message, willOf(acknowledger) !== undefined) === true) return peers.hold(message, acknowledger, token)
+    if (peers?.isHolding(message, acknowledger?.publishedWill !== undefined) === true) return peers.hold(message, acknowledger, token)
     if (message.retain && message.qos > 0 && this.writes.lacksRoomToRetain(message)) {
       acknowledger?.acknowledged(token, reserveReached, 0, -1, -1)
       return 0
@@ -357,7 +353,7 @@ export class TenantSpace implements StreamReaders {
       // It was given to a member when it was published: the group became durable, or of QoS 1, since.
       else if (feed.safePosition(publish.source) <= publish.offset) group.pass(publish.source, publish.offset, nobody)
     }
-    if (publish.destinations !== undefined) this.peers?.committed?.(publish)
+    if (publish.destinations !== undefined) this.peers?.committed(publish)
   }
 
   wants(topic: string): boolean {
@@ -464,7 +460,6 @@ export class TenantSpace implements StreamReaders {
     if (logged && route.crowd !== undefined && this.log.crowdSlices.pendingCount > 0)
       this.streams.noteCongested(message.publisher, { isCongested: () => publish.offset < 0 && publish.waiting > 0 })
     this.writes.write(publish, logged)
-    if (message.retain && !route.isReceived) this.peers?.spread(publish, peers)
     if (matched === 0) this.counters.unmatched++
     publish.done(undefined)
     return matched

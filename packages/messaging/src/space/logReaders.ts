@@ -45,7 +45,7 @@ export const readersOf = (
     readAgain(entry) {
       const { message, source } = entry
       const route = routes.routeWithCrowd(message.topic)
-      space.peers?.readAgain?.(entry, route)
+      space.peers?.readAgain(entry, route)
       if (message.destinations?.isCopy === true) return
       const { crowd, logged } = isTransfer(message) ? emptyRoute : route
       for (const match of logged) if (match.subscriber.readsAgain !== false) deliver(entry, match)

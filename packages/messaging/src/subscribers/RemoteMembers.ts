@@ -15,8 +15,6 @@ export interface Need {
 export interface RemoteMembers {
   /** The id of this shard group. */
   readonly groupId: number
-  /** Whether the compatibility level allows transfers in logs. */
-  readonly canStore: boolean
   /** False only if it is certain that no other group has a member. */
   mayExist(key: string): boolean
   isConnected(key: string): boolean

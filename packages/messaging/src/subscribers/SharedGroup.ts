@@ -11,7 +11,7 @@
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Message, QoS } from "../messages/Message.js"
 import type { LogEntry, Match, MessageGroup, Subscriber, Subscription } from "./Subscriber.js"
-import type { GroupPlace, GroupSnapshot, Holder } from "../shared/core/GroupRecords.js"
+import type { GroupPlace, GroupSnapshot, Holder } from "./GroupSnapshot.js"
 import { OffsetLedger } from "@effectmq/queues/core/OffsetLedger"
 import { matchOf } from "./Match.js"
 import { Returned } from "@effectmq/queues/core/Returned"

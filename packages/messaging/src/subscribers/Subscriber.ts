@@ -4,7 +4,7 @@
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Message, QoS } from "../messages/Message.js"
 export type { QoS } from "../messages/Message.js"
-import type { Holder } from "../shared/core/GroupRecords.js"
+import type { Holder } from "./GroupSnapshot.js"
 
 /** One subscription as routing knows it. */
 export interface Subscription {

@@ -13,6 +13,7 @@ import { systemTime, type Time } from "@effectmq/runtime/clock/Time"
 import * as PrometheusMeters from "@effectmq/metrics/PrometheusMeters"
 import { MemoryNodes } from "@effectmq/network/nodes/MemoryNodeTransport"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
+import { version } from "@effectmq/schemas/Version"
 import { Disk } from "@effectmq/storage/disk/Disk"
 import * as FileEngine from "@effectmq/storage/FileEngine"
 import * as ShardEngines from "@effectmq/storage/ShardEngines"
@@ -65,15 +66,8 @@ export class PeerCluster {
   private image: Image = emptyImage
   private sequence = 0
 
-  /** `version` is the release that `say` reports for a node. */
-  constructor(public version = "1") {}
-
-  static start(...nodeIds: ReadonlyArray<number>): Promise<PeerCluster> {
-    return PeerCluster.startAs("1", ...nodeIds)
-  }
-
-  static async startAs(version: string, ...nodeIds: ReadonlyArray<number>): Promise<PeerCluster> {
-    const cluster = new PeerCluster(version)
+  static async start(...nodeIds: ReadonlyArray<number>): Promise<PeerCluster> {
+    const cluster = new PeerCluster()
     for (const nodeId of nodeIds) cluster.say(nodeId, undefined)
     await Promise.all(nodeIds.map((nodeId) => cluster.start(nodeId)))
     return cluster
@@ -84,7 +78,7 @@ export class PeerCluster {
     const state: NodeState = {
       nodeId,
       name: `n${nodeId}`,
-      version: this.version,
+      version,
       addresses: [],
       roles: ["broker"],
       rpcAddress: `node-${nodeId}:1`,

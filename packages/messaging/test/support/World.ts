@@ -1,7 +1,7 @@
 /**
  * A tenant's space over manual shards, and a subscriber that writes down what it gets.
  */
-import type { Holder } from "@effectmq/messaging/shared/core/GroupRecords"
+import type { Holder } from "@effectmq/messaging/subscribers/GroupSnapshot"
 import { type BroadcastLimits, defaultBroadcastLimits } from "../../src/limits/BufferLimits.js"
 import { RouteTable } from "@effectmq/messaging/routing/core/RouteTable"
 import { Delayed } from "../../src/delayed/Delayed.js"

@@ -23,7 +23,7 @@ export const willMessage = (clientId: string, will: Will, nowMs: number, origin:
 }
 
 export class WillPublication implements Acknowledger, PublishedWill {
-  readonly isWill = true
+  readonly publishedWill: PublishedWill = this
   private deliver: (() => void) | undefined
   private isOver = false
 

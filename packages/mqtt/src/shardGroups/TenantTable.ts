@@ -358,7 +358,7 @@ export class TenantTable {
       space.clientOf = (clientId) => registry.sessionsByClientId.ifAwake(clientId)
       if (space.peers !== undefined) {
         registry.onSession = (clientId, exists) => this.onSession?.(tenant, clientId, exists)
-        space.peers.onFenced = (beforeMs, areWillsPublished) => registry.wills.endMissed(beforeMs, areWillsPublished)
+        space.peers.onFenced = (beforeMs, isWillPublished) => registry.wills.endMissed(beforeMs, isWillPublished)
         space.peers.onExclusiveLost = (filter) => registry.exclusiveLost(filter)
       }
       space.log.hold(opened.store)

@@ -9,7 +9,6 @@ const unlessZero = (value: number): number | undefined => (value === 0 ? undefin
 
 export const messagingOptions = (settings: Settings): MessagingOptions => {
   const retentionSeconds = unlessZero(settings["mqtt.log.retentionSeconds"])
-  const countsOverhead = true
   return {
     ...defaultMessagingOptions,
     engine: settings["mqtt.log.engine"],
@@ -24,10 +23,9 @@ export const messagingOptions = (settings: Settings): MessagingOptions => {
       removalsBytesMax: settings["cluster.retained.removalsBytesMax"],
       processRemovalsBytesMax: settings["cluster.retained.processRemovalsBytesMax"],
       waitingBytesMax: settings["cluster.retained.waitingBytesMax"],
-      orderedTopicsMax: settings["cluster.retained.orderedTopicsMax"],
-      countsOverhead
+      orderedTopicsMax: settings["cluster.retained.orderedTopicsMax"]
     },
-    delayed: { countMax: settings["mqtt.delayed.countMax"], bytesMax: settings["mqtt.delayed.bytesMax"], countsOverhead },
+    delayed: { countMax: settings["mqtt.delayed.countMax"], bytesMax: settings["mqtt.delayed.bytesMax"] },
     broadcast: {
       pauseBytes: settings["mqtt.broadcast.pauseBytes"],
       qos0BytesMax: settings["mqtt.broadcast.qos0BytesMax"],

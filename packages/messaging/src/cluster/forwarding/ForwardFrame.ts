@@ -123,10 +123,3 @@ export const readForwardFrame = (frame: Buffer, visit: (message: Message, number
     visit(message, number++)
   }
 }
-
-/** The same messages as a record batch, for a group on release 0.6.0. */
-export const toRecordBatch = (frame: Buffer): Buffer => {
-  const builder = new RecordBatchBuilder()
-  readForwardFrame(frame, (message) => appendMessage(builder, message))
-  return builder.finish({ baseOffset: frame.readUIntBE(5, 6), producerId: forwardTenant(frame) })
-}

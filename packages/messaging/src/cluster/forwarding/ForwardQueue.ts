@@ -10,7 +10,7 @@ import type { NodeLink } from "@effectmq/network/nodes/NodeTransport"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import type { Message } from "../../messages/Message.js"
 import type { OpenPublish } from "../../subscribers/Subscriber.js"
-import { ForwardFrameBuilder, toRecordBatch } from "./ForwardFrame.js"
+import { ForwardFrameBuilder } from "./ForwardFrame.js"
 
 interface Contents {
   readonly tenant: number
@@ -52,8 +52,6 @@ export class ForwardQueue {
   acknowledgedUpTo = 0
   /** The size of the frames that the other group does not have yet. */
   sizeBytes = 0
-  /** The other group runs release 0.6.0 or older, which reads only record batches. */
-  isLegacy = false
 
   /** `publish` is given if the publisher waits for the other group. */
   append(tenant: number, message: Message, publish: OpenPublish | undefined, isStored = false): void {
@@ -86,7 +84,7 @@ export class ForwardQueue {
     while (link !== undefined && this.sentCount < this.frames.size && !link.saturated) {
       const { bytes, last } = this.frames.at(this.sentCount++) as Frame
       this.sentUpTo = Math.max(this.sentUpTo, last)
-      link.send(this.isLegacy ? toRecordBatch(bytes) : bytes)
+      link.send(bytes)
     }
   }
 

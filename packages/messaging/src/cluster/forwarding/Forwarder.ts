@@ -201,10 +201,6 @@ export class Forwarder implements FeedReader<undefined>, LogHolder, TenantMessag
     return this.feed.isAboard
   }
 
-  get hasUnacknowledged(): boolean {
-    return this.unacknowledgedCount > 0
-  }
-
   /** No message is on its way to the other group. */
   get isIdle(): boolean {
     return this.unacknowledgedCount + this.uncommittedCopies + this.parked.length === 0 && this.group.queue.isIdle(this.index)

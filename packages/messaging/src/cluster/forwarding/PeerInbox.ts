@@ -10,7 +10,7 @@ import type { Message } from "../../messages/Message.js"
 import { readMessages } from "../../messages/MessageRecord.js"
 import type { Acknowledger } from "../../routing/Publish.js"
 import type { TenantSpace } from "../../space/TenantSpace.js"
-import { isForwardFrame, readForwardFrame } from "./ForwardFrame.js"
+import { readForwardFrame } from "./ForwardFrame.js"
 import type { Place } from "../PeerStore.js"
 import type { NamedTenant } from "../links/PeerMessages.js"
 
@@ -159,7 +159,7 @@ export class PeerInbox {
   named({ ends = [], log, name }: NamedTenant): void {
     const known = this.firstEndsByTenant.get(name)
     const first = known?.log === log ? known.ends : undefined
-    // Version 0.6.0 names no ends, and its call still counts as the first. A log that is not synced can be shorter after a crash.
+    // A log that is not synced can be shorter after a crash.
     this.firstEndsByTenant.set(name, { log, ends: first?.map((end, source) => Math.min(end, ends[source] ?? end)) ?? ends })
   }
 
@@ -238,8 +238,7 @@ export class PeerInbox {
         space.receive(unnamed(message), live, number)
       }
     }
-    if (isForwardFrame(frame)) readForwardFrame(frame, take)
-    else readMessages(frame, undefined, take)
+    readForwardFrame(frame, take)
     this.mark()
     return count
   }

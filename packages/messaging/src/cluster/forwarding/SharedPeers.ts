@@ -16,7 +16,6 @@ export interface SharedPeersParts {
   readonly groupId: number
   readonly forwarders: ReadonlyMap<number, Forwarder>
   readonly tables: ReadonlyArray<PeerTable>
-  canStore(): boolean
   /** Whether the routes of some group are unknown. */
   isUncertain(): boolean
 }
@@ -61,10 +60,6 @@ export class SharedPeers implements RemoteMembers {
 
   get groupId(): number {
     return this.parts.groupId
-  }
-
-  get canStore(): boolean {
-    return this.parts.canStore()
   }
 
   /** The routes of the subscription have changed; without a key, those of any. */

@@ -9,7 +9,7 @@ import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import type { ShardEngineService } from "@effectmq/storage/ShardEngine"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { peersTopic } from "../../Messaging.js"
+import { peersTopic } from "../PeerStore.js"
 
 export const forgetLogNames = (engine: ShardEngineService): Effect.Effect<void, StorageError> =>
   Effect.gen(function* () {

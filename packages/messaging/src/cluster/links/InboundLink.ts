@@ -15,7 +15,6 @@ import {
   decodeMessage,
   encodeMessage,
   isOffsets,
-  isRetained,
   isJsonMessage,
   type PeerMessage,
   type NamedTenant,
@@ -39,8 +38,6 @@ export class InboundLink implements NodeLinkHandler {
   /** Routes and wills that wait for the link, in order. */
   private readonly outbox = new Fifo<Buffer | Iterator<PeerMessage>>()
   private feed: RouteFeed | undefined
-  /** The caller runs release 0.6.0 or older, which confirms routes for itself alone. */
-  private isLegacy = false
   private isWelcomeBegun = false
   private isHandBackBegun = false
   private isWelcome = false
@@ -119,7 +116,7 @@ export class InboundLink implements NodeLinkHandler {
 
   private sendWelcome(delayedMs: number): void {
     const { feed, group, peers } = this
-    const { areWillsPublished, groupId, inbox, wasLost } = group
+    const { groupId, inbox, wasLost } = group
     if (feed === undefined || this.isClosed) return
     inbox.rewind()
     for (const tenant of inbox.tenants()) this.forgetIfUnused(tenant)
@@ -134,11 +131,10 @@ export class InboundLink implements NodeLinkHandler {
       live: this.toldLive,
       failed: this.toldFailed,
       logs: [...inbox.positions()],
-      tenants: peers.namedTenants,
       routes: peers.routeNumber,
       reusesIndexes: true,
       ...(reached.length > 0 ? { reached } : {}),
-      ...(wasLost ? { wasLost, areWillsPublished } : {}),
+      ...(wasLost ? { wasLost } : {}),
       ...(delayedMs > 0 ? { delayedMs } : {})
     })
     for (const { wills } of peers.tenants()) this.sendAll(wills.whole(groupId))
@@ -240,12 +236,10 @@ export class InboundLink implements NodeLinkHandler {
     switch (word.is) {
       case "confirmed":
         if (this.feed !== undefined) this.feed.confirmed = Math.max(this.feed.confirmed, word.number)
-        if (this.isLegacy && !group.isConfirming) peers.callerSynced(group)
         return peers.confirmed()
       case "hello":
         this.tenants = []
-        this.isLegacy = word.router === undefined
-        this.feed = peers.feedFor(group, word.router ?? word.start)
+        this.feed = peers.feedFor(group, word.router)
         group.inbox.begin(word.start)
         for (const tenant of word.tenants) this.named(tenant)
         return peers.isRestored ? this.welcome() : this.sayStarting()
@@ -259,8 +253,6 @@ export class InboundLink implements NodeLinkHandler {
         return this.say(word)
       case "synced":
         return peers.callerSynced(group)
-      case "copied":
-        return peers.withTenant(word.tenant, () => this.say({ ...word, is: "kept", log: peers.logOf(word.tenant) }))
       default:
         return
     }
@@ -291,13 +283,12 @@ export class InboundLink implements NodeLinkHandler {
     const tenant = this.tenants[isCompact ? forwardTenant(frame) : batchTenant(frame)]
     if (tenant === undefined || tenant.name === vacant.name) return this.close("messages of a tenant that was not named")
     this.offsets = undefined
-    const source = isCompact ? -1 : batchSource(frame)
     const release = peers.isOpen(tenant.name) ? undefined : this.hold?.()
     peers.withTenant(tenant.name, ({ space }) => {
       release?.()
-      if (isRetained(source)) space.retained.merge(frame)
-      else if (source < 0) group.counters.received += group.inbox.receive(space, frame)
-      else group.counters.received += group.inbox.receiveStored(space, tenant.log, source, frame, offsets)
+      group.counters.received += isCompact
+        ? group.inbox.receive(space, frame)
+        : group.inbox.receiveStored(space, tenant.log, batchSource(frame), frame, offsets)
     })
   }
 

@@ -9,8 +9,6 @@ import type { RouteReport } from "../routes/Router.js"
 
 type Welcome = Extract<PeerMessage, { readonly is: "welcome" }>
 
-const renewalCheckMs = 500
-
 export class OutboundLink implements NodeLinkHandler {
   welcome: Welcome | undefined
   /** Present if this link carries the other group's routes. */
@@ -42,9 +40,9 @@ export class OutboundLink implements NodeLinkHandler {
     this.changeIndex({ is: "retired", tenant, index })
   }
 
-  /** A group that misread the message would deliver to the wrong tenant. In doubt, a new link gives it the whole list. */
+  /** Before the welcome, the link is closed instead, and the next one gives the other group the whole list. */
   private changeIndex(message: PeerMessage): void {
-    if (this.welcome?.reusesIndexes === true) this.say(message)
+    if (this.welcome !== undefined) this.say(message)
     else this.close("the tenants have new indexes")
   }
 
@@ -57,7 +55,7 @@ export class OutboundLink implements NodeLinkHandler {
         group.failed(message.failed)
         if (message.live !== undefined) group.queue.acknowledged(message.live)
         for (const [tenant, source, position] of message.logs ?? []) {
-          if (this.hasFormerName(tenant) || this.retiring.includes(tenant)) continue
+          if (this.retiring.includes(tenant)) continue
           group.forwarders.get(peers.indexOf(tenant))?.acknowledged(source, position)
         }
         return
@@ -80,10 +78,8 @@ export class OutboundLink implements NodeLinkHandler {
         return this.welcomed(message)
       case "wills":
         return peers.withTenant(message.tenant, ({ wills }) =>
-          wills.learn(group.groupId, message.changes, message.isOnlyCopy === true, message.namesConnections === true)
+          wills.learn(group.groupId, message.changes, message.isOnlyCopy === true)
         )
-      case "kept":
-        return group.copies.get(message.tenant)?.kept(message.position, message.log)
       default:
         return
     }
@@ -110,7 +106,7 @@ export class OutboundLink implements NodeLinkHandler {
     const { group, peers, welcome } = this
     if (this.isSynced || welcome === undefined) return
     const { routes, start } = welcome
-    if (routes === undefined ? (this.report?.number ?? -1) < 0 : !peers.router.has(group.groupId, start, routes)) return
+    if (!peers.router.has(group.groupId, start, routes)) return
     this.isSynced = true
     peers.whenSettled(() => {
       if (this.isClosed) return
@@ -124,38 +120,11 @@ export class OutboundLink implements NodeLinkHandler {
     if (!peers.acceptWelcome(group, message)) return
     this.welcome = message
     if (message.lineage === undefined) peers.router.activated(group.groupId, message.start)
-    if (message.wasLost === true) peers.outage.noticed(message.areWillsPublished === true, message.delayedMs)
-    for (const tenant of peers.tenants()) {
-      tenant.wills.forget(group.groupId)
-      tenant.copyRetained(group, message.tenants ?? [])
-    }
+    if (message.wasLost === true) peers.outage.noticed(message.delayedMs)
+    for (const { wills } of peers.tenants()) wills.forget(group.groupId)
     const positionsOf = (name: string) => peers.tenant(name)?.logName.positionsIn(group.groupId, message)
     group.welcomed(this.link, message, positionsOf)
     this.checkSynced()
-    if (message.routes === undefined) this.renewAfterRenaming(message)
-  }
-
-  /**
-   * Release 0.6.0 acknowledges positions in the log that it has read last, without naming it. If its welcome had a former name, no
-   * acknowledgement on this link says for certain that it has a message of the current log.
-   */
-  private hasFormerName(tenant: string): boolean {
-    const { welcome } = this
-    if (welcome === undefined || welcome.routes !== undefined) return false
-    return welcome.logs.some(([name, log]) => name === tenant && log !== this.peers.tenant(tenant)?.logName.current)
-  }
-
-  /** The first messages under the new name make the other group adopt it. Its next welcome then gives their positions. */
-  private renewAfterRenaming(welcome: Welcome): void {
-    const { group, peers } = this
-    const tenants = welcome.logs.flatMap(([tenant]) => (this.hasFormerName(tenant) ? [tenant] : []))
-    if (this.isClosed || tenants.length === 0) return
-    const isWaiting = (tenant: string) => group.forwarders.get(peers.indexOf(tenant))?.hasUnacknowledged === true
-    const wasWaiting = tenants.some(isWaiting)
-    peers.after(renewalCheckMs, () => {
-      if (!wasWaiting) this.renewAfterRenaming(welcome)
-      else if (!this.isClosed) this.close("a log has a new name")
-    })
   }
 
   private learn(message: Extract<PeerMessage, { readonly is: "routes" | "whole" }>): void {

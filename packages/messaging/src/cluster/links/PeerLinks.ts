@@ -1,8 +1,6 @@
 /**
  * Connects a shard group to all other groups that are online, and keeps its view of them in step with the metadata.
  */
-import { hasChange } from "@effectmq/metadata/core/cluster/compatibility"
-import { clusterHas } from "@effectmq/schemas/Features"
 import { type Ownership, untilConfirmed } from "@effectmq/cluster/ownership/Ownership"
 import { generalGroupsOf, groupOf, haveGroupsChanged, mayHaveGoneOffline } from "@effectmq/metadata/core/placement/Groups"
 import type { Image } from "@effectmq/metadata/core/image/Image"
@@ -10,13 +8,12 @@ import type { MetadataService } from "@effectmq/metadata/Metadata"
 import type { Meters } from "@effectmq/metrics/Meters"
 import { streamed } from "@effectmq/network/nodes/NodeStream"
 import type { NodeLink, NodeLinkHandler, NodeTransportService } from "@effectmq/network/nodes/NodeTransport"
-import { brokerChannel, brokerStreamChannel } from "@effectmq/schemas/rpc/PeerMessages"
+import { brokerStreamChannel } from "@effectmq/schemas/rpc/PeerMessages"
 import { retainedChannel } from "@effectmq/schemas/rpc/RetainedMessages"
 import * as Effect from "effect/Effect"
 import type { Scope } from "effect/Scope"
 import { groupIdOf, groupPeersOf, type Peer } from "../BrokerNodes.js"
 import { keepLinks, type WantedLink } from "./keepLinks.js"
-import { refuseOldNodes } from "../../legacy/refuseOldNodes.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import { ClusterRetained } from "../retained/ClusterRetained.js"
 import { retainedLayoutOf } from "../retained/RetainedLayout.js"
@@ -25,7 +22,6 @@ import type { KnownGroup } from "../KnownGroup.js"
 import { OutboundLink } from "./OutboundLink.js"
 import type { ForwardingLimits } from "../../limits/BufferLimits.js"
 import type { PeerGroup } from "../PeerGroup.js"
-import type { Transfers } from "../TenantPeers.js"
 import { PeerGroups } from "../PeerGroups.js"
 import type { PeerGroupsParts } from "../PeerGroupsParts.js"
 import { encodeMessage } from "./PeerMessages.js"
@@ -75,17 +71,6 @@ const outageSinceMsOf = (image: Image): number | undefined => {
   return fences.length === 0 ? undefined : Math.min(...fences)
 }
 
-/** Messages ask for this while they are routed. */
-const transfersByImage = new WeakMap<Image, Transfers>()
-
-const transfersOf = (image: Image): Transfers => {
-  const known = transfersByImage.get(image)
-  if (known !== undefined) return known
-  const transfers = !clusterHas(image, "shared-transfers") ? "none" : hasChange(image, "shared-backlogs") ? "stored" : "live"
-  transfersByImage.set(image, transfers)
-  return transfers
-}
-
 /** No tenant is opened before `connect` has run. */
 export const make = (
   parts: PeerLinksParts
@@ -110,7 +95,6 @@ export const make = (
       limits: parts.limits,
       ownership: parts.ownership,
       fault: () => metadata.fault(),
-      transfers: () => transfersOf(metadata.image()),
       warn
     })
     const retained = new ClusterRetained(peers, time, parts.retainedTenants, warn, untilConfirmed(parts.ownership, time))
@@ -169,12 +153,11 @@ export const make = (
             failsTogether: failingTogether(own?.replicas ?? [], replicas)
           }
         })
-        const isMixed = !clusterHas(image, "scale-out")
         const isOffline = all.some((peer) => peer.isLost && groupIdOf(peer) === groupId)
         retained.followOutage(outageSinceMsOf(image))
-        retained.follow(isMixed ? undefined : retainedLayoutOf(image, groupId), wasOffline)
-        if (wasOffline) peers.follow(known, true, isMixed)
-        peers.follow(known, isOffline, isMixed)
+        retained.follow(retainedLayoutOf(image, groupId), wasOffline)
+        if (wasOffline) peers.follow(known, true)
+        peers.follow(known, isOffline)
         want(others.filter(({ isLost }) => !isLost).flatMap(linksTo))
       }
       const stop = metadata.onChange((delta) => {
@@ -186,10 +169,6 @@ export const make = (
       yield* transport.accept(
         brokerStreamChannel,
         streamed((stream) => accept(stream, () => stream.hold()))
-      )
-      yield* transport.accept(
-        brokerChannel,
-        refuseOldNodes(metadata, (message) => void runFork(Effect.logError(message)))
       )
       yield* transport.accept(
         retainedChannel,

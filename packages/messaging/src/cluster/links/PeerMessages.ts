@@ -7,7 +7,7 @@ import { parseChecked } from "@effectmq/schemas/json/CheckedJson"
 import { batchLayout } from "@effectmq/schemas/record/RecordBatch"
 import { PeerMessage } from "@effectmq/schemas/rpc/PeerMessages"
 
-export { brokerChannel, type PeerMessage, type NamedTenant } from "@effectmq/schemas/rpc/PeerMessages"
+export type { PeerMessage, NamedTenant } from "@effectmq/schemas/rpc/PeerMessages"
 
 /** Takes the place of a retired tenant among those that a group has named. */
 export const vacant = { name: "", log: "" }
@@ -48,17 +48,5 @@ export const decodeOffsets = (frame: Uint8Array): ReadonlyArray<number> => {
 
 /** The index of a batch's tenant. */
 export const batchTenant = (batch: Buffer): number => Number(batch.readBigInt64BE(batchLayout.producerId))
-/** The source of the log that holds a batch, or a negative number. */
+/** The source of the log that holds a batch. */
 export const batchSource = (batch: Buffer): number => batch.readInt32BE(batchLayout.baseSequence)
-
-const retainedSource = -2
-
-/** A batch of changes of retained messages, as it goes to another group. */
-export const retainedBatch = (batch: Uint8Array, tenant: number): Buffer => {
-  const copy = Buffer.from(batch)
-  copy.writeBigInt64BE(BigInt(tenant), batchLayout.producerId)
-  copy.writeInt32BE(retainedSource, batchLayout.baseSequence)
-  return copy
-}
-
-export const isRetained = (source: number): boolean => source === retainedSource

@@ -12,7 +12,7 @@ import type { Retained } from "../../retained/Retained.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import type { Written } from "./RetainedCaller.js"
 import { decodeFrame, encodeFrame } from "./RetainedFrames.js"
-import { isPostponed, type Page, type RetainedPages } from "./RetainedPages.js"
+import type { Page, RetainedPages } from "./RetainedPages.js"
 import { uptimeMsOf, type WriteOrder } from "./WriteOrder.js"
 
 export interface HostParts {
@@ -25,7 +25,6 @@ export interface HostParts {
 }
 
 const builder = new RecordBatchBuilder()
-const repeatMs = 200
 
 const unlessEmpty = (indexes: ReadonlyArray<number>) => (indexes.length === 0 ? undefined : indexes)
 
@@ -50,7 +49,7 @@ export class RetainedHost implements NodeLinkHandler {
   onFrame(frame: Uint8Array): void {
     const { batch, header } = decodeFrame(frame)
     const { parts, stream } = this
-    if (header.is === "read") for (const read of header.reads) this.whenRoom(() => this.read(read, header.mayPostpone === true))
+    if (header.is === "read") for (const read of header.reads) this.whenRoom(() => this.read(read))
     if (header.is !== "write" && header.is !== "merge") return
     const release = stream.hold()
     const arrivedAtMs = uptimeMsOf(parts.time)
@@ -60,7 +59,7 @@ export class RetainedHost implements NodeLinkHandler {
       // One of the two groups has older metadata. The caller sends all its batches again, in order.
       if (header.layout !== parts.layoutId) return this.close("the groups disagree about the owners of retained messages")
       if (header.is === "write") return this.write(retained, header, batch, uptimeMsOf(parts.time) - arrivedAtMs)
-      retained.merge(batch, true)
+      retained.merge(batch)
       retained.whenDurable((error) => this.written(header.number, error))
     })
   }
@@ -87,10 +86,8 @@ export class RetainedHost implements NodeLinkHandler {
     batch: Buffer,
     heldMs: number
   ): void {
-    const { groupId = -1, number, readsRefusedRemovals = false, readsTooLarge = false, tenant, waitedMs = 0 } = header
+    const { groupId, number, tenant, waitedMs } = header
     const origin = { groupId, waitedMs: waitedMs + heldMs }
-    // An older caller would acknowledge a refused removal to a client of MQTT 3.1.1.
-    const mayRefuse = readsRefusedRemovals
     const refused: Array<number> = []
     const tooLarge: Array<number> = []
     let open = 1
@@ -102,14 +99,13 @@ export class RetainedHost implements NodeLinkHandler {
     readMessages(batch, undefined, (message, index) => {
       open++
       // An overtaken publish is answered once the later one is durable.
-      if (!this.parts.order.admit(tenant, retained, message, origin, mayRefuse)) return retained.whenDurable(done)
+      if (!this.parts.order.admit(tenant, retained, message, origin)) return retained.whenDurable(done)
       const stored = (error: StorageError | undefined) => {
-        // An older caller would ignore the list and acknowledge the message, so its whole batch fails.
-        if (error?.reason !== "too-large" || !readsTooLarge) return done(error)
+        if (error?.reason !== "too-large") return done(error)
         tooLarge.push(index)
         done(undefined)
       }
-      if (!retained.replace(message, stored, mayRefuse)) refused.push(index)
+      if (!retained.replace(message, stored)) refused.push(index)
     })
     // Refusals are answered at once, and must be in the list by then.
     done(undefined)
@@ -123,13 +119,9 @@ export class RetainedHost implements NodeLinkHandler {
     this.say({ is: "written", number, failure: { reason: reason === "full" ? reason : "io", message } })
   }
 
-  private read([number, tenant, filter, position, version]: RetainedRead, mayPostpone: boolean): void {
-    const { pages, time } = this.parts
-    const done = (page: Page) => {
-      if (mayPostpone || !isPostponed(page)) return this.answer(number, page)
-      // The caller cannot ask again, so this side does it for as long as the link lasts.
-      time.after(repeatMs, () => this.hosts.has(this) && this.read([number, tenant, filter, position, page.version], false))
-    }
+  private read([number, tenant, filter, position, version]: RetainedRead): void {
+    const { pages } = this.parts
+    const done = (page: Page) => this.answer(number, page)
     this.parts.withStore(tenant, (retained) => pages.read(retained, { tenant, filter, position, version }, false, done))
   }
 

@@ -53,7 +53,7 @@ export class WriteOrder {
   }
 
   /** Returns false if a later publish from another group has been applied already. Otherwise it notes this one as the topic's last. */
-  admit(tenant: string, store: Retained, message: Message, { groupId, waitedMs }: WriteOrigin, mayRefuse = true): boolean {
+  admit(tenant: string, store: Retained, message: Message, { groupId, waitedMs }: WriteOrigin): boolean {
     if (waitedMs >= lateMs) this.watch()
     const { lastByTopic } = this
     if (lastByTopic === undefined) return true
@@ -62,7 +62,7 @@ export class WriteOrder {
     const atMs = uptimeMsOf(this.time) - waitedMs
     if (last !== undefined && last.groupId !== groupId && last.atMs > atMs) return false
     const hasRoom = last !== undefined || lastByTopic.size < (store.limits.orderedTopicsMax ?? defaultTopicsMax) + store.count
-    if (hasRoom && !store.isTooLarge(message) && !(mayRefuse && store.refusesRemoval(message)))
+    if (hasRoom && !store.isTooLarge(message) && !store.refusesRemoval(message))
       lastByTopic.set(key, { groupId, atMs })
     return true
   }

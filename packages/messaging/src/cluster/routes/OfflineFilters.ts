@@ -4,7 +4,7 @@
  * While another group is online, the store holds only the filter `#` for it. When it goes offline, its stored subscriptions replace that.
  * So a restart during a long outage does not keep every message, and a subscription costs no write in other groups.
  *
- * Invariant: the filters in the store cover the group's stored subscriptions. Release 0.6.0 relies on that too, and reads the same records.
+ * Invariant: the filters in the store cover the group's stored subscriptions.
  */
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import type { Barrier } from "../core/Barrier.js"
@@ -121,7 +121,7 @@ export class OfflineFilters {
 
   private add(groupId: number, filter: string): void {
     this.filtersOf(groupId).add(filter)
-    // Release 0.6.0 forwards the messages from these offsets on. The group's position in the log bounds that already.
+    // The record's format requires offsets, although only the group's position in the log decides what is forwarded.
     this.store.setFilter(groupId, filter, this.store.position(groupId) ?? this.space.log.ends())
   }
 

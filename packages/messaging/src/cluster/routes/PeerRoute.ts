@@ -89,10 +89,6 @@ export class PeerRoute implements PeerMatches {
     return this.matches.length
   }
 
-  has(groupId: number): boolean {
-    return this.matches.some(({ forwarder }) => forwarder.group.groupId === groupId)
-  }
-
   pass(message: Message): void {
     for (const { forwarder } of this.matches) forwarder.send(message, undefined)
   }

@@ -26,8 +26,6 @@ interface Entry {
 }
 
 export class HandledWills {
-  /** False if the group ran release 0.7.0 or older. It may return with a newer one, which would not recognize the timestamps. */
-  namesConnections = true
   private readonly entriesByClientId = new LargeMap<string, Entry>()
   private storingCount = 0
   private settled: (() => void) | undefined
@@ -106,6 +104,6 @@ export class HandledWills {
   }
 
   private record(clientId: string, connection: number): void {
-    if (this.namesConnections && !this.isClosed) this.records?.add(this.groupId, clientId, connection)
+    if (!this.isClosed) this.records?.add(this.groupId, clientId, connection)
   }
 }

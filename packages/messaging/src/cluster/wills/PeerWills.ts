@@ -2,8 +2,7 @@
  * The wills of one tenant that other shard groups keep for this group's clients, and those that this group keeps for theirs.
  *
  * A will goes to one group on another node, chosen like the owner of the client id. That group publishes it if the client's group goes offline.
- * While the cluster has nodes of release 0.6.0, or if every other group could go offline together with the client's, every group gets
- * every will, and the lowest online group publishes them.
+ * If every other group could go offline together with the client's, every group gets every will, and the lowest online group publishes them.
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
@@ -54,25 +53,21 @@ interface Absence {
 
 /** The will of an offline group's client, waiting for its delay to pass. */
 interface Due {
-  /** The client's group, if no other group has this will. */
-  readonly onlyCopyOf: number | undefined
+  /** The client's group. */
+  readonly groupId: number
+  /** Once this is over, the will counts as absent, although its timer may not have been stopped yet. */
   readonly absence: Absence
   readonly connection: number
   readonly stop: () => void
   readonly publish: () => void
 }
 
-/** A will that was handed back counts as absent, although its timer may not have been stopped yet. */
-const isHandedBack = ({ absence, onlyCopyOf }: Pick<Due, "absence" | "onlyCopyOf">): boolean =>
-  onlyCopyOf !== undefined && absence.isOver
-
-type LearnedWill = KeptWill & { readonly isOnlyCopy: boolean; readonly namesConnections: boolean }
+type LearnedWill = KeptWill & { readonly isOnlyCopy: boolean }
 
 /** The wills of an offline group that `publish` has not reached yet. */
 interface Backlog {
   readonly groupId: number
   readonly isLowest: boolean
-  readonly isMixed: boolean
   readonly wills: Map<string, LearnedWill>
   readonly absence: Absence
 }
@@ -159,14 +154,14 @@ export class PeerWills {
     return { is: "wills", tenant: this.space.tenant, changes, isOnlyCopy: keeper !== everyGroup, namesConnections: true }
   }
 
-  learn(groupId: number, changes: ReadonlyArray<WillChange>, isOnlyCopy: boolean, namesConnections = true): void {
+  learn(groupId: number, changes: ReadonlyArray<WillChange>, isOnlyCopy: boolean): void {
     let wills = this.willsByGroup.get(groupId)
     if (wills === undefined) this.willsByGroup.set(groupId, (wills = new LargeMap()))
     for (const [clientId, batch, delaySeconds, user, external] of changes) {
       if (batch === null) wills.delete(clientId)
       else
         readMessages(Buffer.from(batch, "base64"), undefined, (message) =>
-          wills.set(clientId, { message, delaySeconds, user, external, isOnlyCopy, namesConnections })
+          wills.set(clientId, { message, delaySeconds, user, external, isOnlyCopy })
         )
     }
   }
@@ -176,14 +171,11 @@ export class PeerWills {
     this.willsByGroup.delete(groupId)
   }
 
-  /**
-   * The group has gone offline. Returns the job that publishes its wills, one for each step.
-   * `isMixed` is true if the group may run release 0.6.0. Such a group learns only that all of its wills were published, and not which ones.
-   */
-  publish(groupId: number, isLowest: boolean, isMixed = true): Generator<void> {
+  /** The group has gone offline. Returns the job that publishes its wills, one for each step. */
+  publish(groupId: number, isLowest: boolean): Generator<void> {
     const absence = this.absencesByGroup.get(groupId) ?? { isOver: false }
     this.absencesByGroup.set(groupId, absence)
-    const backlog = { groupId, isLowest, isMixed, wills: this.willsByGroup.get(groupId) ?? new Map(), absence }
+    const backlog = { groupId, isLowest, wills: this.willsByGroup.get(groupId) ?? new Map(), absence }
     this.willsByGroup.delete(groupId)
     this.backlogs.add(backlog)
     return this.workOff(backlog)
@@ -195,30 +187,27 @@ export class PeerWills {
   }
 
   /** Publishes a will of the backlog, or starts its delay. */
-  private begin({ absence, groupId, isLowest, isMixed, wills }: Backlog, clientId: string): void {
+  private begin({ absence, groupId, isLowest, wills }: Backlog, clientId: string): void {
     const { space } = this
     const will = wills.get(clientId)
     if (will === undefined) return
     wills.delete(clientId)
     const { message, delaySeconds, user, external, isOnlyCopy } = will
     if (!isOnlyCopy && !isLowest) return
-    const onlyCopyOf = isOnlyCopy || !isMixed ? groupId : undefined
-    if (isHandedBack({ absence, onlyCopyOf })) return
+    if (absence.isOver) return
     const connection = message.publishedAtMs
-    const handled = this.handledOf(onlyCopyOf)
-    if (handled !== undefined && !will.namesConnections) handled.namesConnections = false
-    if (handled?.resume(clientId, connection) === true) return
+    if (this.handledOf(groupId).resume(clientId, connection)) return
     const publish = () => {
-      if (isHandedBack({ absence, onlyCopyOf })) return
+      if (absence.isOver) return
       this.dueByClientId.delete(clientId)
-      const attempt = this.handledOf(onlyCopyOf)?.begin(clientId, connection)
+      const attempt = this.handledOf(groupId).begin(clientId, connection)
       this.publishOne(renewed(message, space.time.nowMs()), user, external, attempt)
     }
     if (delaySeconds === 0) publish()
     else {
       const stop = space.time.after(Math.min(delaySeconds * 1000, delayMsMax), publish)
       this.dropIfHandedBack(clientId)
-      this.dueByClientId.set(clientId, { absence, onlyCopyOf, connection, stop, publish })
+      this.dueByClientId.set(clientId, { absence, groupId, connection, stop, publish })
     }
   }
 
@@ -241,7 +230,7 @@ export class PeerWills {
 
   private dropIfHandedBack(clientId: string): void {
     const due = this.dueByClientId.get(clientId)
-    if (due === undefined || !isHandedBack(due)) return
+    if (due === undefined || !due.absence.isOver) return
     due.stop()
     this.dueByClientId.delete(clientId)
   }
@@ -256,8 +245,8 @@ export class PeerWills {
     for (const visited of chunksOf(handled.report(), willsPerWord)) {
       const part = visited.filter((will) => will !== undefined)
       const clientIds = part.map(([clientId]) => clientId)
-      const named = handled.namesConnections ? { connections: part.map(([, connection]) => connection) } : {}
-      yield part.length === 0 ? undefined : { is: "willsHandled", tenant: this.space.tenant, clientIds, ...named }
+      const connections = part.map(([, connection]) => connection)
+      yield part.length === 0 ? undefined : { is: "willsHandled", tenant: this.space.tenant, clientIds, connections }
     }
   }
 
@@ -283,20 +272,18 @@ export class PeerWills {
     due.stop()
     this.dueByClientId.delete(clientId)
     if (startsNew) due.publish()
-    else this.handledOf(due.onlyCopyOf)?.cancel(clientId, due.connection)
+    else this.handledOf(due.groupId).cancel(clientId, due.connection)
   }
 
-  private handledOf(groupId: number | undefined): HandledWills | undefined {
-    if (groupId === undefined) return undefined
-    if (!this.handledByGroup.has(groupId)) this.handledByGroup.set(groupId, new HandledWills(groupId, this.records))
-    return this.handledByGroup.get(groupId)
+  private handledOf(groupId: number): HandledWills {
+    return this.handledByGroup.getOrInsertComputed(groupId, () => new HandledWills(groupId, this.records))
   }
 
   private publishOne(
     will: Message,
     user: string | undefined,
     external: ExternalIdentity | undefined,
-    attempt: WillAttempt | undefined
+    attempt: WillAttempt
   ): void {
     const { space } = this
     const { delayed, pipeline, rules, tenant } = space
@@ -306,13 +293,13 @@ export class PeerWills {
       true
     const passed = passWill(pipeline, will, { tenant, user, rules, mayPublish })
     // A refused will may be on its way to a dead-letter topic.
-    if (passed === undefined) return attempt?.end("volatile")
+    if (passed === undefined) return attempt.end("volatile")
     const { message, trace } = passed
     // At QoS 0, nothing reports when a held will is published, or when the holders of a retained will have stored it.
-    if (message.qos === 0) attempt?.end(message.retain || space.peers?.isHolding(message, false) === true ? "volatile" : "stored")
-    const acknowledged: Acknowledger["acknowledged"] = (_, error) => attempt?.end(error === undefined ? "stored" : "failed")
-    const isWithdrawn = () => attempt?.isWithdrawn() === true
-    const acknowledger = message.qos === 0 ? undefined : { isWill: true, isOfOtherGroup: true, isWithdrawn, acknowledged }
+    if (message.qos === 0) attempt.end(message.retain || space.peers?.isHolding(message, false) === true ? "volatile" : "stored")
+    const acknowledged: Acknowledger["acknowledged"] = (_, error) => attempt.end(error === undefined ? "stored" : "failed")
+    const publishedWill = { isOfOtherGroup: true, isWithdrawn: attempt.isWithdrawn }
+    const acknowledger = message.qos === 0 ? undefined : { publishedWill, acknowledged }
     if (trace === undefined) space.publish(message, acknowledger)
     else trace.around(message, acknowledger, (traced) => space.publish(message, traced))
   }

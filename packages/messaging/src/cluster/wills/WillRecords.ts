@@ -38,21 +38,18 @@ export class WillRecords implements WillRecorder {
   constructor(
     private readonly table: Pick<StateTable<unknown>, "set">,
     private readonly rows: ReadonlyMap<string, unknown>,
-    /** Whether every node knows these records. */
-    private readonly isEnabled: () => boolean,
     private readonly limit?: WillRecordsLimit
   ) {}
 
   /** Follows the replay, and reads one row in each step. `isRestored` is true if the group's log may have lost wills that have a record. */
   *open(isRestored: boolean): Generator<void> {
-    const isTrusted = !isRestored && this.isEnabled()
     for (const [key, value] of this.rows) {
       yield
       const record = recordOf(key, value)
       if (record === undefined) continue
       this.sizeBytes += sizeBytesOf(key)
-      if (isTrusted) this.recall(record)
-      else this.remove(...record)
+      if (isRestored) this.remove(...record)
+      else this.recall(record)
     }
   }
 
@@ -79,7 +76,7 @@ export class WillRecords implements WillRecorder {
   add(groupId: number, clientId: string, connection: number): void {
     const key = keyOf(groupId, clientId)
     const addedBytes = this.rows.has(key) ? 0 : sizeBytesOf(key)
-    if (this.isStopped || !this.isEnabled()) return
+    if (this.isStopped) return
     if (addedBytes > 0 && this.sizeBytes + addedBytes > (this.limit?.bytesMax() ?? recordedBytesMax)) {
       if (!this.wasFull) this.limit?.onFull()
       this.wasFull = true

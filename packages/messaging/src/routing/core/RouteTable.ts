@@ -56,7 +56,6 @@ export interface PeerMatches {
   readonly count: number
   /** Chooses a shard group for each shared subscription that has members in several, and returns the route for that choice. */
   share(message: Message, route: Route): Route
-  has(groupId: number): boolean
   /** Those that get the message by way of its record in this group's log. */
   destinations(message: Message): Destinations
   /** Forwards a message of QoS 0 that is not retained. */

@@ -9,7 +9,7 @@
 import { isUtf8 } from "node:buffer"
 import { matchesFilter, topicNameError } from "@effectmq/messaging/topics/core/TopicFilter"
 import { headerText, mqttHeaders, propertiesOfHeaders } from "@effectmq/messaging/messages/MessageHeaders"
-import { payloadBytesMax } from "@effectmq/messaging/publisher/BrokerPublisher"
+import { payloadBytesMax } from "@effectmq/messaging/limits/payloadBytesMax"
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import type { OptionsOf } from "@effectmq/schemas/metadata/Connector"
 import { headerName } from "@effectmq/schemas/record/Headers"

@@ -16,7 +16,7 @@
  */
 import type { LogFeed } from "@effectmq/messaging/log/LogFeed"
 import type { Message, QoS } from "@effectmq/messaging/messages/Message"
-import type { RetainedEntry } from "@effectmq/messaging/retained/Retained"
+import type { RetainedEntry } from "@effectmq/messaging/retained/RetainedEntry"
 import type { SlicedWork } from "@effectmq/messaging/scheduling/Slices"
 import type { LogEntry, Match, MessageGroup } from "@effectmq/messaging/subscribers/Subscriber"
 import { Delivery, handOutGate, notStored, progressGate, release, retainedSource, wasSent } from "./Delivery.js"

@@ -2,7 +2,7 @@
  * Retained messages on their way to a client that subscribed: looked for as the client has room, so that a filter that matches
  * a million of them costs no more than one that matches few.
  */
-import type { RetainedCursor, RetainedEntry } from "@effectmq/messaging/retained/Retained"
+import type { RetainedCursor, RetainedEntry } from "@effectmq/messaging/retained/RetainedEntry"
 import { type RetainedRange, RetainedReplay } from "@effectmq/messaging/retained/RetainedReplay"
 import type { RemoteCursor } from "@effectmq/messaging/retained/RetainedEntry"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
