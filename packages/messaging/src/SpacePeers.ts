@@ -3,7 +3,7 @@
  */
 import type { ExternalIdentity } from "@effectmq/schemas/metadata/ExternalIdentity"
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type { Route } from "./routing/core/RouteTable.js"
+import type { Route } from "./routing/core/Route.js"
 import type { RemoteMembers } from "./subscribers/RemoteMembers.js"
 import type { Message } from "./messages/Message.js"
 import type { Acknowledger, PendingPublish } from "./routing/Publish.js"

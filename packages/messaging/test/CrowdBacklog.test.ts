@@ -80,17 +80,19 @@ it("logged messages keep a limited amount of snapshots, and reach the subscriber
   subscribe(late)
   world.commit()
   world.time.endTick()
-  expect([outcomes(), late.receivedCount, world.space["snapshots"]["sizeBytes"]]).toEqual([[sentCount], 0, 0])
+  expect([outcomes(), late.receivedCount, world.space["path"]["snapshots"]["sizeBytes"]]).toEqual([[sentCount], 0, 0])
 })
 
 it("so do live messages, also if the crowd has dissolved before their turn", () => {
   const setUp = fleet(5000, false)
   const { devices, outcomes, world } = setUp
   publishWithChanges(setUp, (number) => world.space.receive(messageOf(number, 1)))
-  expect(snapshotBytes(Array.from(world.space["live"]["queue"].values(), ({ crowd }) => crowd))).toBeLessThan(33 * mebibyte)
+  expect(snapshotBytes(Array.from(world.space["path"]["live"]["queue"].values(), ({ crowd }) => crowd))).toBeLessThan(
+    33 * mebibyte
+  )
   for (const device of devices.splice(100)) world.space.unsubscribe(device, "all", undefined)
   world.time.endTick()
-  expect([outcomes(), world.space["live"]["snapshots"]["sizeBytes"]]).toEqual([[sentCount], 0])
+  expect([outcomes(), world.space["path"]["live"]["snapshots"]["sizeBytes"]]).toEqual([[sentCount], 0])
 })
 
 // A new subscription gets the retained copy of such a message, so the message itself would be a duplicate.
@@ -121,11 +123,11 @@ it("messages of QoS 2 that wait for their origin count towards the limit, and no
   const deliveries: Array<() => void> = []
   const acknowledger: Acknowledger = { acknowledged() {}, deliverLater: (_, deliver) => deliveries.push(deliver) }
   publishWithChanges(setUp, (number) => world.space.publish(messageOf(number, 2, undefined, `w${number}`), acknowledger))
-  expect(Math.floor(world.space["snapshots"]["sizeBytes"] / mebibyte)).toBe(32)
+  expect(Math.floor(world.space["path"]["snapshots"]["sizeBytes"] / mebibyte)).toBe(32)
   for (const deliver of deliveries.slice(0, 100)) deliver()
   world.time.endTick()
   world.time.advance(60_000)
-  expect([outcomes(), world.space["snapshots"]["sizeBytes"]]).toEqual([[100], 0])
+  expect([outcomes(), world.space["path"]["snapshots"]["sizeBytes"]]).toEqual([[100], 0])
 })
 
 const kibibyte = 1024
@@ -195,7 +197,7 @@ it("a full queue refuses only messages that would join it, until a quarter of it
   expect([refuses("all", "new"), refuses("one", "15")]).toEqual([true, true])
   expect([refuses("all", "new", 0), refuses("one", "new"), refuses("unread", "15")]).toEqual([false, false, false])
   turnsUntil(world, () => !refuses("all", "new"))
-  expect(space["live"]["queue"].size).toBe(11)
+  expect(space["path"]["live"]["queue"].size).toBe(11)
 })
 
 it("messages of another writer stay in the log while the queue is full, and later entries do not overtake them", async () => {
@@ -212,7 +214,7 @@ it("messages of another writer stay in the log while the queue is full, and late
     time.endTurn()
     expect(space.isBroadcastQueueFull).toBe(true)
   })
-  expect([space["live"]["queue"].size, space.log.dispatched(0)]).toEqual([16, 16])
+  expect([space["path"]["live"]["queue"].size, space.log.dispatched(0)]).toEqual([16, 16])
   for (let pauses = 0; pauses < 5; pauses++) {
     time.endTick()
     time.advance(10)
@@ -235,7 +237,7 @@ it("a bound partition relays one record at a time while the queue is full", asyn
     expect(space.isBroadcastQueueFull).toBe(true)
   })
   turnsUntil(world, () => {
-    expect(space["live"]["queue"].size).toBeLessThanOrEqual(16)
+    expect(space["path"]["live"]["queue"].size).toBeLessThanOrEqual(16)
     return partition.settled === 40
   })
   expect(devices.every(({ receivedCount }) => receivedCount === 40)).toBe(true)

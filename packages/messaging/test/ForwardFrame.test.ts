@@ -4,7 +4,6 @@ import { expect, it } from "vitest"
 import { parseChoices } from "../src/messages/SharedChoices.js"
 import { ForwardFrameBuilder, readForwardFrame } from "../src/cluster/forwarding/ForwardFrame.js"
 import { Message } from "../src/messages/Message.js"
-import { readMessages } from "../src/messages/MessageRecord.js"
 
 const { constantFrom: oneOf } = fc
 

@@ -57,6 +57,7 @@ it("a group that is cut off holds more wills than other messages", async () => {
   const space = cluster.space(1)
   const message = new Message("a", Buffer.from(text), 0, text.length, 0, false, undefined, 0, 0, "client", undefined)
   cluster.setStale(1, true)
-  for (const isWill of [false, false, true, true]) space.peers?.hold(message, { publishedWill: isWill ? {} : undefined, acknowledged() {} }, 0)
+  for (const isWill of [false, false, true, true])
+    space.peers?.hold(message, { publishedWill: isWill ? {} : undefined, acknowledged() {} }, 0)
   expect(noted.mock.calls.flat()).toEqual(["mqtt.forwarding.heldBytesMax", "mqtt.forwarding.heldWillBytesMax"])
 })

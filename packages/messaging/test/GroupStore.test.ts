@@ -2,7 +2,15 @@
  * What durable shared groups write down, and what a restart finds of it.
  */
 import { readFileSync } from "node:fs"
-import { decodeHandOuts, decodeSnapshot, encodeHandOuts, encodeSnapshot, handOutsKey, readGroupKey, snapshotKey } from "@effectmq/messaging/shared/core/GroupRecords"
+import {
+  decodeHandOuts,
+  decodeSnapshot,
+  encodeHandOuts,
+  encodeSnapshot,
+  handOutsKey,
+  readGroupKey,
+  snapshotKey
+} from "@effectmq/messaging/shared/core/GroupRecords"
 import type { GroupPlace } from "@effectmq/messaging/subscribers/GroupSnapshot"
 import { GroupStore } from "../src/shared/GroupStore.js"
 import { MessageLog } from "../src/log/MessageLog.js"

@@ -129,10 +129,9 @@ const calling = (wills: PeerWills) => {
     isRestored: true,
     start: "keeper",
     namedTenants: [],
-    routeNumber: 0,
     tenants: () => [{ wills }],
     uptimeMs: () => words.length,
-    feedFor: () => ({ add() {}, remove() {} })
+    announcements: { number: 0, feedFor: () => ({ add() {}, remove() {} }) }
   }
   const link = { send: (frame: Uint8Array) => words.push(decodeMessage(frame)), close() {} }
   const group = new PeerGroup(1, true, true, new PeerCounters(), () => {})

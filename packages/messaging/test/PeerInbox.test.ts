@@ -5,7 +5,7 @@ import type { NodeLink } from "@effectmq/network/nodes/NodeTransport"
 import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it, vi } from "vitest"
-import type { MessageTaker } from "../src/routing/core/RouteTable.js"
+import type { MessageTaker } from "../src/routing/core/StreamBinding.js"
 import { InboundLink } from "../src/cluster/links/InboundLink.js"
 import { PeerCounters, PeerGroup } from "../src/cluster/PeerGroup.js"
 import type { PeerGroups } from "../src/cluster/PeerGroups.js"
@@ -33,12 +33,11 @@ const begin = () => {
     const peers = {
       start: "own",
       isRestored: true,
-      routeNumber: 0,
       namedTenants: [],
       uptimeMs: () => 0,
       isOpen: () => true,
       tenants: () => [],
-      feedFor: () => new Set()
+      announcements: { number: 0, feedFor: () => new Set() }
     }
     const inbound = new InboundLink(link as unknown as NodeLink, group, peers as unknown as PeerGroups)
     inbound.onFrame(encodeMessage({ is: "hello", start: "other", router: "router", tenants }))

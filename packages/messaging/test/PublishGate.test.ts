@@ -53,7 +53,12 @@ it("holds a will beyond its limit, so that no retry publishes it after the keepe
   const refused: Array<string> = []
   const hold = (clientId: string, isWill: boolean) => {
     const message = new Message("t", payload, 0, payload.length, 2, false, undefined, 0, 0, clientId, undefined)
-    gate.hold(space, message, { publishedWill: isWill ? {} : undefined, acknowledged: (_, error) => error && refused.push(clientId) }, 0)
+    gate.hold(
+      space,
+      message,
+      { publishedWill: isWill ? {} : undefined, acknowledged: (_, error) => error && refused.push(clientId) },
+      0
+    )
   }
   for (const clientId of clientIds) hold(clientId, true)
   hold("publisher", false)

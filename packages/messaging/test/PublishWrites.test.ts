@@ -3,7 +3,7 @@
  */
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it } from "vitest"
-import type { Route } from "../src/routing/core/RouteTable.js"
+import type { Route } from "../src/routing/core/Route.js"
 import { PublishWrites } from "../src/space/PublishWrites.js"
 import { Message } from "../src/messages/Message.js"
 import type { MessageLog } from "../src/log/MessageLog.js"

@@ -1,7 +1,6 @@
 /** A shard group returns while the keeper of its wills is still storing them. */
 import { StorageError } from "@effectmq/storage/StorageError"
 import { expect, it, onTestFinished, vi } from "vitest"
-import { OwnOutage } from "../src/cluster/OwnOutage.js"
 import type { PeerGroups } from "../src/cluster/PeerGroups.js"
 import { encodeMessage } from "../src/cluster/links/PeerMessages.js"
 import type { OutboundLink } from "../src/cluster/links/OutboundLink.js"
@@ -9,7 +8,6 @@ import type { TenantPeers } from "../src/cluster/TenantPeers.js"
 import { Message } from "../src/messages/Message.js"
 import type { Acknowledger } from "../src/routing/Publish.js"
 import { eventually, PeerCluster } from "./support/PeerCluster.js"
-import { World } from "./support/World.js"
 
 const willOf = (text: string, atMs = Date.now()) =>
   new Message("t", Buffer.from(text), 0, text.length, 1, false, undefined, atMs, 0, "client", undefined)
@@ -29,7 +27,7 @@ const whileStoring = async (delaySeconds = 0, holdsOwnCopy = true) => {
   const attempts: Array<Acknowledger> = []
   keeper.publish = (_, acknowledger) => attempts.push(acknowledger as Acknowledger)
   const publishedByOwn: Array<string> = []
-  own["take"] = ({ payload }) => publishedByOwn.push(String(payload))
+  own["path"]["take"] = ({ payload }) => publishedByOwn.push(String(payload))
   const hold = (text: string, willConnection: number) =>
     own.publish(willOf(text), { publishedWill: { willConnection }, acknowledged() {} })
   cluster.say(1, 1)
@@ -93,7 +91,7 @@ const duringSlowReport = async () => {
     ownGroups.tick()
   }
   const report = (partCount: number) => {
-    const part = encodeMessage({ is: "willsHandled", tenant: "default", clientIds: ["another"] })
+    const part = encodeMessage({ is: "willsHandled", tenant: "default", clientIds: ["another"], connections: [1] })
     for (let sent = 0; sent < partCount; sent++) {
       wait(6000)
       for (const link of ownGroups.outbound) (link as OutboundLink).onFrame(part)

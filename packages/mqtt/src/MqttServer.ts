@@ -284,7 +284,7 @@ const make = (given: MqttServerOptions) =>
     if (live.current !== first) configure(live.current)
 
     const accept: ConnectionAcceptor = (connection) => {
-      messaging.arrivals?.arrived()
+      messaging.arrivals.arrived()
       return new ClientConnection(connection, context)
     }
     context.relay = relay

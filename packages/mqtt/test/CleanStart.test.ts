@@ -115,6 +115,8 @@ it.each([
           alive: () => targets,
           lost: () => [],
           keeperOf: () => targets[0],
+          version: () => 0,
+          changedAtVersion: () => 0,
           onChange: () => () => {}
         }
         return ClientClaims.make({

@@ -27,6 +27,8 @@ const startClaims = (
       alive: () => targets,
       lost: () => [],
       keeperOf: () => targets[0],
+      version: () => 0,
+      changedAtVersion: () => 0,
       onChange: () => () => {},
       ...view
     }

@@ -1,5 +1,7 @@
 /** When MQTT gives up the space of a tenant that has no sessions. */
 import type { MessagingService } from "@effectmq/messaging/Messaging"
+import { Arrivals } from "@effectmq/messaging/log/Arrivals"
+import { AccessEvents } from "@effectmq/messaging/pipeline/AccessEvents"
 import type { SpaceHolder } from "@effectmq/messaging/space/SpaceHolder"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
@@ -15,7 +17,14 @@ it("a tenant without sessions is idle, so that its space can be retired", async 
     holders.push(holder)
     return Effect.succeed(space)
   }
-  const messaging: MessagingService = { space: Object.assign(() => Effect.succeed(space), { borrow }), spaces: () => [space] }
+  const messaging: MessagingService = {
+    space: () => Effect.succeed(space),
+    borrow,
+    spaces: () => [space],
+    arrivals: new Arrivals(time),
+    accessEvents: new AccessEvents(),
+    recordRules: () => space.recordRules
+  }
   const sessions: SessionStoreService = {
     open: () => Effect.succeed({ store, sessionsByClientId: new Map(), willsByOrigin: new Map() }),
     tenants: Effect.succeed([]),

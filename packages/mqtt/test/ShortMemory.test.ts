@@ -166,7 +166,7 @@ it("neither carries nor reports an unloaded message that its client acknowledges
   const { log, sent, world } = await withUnloaded(2)
   vi.spyOn(log, "read").mockReturnValue(Effect.never)
   const onMessageEvent = vi.fn()
-  world.tenant.space.onMessageEvent = onMessageEvent
+  world.tenant.space.observeMessages(onMessageEvent)
   const back = world.connect("reader", persistent)
   back.take()
   expect(back.ask({ cmd: "pubrec", messageId: sent.id })).toMatchObject([{ cmd: "pubrel", messageId: sent.id }])

@@ -8,7 +8,6 @@ import { makeConsumers } from "./consumers/Consumers.js"
 import { makeMembers } from "./consumers/Members.js"
 import { makePartitionWriters } from "@effectmq/topics/PartitionWriters"
 import { RecordRuns } from "./consumers/RecordRuns.js"
-import { PublishRules } from "@effectmq/messaging/topics/core/PublishRules"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { makePipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import { systemTime } from "@effectmq/runtime/clock/Time"
@@ -99,7 +98,7 @@ const makeBroker = (settings: Live<Settings>) =>
     })
     const topics = new Topics(metadata, yield* Controller, yield* ShardEngines, settings)
     const writers = yield* makePartitionWriters
-    const recordRules = () => messaging.recordRules?.() ?? new PublishRules()
+    const recordRules = () => messaging.recordRules()
     const ports = yield* loginPorts
     const rules = groupRules({ capacities, metadata, rights: ports, recordRules, settings, topics, writers, deadLetters })
     const consumers = yield* makeConsumers(rules, writers)

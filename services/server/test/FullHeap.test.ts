@@ -1,5 +1,7 @@
 /** A broker whose heap is nearly full. The test reports the results of the collections. */
 import { Message } from "@effectmq/messaging/messages/Message"
+import { appendMessage } from "@effectmq/messaging/messages/MessageRecord"
+import { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
 import { Messaging } from "@effectmq/messaging/Messaging"
 import { Alarms } from "@effectmq/metrics/Alarms"
 import * as HeapWatch from "@effectmq/metrics/process/HeapWatch"
@@ -25,7 +27,9 @@ it.live("raises the alarm, and refuses retained messages for new topics until me
     yield* Effect.promise(() => vi.waitFor(() => expect(alarms.active()).toContainEqual(expect.objectContaining(alarm)), 30_000))
     expect(refusals()).toEqual([false, true])
     expect(space.delayed.isHeapFull()).toBe(true)
-    space.retained.publish(message("copied"), undefined, true)
+    const handedOver = new RecordBatchBuilder()
+    appendMessage(handedOver, message("copied"))
+    space.retained.merge(handedOver.finish())
     expect(space.retained.get("copied")).toBeDefined()
     leave(75)
     expect(refusals()).toEqual([false, true])

@@ -8,7 +8,7 @@ import { isConflict } from "@effectmq/metadata/core/deciders/expectationOf"
 import { areMoving } from "@effectmq/cluster/ShardGroups"
 import { TenantQuery } from "@effectmq/schemas/admin/Queries"
 import type { MetadataError } from "@effectmq/schemas/metadata/MetadataError"
-import { borrowSpace, type Messaging } from "@effectmq/messaging/Messaging"
+import type { Messaging } from "@effectmq/messaging/Messaging"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { CurrentSpan } from "@effectmq/metrics/tracing/Spans"
@@ -212,7 +212,7 @@ export const spaceOf = (
   Effect.gen(function* () {
     yield* knownTenant(tenantId)
     return yield* Effect.mapError(
-      borrowSpace(messaging, tenantId),
+      messaging.borrow(tenantId),
       (error) => new AdminError({ status: 503, error: error._tag, message: error.message })
     )
   })

@@ -8,7 +8,7 @@ import { forEachInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { ClusterContext } from "@effectmq/cluster/ClusterContext"
 import * as FixedPlacement from "@effectmq/cluster/placement/FixedPlacement"
 import { type Activations, type ActiveGroup, areMoving, register } from "@effectmq/cluster/ShardGroups"
-import { borrowSpace, Messaging } from "@effectmq/messaging/Messaging"
+import { Messaging } from "@effectmq/messaging/Messaging"
 import { topicOf } from "@effectmq/metadata/core/image/Image"
 import { amqpHomesTopic, hostGroupOf, sharesPartitions } from "@effectmq/metadata/core/placement/Placement"
 import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
@@ -53,7 +53,7 @@ const partsOf = (common: CommonParts, metadata: MetadataService | undefined) =>
       definitions,
       queues,
       topics: (tenant, holder) =>
-        openTopics(messaging, tenant, queues.pressure, metadata, holder && borrowSpace(messaging, tenant, holder))
+        openTopics(messaging, tenant, queues.pressure, metadata, holder && messaging.borrow(tenant, holder))
     })
   )
 

@@ -4,7 +4,7 @@
  *
  * Invariant: a refusal is logged and counted, and a publisher that still waits is told.
  */
-import type { PendingTake } from "@effectmq/messaging/routing/core/RouteTable"
+import type { PendingTake } from "@effectmq/messaging/routing/core/StreamBinding"
 import type { MessageReach, MessageSource } from "@effectmq/messaging/Interceptor"
 import type { Message } from "@effectmq/messaging/messages/Message"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"

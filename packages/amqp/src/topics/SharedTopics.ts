@@ -7,7 +7,7 @@
 import { delayedPrefix, exchangePublisher as self } from "@effectmq/messaging/delayed/Delayed"
 import type { Message } from "@effectmq/messaging/messages/Message"
 import type { Messaging } from "@effectmq/messaging/Messaging"
-import type { PendingTake, StreamBinding } from "@effectmq/messaging/routing/core/RouteTable"
+import type { PendingTake, StreamBinding } from "@effectmq/messaging/routing/core/StreamBinding"
 import { hasStandIn, reachesOnlyStandIns } from "@effectmq/messaging/space/StandIn"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"
 import type { MetadataService } from "@effectmq/metadata/Metadata"

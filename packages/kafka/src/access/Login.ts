@@ -156,7 +156,7 @@ export const layer: Layer.Layer<Login, never, LoginNeeds | RecentErrors | Metada
           permissions: connected.permissions,
           rate: connected.rate,
           takeBytes: byteRates.of(principal),
-          recordRules: messaging?.recordRules?.bind(messaging),
+          recordRules: messaging?.recordRules.bind(messaging),
           pipeline,
           traces,
           topics: tenantTopics,

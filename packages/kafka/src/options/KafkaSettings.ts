@@ -36,7 +36,7 @@ export const kafkaOptions = (settings: Settings): KafkaOptions => {
     producersPerPartitionMax: settings["kafka.producersPerPartitionMax"],
     delayed: {
       countMax: settings["kafka.delayed.countMax"],
-      bytesMax: settings["kafka.delayed.bytesMax"],
+      bytesMax: settings["kafka.delayed.bytesMax"]
     },
     transactions: {
       version: settings["kafka.transactions.version"] === 1 ? 1 : 2,

@@ -143,12 +143,12 @@ export const makeHoldDelayed = (options: Live<KafkaOptions>, nodeId: number) =>
     const engineName = options.current.engine
     const metadata = yield* Metadata
     const messaging = Option.getOrUndefined(yield* Effect.serviceOption(Messaging))
-    const recordRules = () => messaging?.recordRules?.() ?? new PublishRules()
+    const recordRules = () => messaging?.recordRules() ?? new PublishRules()
     const rules: HeldPorts["rules"] = {
       mayWrite: mayWriteHeld(yield* actorPorts, recordRules),
       heldSettings: { bytesMax: "kafka.delayed.bytesMax", countMax: "kafka.delayed.countMax" },
       heldCountMax: () => options.current.delayed?.countMax ?? defaultLimits.countMax,
-      heldBytesMax: () => options.current.delayed?.bytesMax ?? defaultLimits.bytesMax,
+      heldBytesMax: () => options.current.delayed?.bytesMax ?? defaultLimits.bytesMax
     }
     const writers = yield* makePartitionWriters
     const groups = yield* register(({ ownership }) => activate(engineName, { metadata, ownership, rules, writers }), nodeId)

@@ -3,7 +3,7 @@
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
-import type { StreamBinding } from "../routing/core/RouteTable.js"
+import type { StreamBinding } from "../routing/core/StreamBinding.js"
 import type { Message } from "../messages/Message.js"
 import type { PendingPublish } from "../routing/Publish.js"
 

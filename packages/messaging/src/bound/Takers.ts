@@ -2,7 +2,8 @@
  * The way from a tenant's topics to other protocols that store messages themselves: the queues bound to `amq.topic`.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
-import type { MessageTaker, PendingTake, RouteTable, StreamBinding } from "../routing/core/RouteTable.js"
+import type { RouteTable } from "../routing/core/RouteTable.js"
+import type { MessageTaker, PendingTake, StreamBinding } from "../routing/core/StreamBinding.js"
 import type { Message } from "../messages/Message.js"
 
 const hasTaker = ({ taker }: StreamBinding): boolean => taker !== undefined

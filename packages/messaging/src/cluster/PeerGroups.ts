@@ -1,37 +1,32 @@
 /**
- * The other shard groups of the cluster, as one group sees them: which are online, what it tells them, and who waits for them.
+ * The other shard groups of the cluster, as one group sees them: which are online, which tenants it has named to them, and whether it may
+ * accept messages. `RouteAnnouncements` sends them its routes, and `WillPlacement` chooses the keepers of its wills.
  *
- * Invariants
- * - `whenTold` calls back once every online group has confirmed the earlier changes of routes, or has had its time.
- * - Publishers of QoS 1 and 2 wait until this group has the routes of every online group, or those have had their time.
+ * Invariant: publishers of QoS 1 and 2 wait until this group has the routes of every online group, or those have had their time.
  */
+import assert from "node:assert"
 import { runInSteps } from "@effectmq/runtime/scheduler/inSteps"
-import { keeperAmong, type Peer } from "./BrokerNodes.js"
 import { Barrier } from "./core/Barrier.js"
-import { RouteBatches } from "./core/RouteBatches.js"
-import { makeSlicesOf } from "../scheduling/makeSlices.js"
 import type { Message } from "../messages/Message.js"
 import type { Acknowledger } from "../routing/Publish.js"
 import type { RetainedOwners } from "../SpacePeers.js"
-import type { TenantSpace } from "../space/TenantSpace.js"
+import type { SpaceParts, TenantSpace } from "../space/TenantSpace.js"
 import { oneAfterAnother } from "./oneAfterAnother.js"
 import { JoinDeadline } from "./JoinDeadline.js"
-import { type KnownGroup, willKeepersAmong } from "./KnownGroup.js"
+import type { KnownGroup } from "./KnownGroup.js"
 import type { LogPositions } from "./forwarding/LogName.js"
 import { OwnOutage } from "./OwnOutage.js"
 import { PeerCounters, PeerGroup } from "./PeerGroup.js"
-import type { GroupRetained, OutgoingLink, PeerGroupsParts, RouteWaiter } from "./PeerGroupsParts.js"
+import type { GroupRetained, OutgoingLink, PeerGroupsParts } from "./PeerGroupsParts.js"
 import type { PeerOrigin } from "./forwarding/PeerInbox.js"
-import { encodeMessage, type NamedTenant, vacant } from "./links/PeerMessages.js"
+import { type NamedTenant, vacant } from "./links/PeerMessages.js"
 import type { PeerStore } from "./PeerStore.js"
-import { everyGroup, noGroup } from "./wills/PeerWills.js"
+import { everyGroup } from "./wills/PeerWills.js"
+import { RouteAnnouncements } from "./routes/RouteAnnouncements.js"
+import { WillPlacement } from "./wills/WillPlacement.js"
 import { PublishGate } from "./PublishGate.js"
-import { RouteFeed, wholeTable } from "./routes/RouteFeed.js"
 import type { Router, RouterMember } from "./routes/Router.js"
 import { type TenantHost, TenantPeers } from "./TenantPeers.js"
-
-/** How long a client waits for groups that are online and do not answer. */
-const tellMsMax = 10_000
 
 export class PeerGroups implements TenantHost, RouterMember {
   readonly groupId: number
@@ -44,26 +39,20 @@ export class PeerGroups implements TenantHost, RouterMember {
   readonly barrier = new Barrier()
   readonly outage: OwnOutage
   readonly gate: PublishGate
+  readonly announcements: RouteAnnouncements
+  private readonly willPlacement: WillPlacement
   /** Sessions are restored, so the other groups may get their routes. */
   isRestored = false
   /** The group is departing, and leaves new messages of the others to its next activation. */
   isDeferring = false
   readonly carried: PeerGroupsParts["carried"]
   private hasOpened = false
-  /** The number of the latest change of this group's routes. */
-  routeNumber = 0
   retained: GroupRetained | undefined
   readonly groupsById = new Map<number, PeerGroup>()
   private readonly tenantsByName = new Map<string, TenantPeers>()
   private readonly openingByName = new Map<string, Array<(tenant: TenantPeers) => void>>()
-  private readonly feedsByRouter = new Map<string, RouteFeed>()
-  private readonly changedRoutes = new Set<TenantPeers>()
   private readonly changedWills = new Set<TenantPeers>()
-  private readonly slices: ReturnType<typeof makeSlicesOf>
-  private willKeepers: ReadonlyArray<Pick<Peer, "nodeId">> = []
   private isMarked = false
-  private readonly batches: RouteBatches
-  private readonly waiters: Array<RouteWaiter> = []
   /** Online groups whose routes this one has lacked since it was activated or came back. undefined while it is offline. */
   private missing: Set<number> | undefined
   readonly joinDeadline = new JoinDeadline(() => this.uptimeMs())
@@ -76,9 +65,15 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.start = parts.start
     this.carried = parts.carried
     this.router = parts.router
-    this.slices = makeSlicesOf("messaging.peer-groups", time)
-    const processCount = () => this.feedsByRouter.size
-    this.batches = new RouteBatches({ time, processCount, send: () => this.sendRoutes(), wake: () => this.mark() })
+    this.willPlacement = new WillPlacement(time, () => this.tenants())
+    this.announcements = new RouteAnnouncements({
+      time,
+      groupsById: this.groupsById,
+      tenantsByName: this.tenantsByName,
+      uptimeMs: () => this.uptimeMs(),
+      wake: () => this.mark(),
+      warn: parts.warn
+    })
     this.outage = new OwnOutage(time, () => this.tenants())
     this.gate = new PublishGate(parts, this.outage, () => this.look())
   }
@@ -138,11 +133,10 @@ export class PeerGroups implements TenantHost, RouterMember {
     }
     if (isOwnOffline !== this.isOwnOffline) this.joinDeadline.restart()
     this.isOwnOffline = isOwnOffline
-    const jobsOf = ({ groupId }: PeerGroup) =>
-      Array.from(this.tenants(), ({ wills }) => wills.publish(groupId, isLowest))
+    const jobsOf = ({ groupId }: PeerGroup) => Array.from(this.tenants(), ({ wills }) => wills.publish(groupId, isLowest))
     runInSteps("messaging.peer-groups", oneAfterAnother(lost.flatMap(jobsOf)))
-    this.placeWills(known)
-    this.confirmed()
+    this.willPlacement.follow(known)
+    this.announcements.confirmed()
     this.look()
   }
 
@@ -199,30 +193,28 @@ export class PeerGroups implements TenantHost, RouterMember {
     for (const tenant of this.tenants()) tenant.remove(group)
   }
 
-  private placeWills(known: ReadonlyArray<KnownGroup>): void {
-    const keepers = willKeepersAmong(known)
-    if (JSON.stringify(keepers) === JSON.stringify(this.willKeepers)) return
-    this.willKeepers = keepers
-    for (const { wills } of this.tenants()) {
-      const steps = wills.rebalance()
-      this.slices.run({ step: () => this.willKeepers === keepers && steps.next().done !== true })
-    }
-  }
-
   willKeeperOf(tenant: string, clientId: string): number {
-    return this.willKeepers.length === 0 ? noGroup : keeperAmong(this.willKeepers, `${tenant}\0${clientId}`).nodeId
+    return this.willPlacement.keeperOf(tenant, clientId)
   }
 
   // --- tenants
 
-  /** A tenant is open in this group. */
-  join(space: TenantSpace, store: PeerStore, found: ReadonlyArray<PeerOrigin>): TenantPeers {
+  /** Opens a tenant among the other groups. `makeSpace` must construct its space with the given `SpaceParts.peersOf`. */
+  join(
+    store: PeerStore,
+    found: ReadonlyArray<PeerOrigin>,
+    makeSpace: (peersOf: SpaceParts["peersOf"]) => TenantSpace
+  ): TenantSpace {
     const vacantIndex = this.namedTenants.includes(vacant) ? this.namedTenants.indexOf(vacant) : undefined
     const index = vacantIndex ?? this.namedTenants.length
-    this.namedTenants[index] = { name: space.tenant, log: store.log }
-    const tenant = new TenantPeers(space, index, this, this.router.table(space.tenant), store, found)
-    space.peers = tenant
-    this.tenantsByName.set(space.tenant, tenant)
+    const space = makeSpace((space) => {
+      this.namedTenants[index] = { name: space.tenant, log: store.log }
+      const tenant = new TenantPeers(space, index, this, this.router.table(space.tenant), store, found)
+      this.tenantsByName.set(space.tenant, tenant)
+      return tenant
+    })
+    const tenant = this.tenantsByName.get(space.tenant)
+    assert(tenant !== undefined, "the space was made without its peers")
     this.retained?.opened(tenant)
     for (const { group, welcome } of this.outbound) if (welcome !== undefined) this.renameIfLost(tenant, group, welcome)
     for (const link of this.outbound) link.tell(this.namedTenants[index] as NamedTenant, vacantIndex)
@@ -230,7 +222,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     const waiting = this.openingByName.get(space.tenant)
     this.openingByName.delete(space.tenant)
     for (const use of waiting ?? []) use(tenant)
-    return tenant
+    return space
   }
 
   /** No tenant is idle during an outage, because the returning group must learn which retained messages were removed. */
@@ -302,7 +294,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   /** All sessions are restored. `done` is called once this group has the routes of the others, or those have had their time. */
   restored(done: () => void): void {
     // The whole table has only what was flushed. Without the restored sessions in it, the others would drop what waits for them.
-    this.sendRoutes()
+    this.announcements.send()
     this.flush()
     this.isRestored = true
     this.joinDeadline.restart()
@@ -311,51 +303,20 @@ export class PeerGroups implements TenantHost, RouterMember {
     this.look()
   }
 
-  /** The group has called from the process with this router. */
-  feedFor(group: PeerGroup, router: string): RouteFeed {
-    const feed = this.feedsByRouter.get(router) ?? new RouteFeed(() => wholeTable(this.tenantsByName, this.routeNumber))
-    this.feedsByRouter.set(router, feed)
-    group.feed = feed
-    group.isConfirming = false
-    const used = new Set(Array.from(this.groupsById.values(), (one) => one.feed))
-    for (const [id, other] of this.feedsByRouter) if (!used.has(other)) this.feedsByRouter.delete(id)
-    return feed
-  }
-
   /** The group has this one's routes, and knows what happened while it was offline. */
   callerSynced(group: PeerGroup): void {
     group.isConfirming = true
     group.wasLost = false
     for (const { wills } of this.tenants()) wills.handedBack(group.groupId)
-    this.confirmed()
+    this.announcements.confirmed()
   }
 
   whenTold(goOn: () => void): void {
-    const number = this.routeNumber + this.changedRoutes.size
-    if (this.waiters.at(-1)?.number !== number && this.isConfirmed(number)) goOn()
-    else if (this.waiters.push({ number, goOn, dueMs: this.uptimeMs() + tellMsMax }) > 1) this.batches.overlapped()
-  }
-
-  /** A group has confirmed a change, or no longer needs to. */
-  confirmed(): void {
-    const { waiters } = this
-    let count = 0
-    for (let known = -1; count < waiters.length; count++) {
-      const { number } = waiters[count] as RouteWaiter
-      if (number !== known && !this.isConfirmed(number)) break
-      known = number
-    }
-    if (count > 0) for (const { goOn } of waiters.splice(0, count)) goOn()
-    if (this.batches.isGathering) this.mark()
-  }
-
-  private isConfirmed(number: number): boolean {
-    for (const group of this.groupsById.values()) if (!group.isOffline && !group.hasConfirmed(number)) return false
-    return true
+    this.announcements.whenConfirmed(goOn)
   }
 
   markRoutes(tenant: TenantPeers): void {
-    this.changedRoutes.add(tenant)
+    this.announcements.mark(tenant)
     this.mark()
   }
 
@@ -371,7 +332,7 @@ export class PeerGroups implements TenantHost, RouterMember {
   }
 
   private flush(): void {
-    const { changedRoutes, changedWills, groupsById } = this
+    const { changedWills, groupsById } = this
     this.isMarked = false
     for (const { wills } of changedWills) {
       for (const [groupId, word] of wills.take()) {
@@ -380,17 +341,8 @@ export class PeerGroups implements TenantHost, RouterMember {
       }
     }
     if (changedWills.size > 0) changedWills.clear()
-    if (changedRoutes.size > 0) this.batches.offer(this.isConfirmed(this.routeNumber))
+    this.announcements.offer()
     for (const group of groupsById.values()) group.flush()
-  }
-
-  private sendRoutes(): void {
-    this.batches.sent()
-    for (const { own, space } of this.changedRoutes) {
-      const change = encodeMessage({ is: "routes", tenant: space.tenant, number: ++this.routeNumber, changes: own.take() })
-      for (const feed of this.feedsByRouter.values()) feed.send(change)
-    }
-    this.changedRoutes.clear()
   }
 
   // --- the routes of the others
@@ -439,7 +391,7 @@ export class PeerGroups implements TenantHost, RouterMember {
     if (this.missing === undefined && !this.isOwnOffline) {
       this.missing = new Set([...this.groupsById.values()].flatMap(({ groupId, isOffline }) => (isOffline ? [] : groupId)))
     }
-    const { missing, waiters } = this
+    const { missing } = this
     const isCertain = missing !== undefined && (missing.size === 0 || this.joinDeadline.isOver)
     const isOpen = this.gate.renew(isCertain && this.isRestored)
     this.hasOpened ||= isOpen
@@ -451,12 +403,7 @@ export class PeerGroups implements TenantHost, RouterMember {
       for (const done of this.joining.splice(0)) done()
     }
     if (isOpen) this.gate.release()
-    if (waiters[0] === undefined || waiters[0].dueMs >= nowMs) return
-    const silent = [...this.groupsById.values()].filter((group) => !group.isOffline && !group.hasConfirmed(this.routeNumber))
-    this.parts.warn("other shard groups have not confirmed subscriptions; answering clients anyway", {
-      groups: silent.map(({ groupId }) => groupId).join(" ")
-    })
-    while (waiters[0] !== undefined && waiters[0].dueMs < nowMs) waiters.shift()?.goOn()
+    this.announcements.expire(nowMs)
   }
 
   uptimeMs(): number {
@@ -466,7 +413,7 @@ export class PeerGroups implements TenantHost, RouterMember {
 
   stop(): void {
     this.router.leave(this)
-    this.batches.stop()
+    this.announcements.stop()
     for (const tenant of this.tenants()) tenant.stop() // Must come first: see `WillRecords.stop`.
     for (const group of this.groupsById.values()) group.end()
     this.barrier.release()

@@ -40,10 +40,3 @@ export interface GroupRetained {
   forget(tenant: TenantPeers): void
   tick(): void
 }
-
-/** Waits until the other groups have confirmed the change of routes with this number. */
-export interface RouteWaiter {
-  readonly number: number
-  readonly goOn: () => void
-  readonly dueMs: number
-}

@@ -23,9 +23,10 @@ import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import { DueQueue } from "../collections/DueQueue.js"
 import { LargeMap } from "@effectmq/runtime/collections/LargeMap"
-import { LargeSet } from "../collections/LargeSet.js"
 import { BytesUnderWay } from "./BytesUnderWay.js"
 import { delayedCodec } from "./delayedCodec.js"
+import { DoubtedMessages } from "./DoubtedMessages.js"
+import { Firing } from "./Firing.js"
 import { JobQueue } from "./JobQueue.js"
 import { type Pause, PausedMessages } from "./PausedMessages.js"
 import { WaitingMessage } from "./WaitingMessage.js"
@@ -121,10 +122,7 @@ export class Delayed {
   catchUp: ((done: (isCurrent: boolean) => void) => void) | undefined
   /** Tells this store from those of other shard groups, which give the same ids. Without it, due messages get no source ids here. */
   groupId: number | undefined
-  /** Due messages that wait for `catchUp`: each publisher's first refused one, and its later ones, which must not overtake it. */
-  private doubted: Array<DelayedEntry> = []
-  private doubtedPublishers = new LargeSet<string>()
-  private isCatchingUp = false
+  private readonly doubted: DoubtedMessages<DelayedEntry>
   /** While this is true, protocols refuse delayed messages from clients. `schedule` ignores it, because dead letters and retries must wait. */
   isHeapFull: () => boolean = () => false
   /** The owner sets it during a publish whose receivers are behind. The due messages that it affects stay here while it is congested. */
@@ -144,6 +142,15 @@ export class Delayed {
     check: MessageCheck | undefined
   ) {
     this.life = shard.endOffset()
+    this.doubted = new DoubtedMessages({
+      time,
+      isRunning: () => this.publish !== undefined,
+      catchUp: (done) => this.catchUp?.(done),
+      startJob: (job) => this.startJob(job),
+      publish: (entry, isCurrent) => {
+        if (this.entriesById.get(entry.id) === entry) this.publishDue(entry, isCurrent)
+      }
+    })
     this.table = new StateTable(shard, time, delayedCodec(check), {
       get: (id) => this.entriesById.get(id),
       set: (_id, entry) => {
@@ -375,7 +382,7 @@ export class Delayed {
       else if (pausedBy === undefined || !paused.holds(id, entry.message, pausedBy))
         this.publishDue(entry, this.catchUp === undefined)
     }
-    this.resolveDoubts()
+    this.doubted.resolve()
     this.arm()
   }
 
@@ -385,12 +392,11 @@ export class Delayed {
     const message = this.retried.get(id) ?? entry.message
     const publish = message.topic === exchangeTopic ? this.publishToExchange : this.publish
     if (publish === undefined) return void this.early.push(entry)
-    if (this.doubtedPublishers.has(message.publisher)) return void this.doubted.push(entry)
+    if (this.doubted.has(message.publisher)) return this.doubted.add(message.publisher, entry)
     // An exchange checks the rights of its publishers by itself.
     if (message.publisher !== exchangePublisher && scheduling !== undefined && this.mayPublish?.(message, scheduling) === false) {
       if (isCurrent) return void this.cancel(id)
-      this.doubtedPublishers.add(message.publisher)
-      return void this.doubted.push(entry)
+      return this.doubted.add(message.publisher, entry)
     }
     if (this.groupId !== undefined && isNumberedId(id)) {
       // A restore brings numbers back, but not the times.
@@ -402,33 +408,6 @@ export class Delayed {
     publish(message, new Firing(this, entry, message, bytes))
     // Nobody answers for QoS 0: it is taken over as it is published.
     if (message.qos === 0) this.cancel(id)
-  }
-
-  private resolveDoubts(): void {
-    // Messages that fall due during the call need another one.
-    const coveredCount = this.doubted.length
-    if (this.isCatchingUp || coveredCount === 0 || this.publish === undefined) return
-    this.isCatchingUp = true
-    this.catchUp?.((isCurrent) => {
-      if (isCurrent) this.startJob(this.publishDoubted(coveredCount))
-      else this.time.after(retryMs, () => this.endCatchUp())
-    })
-  }
-
-  private *publishDoubted(coveredCount: number): Generator<void> {
-    const { doubted } = this
-    this.doubted = []
-    this.doubtedPublishers = new LargeSet()
-    for (const [at, entry] of doubted.entries()) {
-      if (this.entriesById.get(entry.id) === entry) this.publishDue(entry, at < coveredCount)
-      yield
-    }
-    this.endCatchUp()
-  }
-
-  private endCatchUp(): void {
-    this.isCatchingUp = false
-    this.resolveDoubts()
   }
 
   /** Whether a message that is due may stay for another try without crowding out those that are not due yet. */
@@ -449,39 +428,6 @@ export class Delayed {
     this.retriedBytes += waiting.sizeBytes
     this.queue.push(this.time.nowMs() + retryMs, entry.id)
     this.arm()
-  }
-}
-
-class Firing implements Acknowledger {
-  private deliver: (() => void) | undefined
-
-  constructor(
-    private readonly delayed: Delayed,
-    private readonly entry: DelayedEntry,
-    private readonly message: Message,
-    private readonly bytes: number
-  ) {}
-
-  deliverLater(_token: number, deliver: () => void): void {
-    this.deliver = deliver
-  }
-
-  acknowledged(_token: number, error: StorageError | undefined, _matched: number, source: number): void {
-    const { delayed, deliver, entry, message } = this
-    delayed.fired(this.bytes)
-    // In the log it has reached whoever must get it once: what else failed is not worth doing that again.
-    const isLogged = source >= 0 && message.qos === 2
-    if (error !== undefined && !isLogged) {
-      delayed.again(entry, message)
-    } else if (isLogged || deliver === undefined) {
-      delayed.cancel(entry.id)
-      deliver?.()
-    } else {
-      delayed.cancel(entry.id, (error) => {
-        if (error === undefined) deliver()
-        else delayed.again(entry, message)
-      })
-    }
   }
 }
 

@@ -6,7 +6,8 @@
  * Invariant: memory is released in the order of the holds. A part of a snapshot is charged to its first holder, and later ones share it.
  */
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
-import type { Route, RouteTable } from "../routing/core/RouteTable.js"
+import type { RouteTable } from "../routing/core/RouteTable.js"
+import type { Route } from "../routing/core/Route.js"
 import type { BroadcastLimits } from "../limits/BufferLimits.js"
 import { Crowd } from "../routing/core/Crowd.js"
 

@@ -14,7 +14,7 @@ import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBui
 import { withinReserve } from "@effectmq/storage/shards/withinReserve"
 import type * as Effect from "effect/Effect"
 import { isLogged } from "../subscribers/Match.js"
-import type { Route } from "../routing/core/RouteTable.js"
+import type { Route } from "../routing/core/Route.js"
 import { makeSlicesOf } from "../scheduling/makeSlices.js"
 import type { Crowd } from "../routing/core/Crowd.js"
 import { CrowdPass, crowdStepsPerTurn, deliverIfDue } from "../delivery/CrowdPass.js"

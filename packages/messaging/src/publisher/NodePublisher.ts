@@ -12,14 +12,23 @@ import { makePartitionWriters } from "@effectmq/topics/PartitionWriters"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import * as Layer from "effect/Layer"
-import { BrokerPublisher, type BrokerPublisherService, type Content, type Destination, type PublishDone, type Sender, settleRefusal, unavailable, writeFailed } from "./BrokerPublisher.js"
+import {
+  BrokerPublisher,
+  type BrokerPublisherService,
+  type Content,
+  type Destination,
+  type PublishDone,
+  type Sender,
+  settleRefusal,
+  unavailable,
+  writeFailed
+} from "./BrokerPublisher.js"
 import { payloadBytesMax } from "../limits/payloadBytesMax.js"
-import { PublishRules } from "../topics/core/PublishRules.js"
 import { makeExchangeRoute } from "./ExchangeRoute.js"
 import { TopicWriters } from "./TopicWriters.js"
 import { Message } from "../messages/Message.js"
 import { propertiesOfHeaders } from "../messages/MessageHeaders.js"
-import { borrowSpace, Messaging, type MessagingService } from "../Messaging.js"
+import { Messaging, type MessagingService } from "../Messaging.js"
 import { makePipeline, type Pipeline } from "../pipeline/Pipeline.js"
 import { TopicDraft } from "../pipeline/TopicDraft.js"
 import type { SpaceHolder } from "../space/SpaceHolder.js"
@@ -97,7 +106,7 @@ class GroupSpaces implements SpaceHolder {
     const waiting = [queued]
     this.spacesByTenant.set(tenant, waiting)
     this.run(
-      Effect.match(borrowSpace(this.messaging, tenant, this), {
+      Effect.match(this.messaging.borrow(tenant, this), {
         onFailure: (error) => {
           this.spacesByTenant.delete(tenant)
           for (const one of waiting) one[3](unavailable(error.message))
@@ -139,7 +148,7 @@ const make = Effect.gen(function* () {
     metadata,
     pipeline,
     time: systemTime,
-    recordRules: () => messaging.recordRules?.() ?? new PublishRules(),
+    recordRules: () => messaging.recordRules(),
     writers: yield* makePartitionWriters
   })
   const toExchange = yield* makeExchangeRoute(() => service.exchanges, yield* Authorizer)

@@ -3,7 +3,7 @@
  * route get the message from the log.
  */
 import { isLogged } from "../subscribers/Match.js"
-import type { Route } from "./core/RouteTable.js"
+import type { Route } from "./core/Route.js"
 import type { Match, Subscriber } from "../subscribers/Subscriber.js"
 
 export class PartialRoute {

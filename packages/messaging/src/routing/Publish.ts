@@ -5,7 +5,7 @@
 import { type StorageError, withUnknownOutcome } from "@effectmq/storage/StorageError"
 import { definiteError } from "@effectmq/storage/WriteOutcome"
 import type { Destinations } from "../messages/Destinations.js"
-import type { Route } from "./core/RouteTable.js"
+import type { Route } from "./core/Route.js"
 import type { PartialRoute } from "./PartialRoute.js"
 import type { Message } from "../messages/Message.js"
 import type { SharedGroup } from "../subscribers/SharedGroup.js"

@@ -16,7 +16,16 @@ import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBui
 import type { Shard } from "@effectmq/storage/Shard"
 import type { OffsetOutOfRange, StorageError } from "@effectmq/storage/StorageError"
 import * as Effect from "effect/Effect"
-import { decodeHandOuts, decodeSnapshot, encodeHandOuts, encodeSnapshot, handOutsKey, placeKey, readGroupKey, snapshotKey } from "./core/GroupRecords.js"
+import {
+  decodeHandOuts,
+  decodeSnapshot,
+  encodeHandOuts,
+  encodeSnapshot,
+  handOutsKey,
+  placeKey,
+  readGroupKey,
+  snapshotKey
+} from "./core/GroupRecords.js"
 import type { GroupPlace, GroupSnapshot, Holder } from "../subscribers/GroupSnapshot.js"
 import type { HandOutJournal, SharedGroup } from "../subscribers/SharedGroup.js"
 import type { Time } from "@effectmq/runtime/clock/Time"

@@ -12,7 +12,7 @@
 import { crc32c } from "@effectmq/bytes/Crc32c"
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { MessageLog } from "../log/MessageLog.js"
-import type { StreamBinding } from "../routing/core/RouteTable.js"
+import type { StreamBinding } from "../routing/core/StreamBinding.js"
 import { isNodeFigure } from "../topics/core/TopicFilter.js"
 import { delayedPrefix } from "../delayed/Delayed.js"
 import type { Message } from "../messages/Message.js"

@@ -1,16 +1,8 @@
 /**
- * How a part of the broker gets a tenant's space, and gives it up when the tenant is deleted.
+ * How a part of the broker gives up a tenant's space when the tenant is deleted.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type { Effect } from "effect/Effect"
-import type { TenantSpace } from "./TenantSpace.js"
-
-/** `borrow` is a member of the function, so that a service which replaces `space` is never bypassed. */
-export interface OpenSpace {
-  (tenant: string): Effect<TenantSpace, StorageError>
-  /** The same, but the space of a deleted tenant is closed once `holder` is idle. Without a holder, it may be used for up to a minute. */
-  readonly borrow?: (tenant: string, holder?: SpaceHolder) => Effect<TenantSpace, StorageError>
-}
 
 /** A part that keeps the spaces that it has borrowed, and gives up that of a deleted tenant. See docs/architecture/deleted-tenants.md. */
 export interface SpaceHolder {

@@ -70,20 +70,25 @@ export class World {
     const run = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
     const log = new MessageLog(shards.log, this.time, run, (publish) => this.space.committed(publish))
     this.space = new TenantSpace(
-      "default",
-      routes,
-      log,
-      Effect.runSync(
-        Retained.open(shards.retained, this.time, {
-          messagesMax: 3,
-          bytesMax: options.retainedBytesMax ?? 100_000,
-          payloadBytesMax: 100
-        })
-      ),
-      Effect.runSync(Delayed.open(shards.delayed, this.time, { countMax: 2, bytesMax: options.delayedBytesMax ?? 100_000 })),
-      new Streams("default", noEngines, routes, this.time),
-      Effect.runSync(GroupStore.open(shards.groups, this.time)),
-      this.time,
+      {
+        tenant: "default",
+        routes,
+        log,
+        retained: Effect.runSync(
+          Retained.open(shards.retained, this.time, {
+            messagesMax: 3,
+            bytesMax: options.retainedBytesMax ?? 100_000,
+            payloadBytesMax: 100
+          })
+        ),
+        delayed: Effect.runSync(
+          Delayed.open(shards.delayed, this.time, { countMax: 2, bytesMax: options.delayedBytesMax ?? 100_000 })
+        ),
+        streams: new Streams("default", noEngines, routes, this.time),
+        groupStore: Effect.runSync(GroupStore.open(shards.groups, this.time)),
+        time: this.time,
+        random: options.random ?? (() => 0.5)
+      },
       {
         sharedStrategy: options.strategy ?? "round-robin",
         feedQueueMax: options.feedQueueMax ?? 100,
@@ -91,8 +96,7 @@ export class World {
         feedQueues: options.feedQueues,
         offlineMax: options.offlineMax ?? 1000,
         broadcast: { ...defaultBroadcastLimits, ...options.broadcast }
-      },
-      options.random ?? (() => 0.5)
+      }
     )
   }
 

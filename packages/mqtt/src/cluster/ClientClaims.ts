@@ -141,7 +141,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
           .sort((left, right) => left - right)
       )
     let layout = layoutNow()
-    const view = { layout: () => layout, version: () => groups.version?.() ?? 0 }
+    const view = { layout: () => layout, version: () => groups.version() }
     // While a group is offline, any group may keep the delayed will of one of its clients, and has to hear that the client is back.
     const decide: DirectoryParts["claim"] = (from, word, answer, mayHave) =>
       keeper.claim(from, word, answer, groups.lost().length > 0 || parts.mayBeBehind() ? undefined : mayHave)
@@ -154,7 +154,7 @@ export const make = (parts: ClientClaimsParts): Effect.Effect<ClientClaims, neve
     })
     const caller = new DirectoryCaller({
       ...view,
-      version: () => groups.changedAtVersion?.() ?? 0,
+      version: () => groups.changedAtVersion(),
       time,
       ownerOf: (key) => groupIdOf(groups.keeperOf(key)),
       *keys() {

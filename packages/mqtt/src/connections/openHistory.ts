@@ -1,7 +1,7 @@
 /**
  * Starts reading a bound topic for a subscription to `$replay/`, either a new one or one that has moved here with its session.
  */
-import type { ReplayRequest } from "@effectmq/messaging/bound/Streams"
+import type { ReplayRequest } from "@effectmq/messaging/bound/TopicReplay"
 import { mayReadPart } from "@effectmq/messaging/topics/TopicRights"
 import { ReasonCode } from "../codec/ReasonCode.js"
 import type { Admission } from "./core/ConnectionContext.js"

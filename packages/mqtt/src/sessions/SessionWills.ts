@@ -75,8 +75,7 @@ export class SessionWills {
   }
 
   /** The cluster went on without this node: see `Outages`. */
-  endMissed(beforeMs: number, areWillsPublished: boolean | ((clientId: string, connection: number) => boolean)): void {
-    const isWillPublished = typeof areWillsPublished === "boolean" ? () => areWillsPublished : areWillsPublished
+  endMissed(beforeMs: number, isWillPublished: (clientId: string, connection: number) => boolean): void {
     // The group must not save its sessions and leave before the published wills are cancelled.
     this.publishingCount++
     this.outages.add({ endedAtMs: beforeMs, isWillPublished }, () => this.finished())

@@ -2,7 +2,7 @@
  * The tenants that are open on this node: space, sessions and timers of each. A tenant is opened, and its sessions are restored,
  * at the start of the server or when its first client comes. A deleted tenant is dropped together with its space.
  */
-import { borrowSpace, type MessagingService } from "@effectmq/messaging/Messaging"
+import type { MessagingService } from "@effectmq/messaging/Messaging"
 import { Slices } from "@effectmq/messaging/scheduling/Slices"
 import { makeSlicesOf } from "@effectmq/messaging/scheduling/makeSlices"
 import type { SpaceHolder } from "@effectmq/messaging/space/SpaceHolder"
@@ -317,7 +317,7 @@ export class TenantTable {
 
   private make(tenant: string): Effect.Effect<OpenTenant, StorageError> {
     return Effect.gen({ self: this }, function* () {
-      const space: TenantSpace = yield* borrowSpace(this.messaging, tenant, this.holder)
+      const space: TenantSpace = yield* this.messaging.borrow(tenant, this.holder)
       // A quota of subscriptions needs their exact number, so no session may stay dormant.
       const mayDefer = this.quotas.quota(tenant).subscriptionsMax === undefined
       const opened = yield* this.sessions.open(tenant, mayDefer ? thresholds.sessionsAtOnce : undefined)
@@ -354,8 +354,7 @@ export class TenantTable {
         return context.mayPublish(publisher, message)
       }
       const registry: SessionRegistry = new SessionRegistry(context, this.restore)
-      space.nodeName = options.nodeName
-      space.clientOf = (clientId) => registry.sessionsByClientId.ifAwake(clientId)
+      space.attachClients({ nodeName: options.nodeName, clientOf: (clientId) => registry.sessionsByClientId.ifAwake(clientId) })
       if (space.peers !== undefined) {
         registry.onSession = (clientId, exists) => this.onSession?.(tenant, clientId, exists)
         space.peers.onFenced = (beforeMs, isWillPublished) => registry.wills.endMissed(beforeMs, isWillPublished)

@@ -105,7 +105,7 @@ export class WaitingConnections {
     const { connection, login, placed } = waiting
     const group = this.local.get(groupId)
     if (group !== undefined && group.epoch >= epoch && !group.isDeparting) return () => this.enter(waiting, group)
-    const currentEpoch = groups.epochOf?.(groupId) ?? 0
+    const currentEpoch = groups.epochOf(groupId)
     const home = currentEpoch >= epoch && !isLost ? groups.ownerOf(groupId) : undefined
     // The epoch makes a node with older metadata wait, instead of sending the connection back.
     const word = { ...login, moved: login.moved && { ...login.moved, epoch: Math.max(epoch, currentEpoch) } }

@@ -5,6 +5,8 @@ import { RouteTable } from "@effectmq/messaging/routing/core/RouteTable"
 import { Delayed } from "@effectmq/messaging/delayed/Delayed"
 import { GroupStore } from "@effectmq/messaging/shared/GroupStore"
 import { MessageLog } from "@effectmq/messaging/log/MessageLog"
+import { Arrivals } from "@effectmq/messaging/log/Arrivals"
+import { AccessEvents } from "@effectmq/messaging/pipeline/AccessEvents"
 import { Retained } from "@effectmq/messaging/retained/Retained"
 import { StreamPositions } from "@effectmq/messaging/bound/StreamPositions"
 import { Streams } from "@effectmq/messaging/bound/Streams"
@@ -166,29 +168,31 @@ export class MqttWorld {
     const run = (effect: Effect.Effect<void>) => void Effect.runFork(effect)
     const log = new MessageLog(logShards, time, run, (publish) => space.committed(publish))
     const space: TenantSpace = new TenantSpace(
-      "default",
-      routes,
-      log,
-      await Effect.runPromise(
-        Retained.open(this.shard("__retained/0"), time, { messagesMax: 1000, bytesMax: 100_000_000, payloadBytesMax: 100_000 })
-      ),
-      await Effect.runPromise(Delayed.open(this.shard("__delayed/0"), time, { countMax: 100, bytesMax: 1_000_000 })),
-      new Streams("default", engines, routes, time, {
-        positions: await Effect.runPromise(StreamPositions.open(this.shard("__streams/0"), time)),
-        run
-      }),
-      await Effect.runPromise(GroupStore.open(this.shard("__groups/0"), time)),
-      time,
+      {
+        tenant: "default",
+        routes,
+        log,
+        retained: await Effect.runPromise(
+          Retained.open(this.shard("__retained/0"), time, { messagesMax: 1000, bytesMax: 100_000_000, payloadBytesMax: 100_000 })
+        ),
+        delayed: await Effect.runPromise(Delayed.open(this.shard("__delayed/0"), time, { countMax: 100, bytesMax: 1_000_000 })),
+        streams: new Streams("default", engines, routes, time, {
+          positions: await Effect.runPromise(StreamPositions.open(this.shard("__streams/0"), time)),
+          run
+        }),
+        groupStore: await Effect.runPromise(GroupStore.open(this.shard("__groups/0"), time)),
+        time,
+        random: () => 0.5,
+        peersOf: peers && (() => peers)
+      },
       {
         sharedStrategy: "round-robin",
         feedQueueMax: this.given.feedQueueMax ?? 100,
         feedQueueBytesMax: 1_000_000,
         offlineMax: 100_000,
         broadcast: this.given.broadcast
-      },
-      () => 0.5
+      }
     )
-    space.peers = peers
     const store = await Effect.runPromise(
       Effect.provide(
         SessionStore.SessionStore,
@@ -197,7 +201,7 @@ export class MqttWorld {
         )
       )
     )
-    const messaging = { space: () => Effect.succeed(space), spaces: () => [space] }
+    const messaging = { space: () => Effect.succeed(space), borrow: () => Effect.succeed(space), spaces: () => [space], arrivals: new Arrivals(time), accessEvents: new AccessEvents(), recordRules: () => space.recordRules }
     this.tenants = await Effect.runPromise(
       TenantTable.make(
         messaging,

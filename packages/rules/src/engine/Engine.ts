@@ -209,7 +209,7 @@ export const start = (parts: Omit<JobHost, "environmentOf">, messaging: Pick<Mes
         return () => void listeners.delete(listener)
       }
     }
-    if (messaging.accessEvents !== undefined) stops.push(readAccessEvents(messaging.accessEvents, works))
+    stops.push(readAccessEvents(messaging.accessEvents, works))
     return {
       serve: (group: ActiveGroup) => serveGroup(group, works),
       compile,

@@ -2,7 +2,7 @@
  * Gives a rule what is published to one of its filters, in one tenant's space. To routing it is a store: a publisher of QoS 1 or 2 is
  * acknowledged when the outputs are stored, and a bound topic's position waits likewise. Other topics cost nothing.
  */
-import type { MessageTaker, PendingTake, StreamBinding } from "@effectmq/messaging/routing/core/RouteTable"
+import type { MessageTaker, PendingTake, StreamBinding } from "@effectmq/messaging/routing/core/StreamBinding"
 import { matchesFilter } from "@effectmq/messaging/topics/core/TopicFilter"
 import type { Message } from "@effectmq/messaging/messages/Message"
 import type { TenantSpace } from "@effectmq/messaging/space/TenantSpace"

@@ -20,7 +20,7 @@ export class OutcomeReaders {
   /** Replaces or removes the rule of this key. */
   set(key: string, rule: RunningRule | undefined): void {
     this.queue.set(key, rule)
-    this.space.onMessageEvent = this.queue.isRead ? this.note : undefined
+    this.space.observeMessages(this.queue.isRead ? this.note : undefined)
   }
 
   private readonly note = (event: MessageEvent): void => {

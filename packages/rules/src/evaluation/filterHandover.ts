@@ -111,7 +111,7 @@ export const finishHandover = (rule: RunningRule, given: Topic, partition: numbe
     })
     const matching = (record: TopicRecord): ReadonlyArray<LogRecord> => {
       const named = streamTopicOf(mqttFilter, name, streamKeyOf(record))
-      const { refusal, topic: rewritten = named } = messaging.recordRules?.().judge(named) ?? {}
+      const { refusal, topic: rewritten = named } = messaging.recordRules().judge(named)
       const isWanted = refusal === undefined && filters.some(({ filter }) => matchesFilter(filter, rewritten))
       if (!isWanted || record.offset >= handover.until) return []
       return [Object.assign(record, { topic: rewritten, value: record.value ?? Buffer.alloc(0) })]

@@ -131,7 +131,7 @@ export class InboundLink implements NodeLinkHandler {
       live: this.toldLive,
       failed: this.toldFailed,
       logs: [...inbox.positions()],
-      routes: peers.routeNumber,
+      routes: peers.announcements.number,
       reusesIndexes: true,
       ...(reached.length > 0 ? { reached } : {}),
       ...(wasLost ? { wasLost } : {}),
@@ -236,10 +236,10 @@ export class InboundLink implements NodeLinkHandler {
     switch (word.is) {
       case "confirmed":
         if (this.feed !== undefined) this.feed.confirmed = Math.max(this.feed.confirmed, word.number)
-        return peers.confirmed()
+        return peers.announcements.confirmed()
       case "hello":
         this.tenants = []
-        this.feed = peers.feedFor(group, word.router)
+        this.feed = peers.announcements.feedFor(group, word.router)
         group.inbox.begin(word.start)
         for (const tenant of word.tenants) this.named(tenant)
         return peers.isRestored ? this.welcome() : this.sayStarting()

@@ -30,7 +30,8 @@ export interface CallerEvents<Write> {
 }
 
 interface Sent {
-  readonly header: Extract<RetainedHeader, { readonly is: "write" | "merge" }>
+  /** `frameOf` adds the other fields of a `write` when it is sent. */
+  readonly header: { readonly is: "write" | "merge"; readonly number: number; readonly tenant: string; readonly layout: string }
   readonly batch: Buffer
   /** The uptime at the end of the tick in which its publishes were made, or at which the last of them was due. */
   readonly atMs: number
@@ -163,10 +164,10 @@ export class RetainedCaller<Write extends RemoteWrite> {
   }
 
   private frameOf({ atMs, batch, header }: Sent): Buffer {
-    if (header.is === "merge") return encodeFrame(header, batch)
+    if (header.is === "merge") return encodeFrame({ ...header, is: "merge" }, batch)
     const waitedMs = Math.floor(uptimeMsOf(this.time) - atMs)
     return encodeFrame(
-      { ...header, groupId: this.events.groupId, waitedMs, readsTooLarge: true, readsRefusedRemovals: true },
+      { ...header, is: "write", groupId: this.events.groupId, waitedMs, readsTooLarge: true, readsRefusedRemovals: true },
       batch
     )
   }

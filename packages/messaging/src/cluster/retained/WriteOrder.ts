@@ -62,8 +62,7 @@ export class WriteOrder {
     const atMs = uptimeMsOf(this.time) - waitedMs
     if (last !== undefined && last.groupId !== groupId && last.atMs > atMs) return false
     const hasRoom = last !== undefined || lastByTopic.size < (store.limits.orderedTopicsMax ?? defaultTopicsMax) + store.count
-    if (hasRoom && !store.isTooLarge(message) && !store.refusesRemoval(message))
-      lastByTopic.set(key, { groupId, atMs })
+    if (hasRoom && !store.isTooLarge(message) && !store.refusesRemoval(message)) lastByTopic.set(key, { groupId, atMs })
     return true
   }
 }

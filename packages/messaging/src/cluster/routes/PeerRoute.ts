@@ -6,7 +6,7 @@
  */
 import { type Destinations, destinationsOf, noDestinations } from "../../messages/Destinations.js"
 import { areSameGroups, groupKey } from "../../routing/core/GroupNodes.js"
-import type { PeerMatches, Route } from "../../routing/core/RouteTable.js"
+import type { PeerMatches, Route } from "../../routing/core/Route.js"
 import { parseChoices, type SharedChoices, unknownSubscriptions } from "../../messages/SharedChoices.js"
 import type { Message } from "../../messages/Message.js"
 import type { SharedGroup } from "../../subscribers/SharedGroup.js"

@@ -5,7 +5,7 @@
  */
 import type { Message } from "../../messages/Message.js"
 import { areSameGroups, isForMembersHere } from "./GroupNodes.js"
-import type { Route } from "./RouteTable.js"
+import type { Route } from "./Route.js"
 
 type Groups = Route["groups"]
 

@@ -6,100 +6,17 @@
  * - A `Route` is immutable. A cached one is used while neither its topic's exact subscriptions nor a wildcard that may match it changed.
  */
 import { Cache } from "@effectmq/runtime/caches/Cache"
-import type { StorageError } from "@effectmq/storage/StorageError"
 import { Crowd } from "./Crowd.js"
 import { CrowdedFilter, crowdedAbove, crowdedDownTo } from "./CrowdedFilter.js"
-import type { Message } from "../../messages/Message.js"
-import type { LogEntry, Match, OpenPublish, Subscriber, Subscription } from "../../subscribers/Subscriber.js"
+import type { Match, Subscriber, Subscription } from "../../subscribers/Subscriber.js"
 import type { SharedGroup } from "../../subscribers/SharedGroup.js"
-import type { Destinations } from "../../messages/Destinations.js"
 import { FilterTree } from "../../topics/core/FilterTree.js"
 import { isLogged, isStored, matchOf, mergeMatch } from "../../subscribers/Match.js"
+import type { PeerMatches, Route } from "./Route.js"
+import type { StreamBinding } from "./StreamBinding.js"
 import { bucketOf, RouteVersions } from "./RouteVersions.js"
 import { hasWildcard } from "../../topics/core/TopicFilter.js"
 import { topicHash } from "../../topics/core/topicHash.js"
-
-export { matchOf, topicHash }
-
-export interface PendingTake {
-  /** Its publisher cannot be refused any more: the taker retries what it fails to store, and reports only refusals by a rule. */
-  readonly isAccepted?: boolean
-  /** It is accepted and stored nowhere else: the taker keeps it for a queue that is full. */
-  readonly isOnlyCopy?: boolean
-  /** A will has no publisher to refuse, so the taker keeps the message for a queue that is full. After a failure it is published again. */
-  readonly isWill?: boolean
-  /** The record of a bound topic from which the message was read. */
-  readonly record?: { readonly topic: string; readonly partition: number; readonly offset: number } | undefined
-  /** Before `done`: a destination does not accept such a payload. A publisher that can be told is; trying again is of no use. */
-  refused?(reason: string): void
-  done(error: StorageError | undefined): void
-}
-
-/** Another protocol that stores what it gets itself. */
-export interface MessageTaker {
-  /** Every node has it: it gets a message once, where that enters the cluster, and needs no hold at a start. */
-  readonly isOnEveryNode?: boolean
-  /** Called inside `publish`; `pending.done` must follow, where one is given, once the message is as durable as it will be. */
-  take(message: Message, pending: PendingTake | undefined): void
-}
-
-/** A stored topic that takes in what is published to its MQTT filter. */
-export interface StreamBinding {
-  readonly topic: string
-  readonly filter: string
-  /** Where another protocol takes the messages into what it stores itself: `topic` is then only a name for it. */
-  readonly taker?: MessageTaker
-}
-
-/** The other shard groups that have a match for a topic. */
-export interface PeerMatches {
-  readonly count: number
-  /** Chooses a shard group for each shared subscription that has members in several, and returns the route for that choice. */
-  share(message: Message, route: Route): Route
-  /** Those that get the message by way of its record in this group's log. */
-  destinations(message: Message): Destinations
-  /** Forwards a message of QoS 0 that is not retained. */
-  pass(message: Message): void
-  /** Forwards the message to all but its `destinations`. */
-  send(publish: OpenPublish): void
-  /** Forwards a record that release 0.6.0 wrote, which names no destinations. */
-  readAgain(entry: LogEntry): void
-}
-
-export interface Route {
-  readonly topic: string
-  /** Source of the tenant's log for this topic. */
-  readonly source: number
-  /** Every subscriber, each once, apart from shared groups and from the members of `crowd`. */
-  readonly direct: ReadonlyArray<Match>
-  /** Those of `direct` that are fed at once even for QoS 1 and 2. */
-  readonly live: ReadonlyArray<Match>
-  /** Those of `direct` that QoS 1 and 2 reach by way of the log. */
-  readonly logged: ReadonlyArray<Match>
-  /** Only `routeWithCrowd` sets it, if a matching filter has very many subscribers. It then has all those with a `crowdKey`. */
-  readonly crowd?: Crowd | undefined
-  readonly groups: ReadonlyArray<SharedGroup>
-  readonly streams: ReadonlyArray<StreamBinding>
-  /** Other shard groups that have a match; undefined where there is none. */
-  readonly peers: PeerMatches | undefined
-  /** True where it is for messages that another shard group has passed on: they go no further. */
-  readonly isReceived: boolean
-  /** This route for such messages, once it was asked for. */
-  received: Route | undefined
-  /** The version of its bucket in `RouteVersions` when it was made. */
-  readonly version: number
-  readonly bucket?: number
-}
-
-/** The route of a message that another shard group has passed on: that one has seen to groups and stored topics. */
-export const receivedRoute = (route: Route): Route =>
-  (route.received ??= {
-    ...route,
-    groups: none,
-    streams: route.streams.filter(({ taker }) => taker !== undefined && taker.isOnEveryNode !== true),
-    peers: undefined,
-    isReceived: true
-  })
 
 /** Is told of every subscription that comes or goes. */
 export interface RouteWatcher {

@@ -2,7 +2,8 @@
  * Subscriptions to `$replay/<time>/<filter>`. They read a bound topic from that time on, and end with their connection.
  */
 import type { QoS } from "@effectmq/messaging/messages/Message"
-import type { ReplayRequest, RunningReplay } from "@effectmq/messaging/bound/Streams"
+import type { RunningReplay } from "@effectmq/messaging/bound/TopicReplays"
+import type { ReplayRequest } from "@effectmq/messaging/bound/TopicReplay"
 
 export const replayPrefix = "$replay/"
 
