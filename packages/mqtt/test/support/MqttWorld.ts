@@ -201,7 +201,14 @@ export class MqttWorld {
         )
       )
     )
-    const messaging = { space: () => Effect.succeed(space), borrow: () => Effect.succeed(space), spaces: () => [space], arrivals: new Arrivals(time), accessEvents: new AccessEvents(), recordRules: () => space.recordRules }
+    const messaging = {
+      space: () => Effect.succeed(space),
+      borrow: () => Effect.succeed(space),
+      spaces: () => [space],
+      arrivals: new Arrivals(time),
+      accessEvents: new AccessEvents(),
+      recordRules: () => space.recordRules
+    }
     this.tenants = await Effect.runPromise(
       TenantTable.make(
         messaging,
