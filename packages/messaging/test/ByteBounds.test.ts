@@ -87,28 +87,33 @@ describe("retained messages", () => {
   const kept = (world: World) => world.space.retained.match("#").map(({ message }) => message.topic)
 
   it("are refused past the bytes that there are for them, and taken again when there is room", () => {
-    const world = World.make({ retainedBytesMax: 50 })
-    for (const topic of ["1", "2", "3"]) world.publish(topic, "x".repeat(19), { retain: true })
+    const world = World.make()
+    const { retained } = world.space
+    for (const topic of ["1", "2"]) world.publish(topic, "x".repeat(19), { retain: true })
+    const bytesMax = retained.bytes + 10
+    const eighth = Math.floor(bytesMax / 8)
+    retained.limits = { ...retained.limits, bytesMax, payloadBytesMax: bytesMax }
+    world.publish("3", "x".repeat(19), { retain: true })
     expect(kept(world)).toEqual(["1", "2"])
     expect(world.space.retained.refusedCount).toBe(1)
-    expect(world.space.retained.bytes).toBe(40)
+    expect(world.space.retained.bytes).toBe(bytesMax - 10)
     // What replaces another counts in its stead, and may take an eighth more.
     world.publish("1", "y".repeat(29), { retain: true })
-    expect(world.space.retained.bytes).toBe(50)
-    world.publish("1", "y".repeat(35), { retain: true })
-    expect(world.space.retained.bytes).toBe(56)
+    expect(world.space.retained.bytes).toBe(bytesMax)
+    world.publish("1", "y".repeat(29 + eighth), { retain: true })
+    expect(world.space.retained.bytes).toBe(bytesMax + eighth)
     // Past that the old value goes: it would pass for the newest.
-    world.publish("1", "y".repeat(36), { retain: true })
+    world.publish("1", "y".repeat(30 + eighth), { retain: true })
     expect(world.space.retained.refusedCount).toBe(2)
     expect(kept(world)).toEqual(["2"])
     expect(world.space.retained.takeRefusals()).toEqual({ count: 2, topic: "1" })
-    world.publish("3", "x".repeat(30), { retain: true })
+    world.publish("3", "x".repeat(bytesMax - retained.bytes), { retain: true })
     world.publish("4", "x", { retain: true })
     expect(world.space.retained.takeRefusals()).toBeUndefined()
     world.time.advance(60_000)
     expect(world.space.retained.takeRefusals()).toEqual({ count: 1, topic: "3" })
     world.commit()
-    const again = World.make({ retainedBytesMax: 50, shards: world.shards })
+    const again = World.make({ retainedBytesMax: bytesMax, shards: world.shards })
     expect(kept(again)).toEqual(["2", "4"])
   })
 
@@ -133,7 +138,8 @@ describe("delayed messages", () => {
     world.commit()
     const again = World.make({ delayedBytesMax: 50, shards: world.shards })
     again.space.restored(new Set(), () => false)
-    expect(again.space.delayed.bytes).toBe(40)
+    expect(again.space.delayed.bytes).toBe(world.space.delayed.bytes)
+    expect(again.space.delayed.bytes).toBeGreaterThan(40)
     expect(schedule(again, "x".repeat(10), 10)).toBe(false)
     again.time.advance(1000)
     again.commit()

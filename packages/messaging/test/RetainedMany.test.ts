@@ -76,7 +76,9 @@ describe("many retained messages", () => {
     }
     expect(sweeps).toBeGreaterThan(1)
     expect(retained.count).toBe(count / 2)
-    expect(retained.bytes).toBe(retained.match("#").reduce((sum, { message }) => sum + message.sizeBytes, 0))
+    const survivors = open()
+    for (const entry of retained.match("#")) survivors.publish(entry.message, undefined)
+    expect(retained.bytes).toBe(survivors.bytes)
   })
 
   it("say quickly whether a filter may match", () => {

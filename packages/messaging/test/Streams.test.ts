@@ -208,7 +208,7 @@ it("an earlier table of topics is released, and only a topic that is created wit
   await follow()
   const unbound = { ...topic, mqttFilter: undefined }
   expect(change(unbound)).toBe(false)
-  expect(Reflect.get(streams, "followedTopics")).toBe(image.topicsByName)
+  expect(streams["topics"]["followedTopics"]).toBe(image.topicsByName)
   const created = { ...topic, name: "created", topicId: 2 }
   expect(change(topic, created)).toBe(true)
   await follow()
