@@ -43,8 +43,6 @@ export interface AmqpOptions {
   readonly external?: boolean | undefined
   /** Every return of a message counts towards the delivery limit, not only a failure such as basic.reject. */
   readonly nackCounts?: boolean | undefined
-  /** An AMQP 1.0 body in several data sections reaches other protocols as the joined bytes, and not encoded. */
-  readonly joinsDataSections?: boolean | undefined
   /** Where a cluster puts new queues; `balanced` where it is missing. */
   readonly queueLocator?: "balanced" | "client-local" | "home" | undefined
   /** Whether the virtual host `/` has the exchange `amq.rabbitmq.event`. It is read once, at the start. */
@@ -64,7 +62,6 @@ export const defaultAmqpOptions: AmqpOptions = {
   heartbeatSeconds: rabbitProfile.heartbeatSeconds,
   messageSizeMax: rabbitProfile.messageBytesMax,
   nackCounts: rabbitProfile.countsEveryReturn,
-  joinsDataSections: true,
   transactionBytesMax: 128 * 1024 * 1024,
   anonymous: false,
   defaultTenant: "default"

@@ -1,7 +1,7 @@
 /**
  * AMQP's registration with a node: listeners, settings, clients and admin resources.
  */
-import { define, withFallbacks } from "@effectmq/admin/Protocol"
+import { define } from "@effectmq/admin/Protocol"
 import { processStep } from "@effectmq/admin/ProcessLayout"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
 import { protocolLimits } from "@effectmq/admin/protocols/ProtocolListeners"
@@ -19,8 +19,6 @@ import { scrapeEndpoint } from "./metrics/scrapeEndpoint.js"
 import * as MetadataDefinitions from "./MetadataDefinitions.js"
 import * as Queues from "./Queues.js"
 import { amqpListeners } from "./server/amqpListeners.js"
-
-export { amqpOptions }
 
 const limits = (settings: Settings) => protocolLimits(settings, settings["amqp.maxMessageBytes"])
 
@@ -57,6 +55,3 @@ export const registration = define({
       return { context, listeners: server.listeners, admin: { ...amqpAdmin(server), ...view, ...scrape } }
     })
 })
-
-/** @deprecated Use `registration`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms`, `Audit` or `RecentErrors`. */
-export const protocol = withFallbacks(registration)

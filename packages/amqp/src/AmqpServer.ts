@@ -9,6 +9,7 @@ import { listenForClients } from "@effectmq/cluster/nodes/listenForClients"
 import { tenantOfHost } from "@effectmq/schemas/VirtualHostName"
 import { ConnectionChanges } from "./connections/ConnectionChanges.js"
 import { DroppedMessages } from "./messages/DroppedMessages.js"
+import type { AmqpListener } from "./server/amqpListeners.js"
 import { stopClients } from "./server/stopClients.js"
 import { scopedTime } from "@effectmq/messaging/scheduling/groupTime"
 import { NodeHosts } from "./cluster/NodeHosts.js"
@@ -24,16 +25,12 @@ import { ClientLines } from "@effectmq/network/clients/core/ClientLines"
 import type { Connection } from "@effectmq/network/connections/Connection"
 import type { ListenError } from "@effectmq/network/listeners/ListenError"
 import type { BoundListener } from "@effectmq/network/listeners/Listener"
-import type { IfUnavailable } from "@effectmq/network/clients/ListenWhereFree"
-import type { ListenOptions } from "@effectmq/network/listeners/ListenOptions"
 import { Network } from "@effectmq/network/Network"
 import { liveOf, type Options } from "@effectmq/schemas/config/Live"
 import { Audit } from "@effectmq/security/Audit"
 import { Authenticator } from "@effectmq/security/Authenticator"
-import type { Authorizer, AuthorizerService } from "@effectmq/security/Authorizer"
-import type { Bans } from "@effectmq/security/Bans"
+import type { AuthorizerService } from "@effectmq/security/Authorizer"
 import { type LoginNeeds, loginPorts } from "@effectmq/security/login/Login"
-import * as OptionalParts from "@effectmq/security/OptionalParts"
 import { RecentErrors } from "@effectmq/security/RecentErrors"
 import * as Context from "effect/Context"
 import * as Effect from "effect/Effect"
@@ -61,8 +58,7 @@ import { topologyEvents } from "./events/topologyEvents.js"
 import type { ServedConnection } from "./connections/ServedConnection.js"
 import { replyTakerOf } from "./publishing/replies.js"
 
-/** Where its address cannot be had the server does not start, or starts without it, with a warning in the log or without a word. */
-export type AmqpListener = ListenOptions & { readonly ifUnavailable?: IfUnavailable }
+export type { AmqpListener }
 
 export interface AmqpServerOptions {
   readonly listeners: ReadonlyArray<AmqpListener>
@@ -75,16 +71,16 @@ export interface AmqpServerService {
   readonly listeners: ReadonlyArray<BoundListener>
   readonly hosts: VirtualHosts
   /** Which node has the virtual host of a tenant. */
-  home?(tenant: string): HostHomes.HostHome
+  home(tenant: string): HostHomes.HostHome
   /** Those of a tenant that are connected to this node. */
-  clients?(tenant: string): Iterable<AmqpClient>
+  clients(tenant: string): Iterable<AmqpClient>
   /** For who publishes and gets without a connection. */
-  readonly operatorAccess?: {
+  readonly operatorAccess: {
     readonly context: Pick<ConnectionContext, "options" | "counters" | "pipeline" | "blockedBy" | "nowMs" | "events">
     readonly authorizer: AuthorizerService
   }
   /** For the metrics that RabbitMQ's tools read. */
-  readonly meters?: MetersService
+  readonly meters: MetersService
 }
 
 export class AmqpServer extends Context.Service<AmqpServer, AmqpServerService>()("@effectmq/amqp/AmqpServer") {}
@@ -92,7 +88,7 @@ export class AmqpServer extends Context.Service<AmqpServer, AmqpServerService>()
 /** How often heartbeats are looked at. */
 const tickMs = 1000
 
-/** With `Metadata` and `Controller` its streams are topics, which the other protocols can read. */
+/** Its streams are topics, which the other protocols can read. */
 export const layerStrict = (
   options: AmqpServerOptions
 ): Layer.Layer<
@@ -100,18 +96,6 @@ export const layerStrict = (
   ListenError,
   Messaging | Definitions | Queues | Metadata | Controller | LoginNeeds | Audit | RecentErrors | Alarms | Network | Meters
 > => Layer.effect(AmqpServer, make(options))
-
-/**
- * @deprecated Use `layerStrict`. This falls back to `layerNone` for a missing `Tenancy`, `TenantQuotas`, `Alarms`, `Audit` or `RecentErrors`.
- * Without `Metadata` and `Controller`, only AMQP sees its streams.
- */
-export const layer = (
-  options: AmqpServerOptions
-): Layer.Layer<
-  AmqpServer,
-  ListenError,
-  Messaging | Definitions | Queues | Authenticator | Authorizer | Bans | Network | Meters
-> => Layer.provide(Layer.effect(AmqpServer, make(options)), OptionalParts.layerFallback())
 
 const make = (given: AmqpServerOptions) =>
   Effect.gen(function* () {
@@ -199,7 +183,7 @@ const make = (given: AmqpServerOptions) =>
       changes,
       dropped: dropped.report,
       events,
-      clusterName: () => definitions.clusterName?.(),
+      clusterName: () => definitions.clusterName(),
       pipeline,
       packets: yield* PacketTraces,
       nowMs,
@@ -304,7 +288,7 @@ const make = (given: AmqpServerOptions) =>
           identity: connection,
           clientId,
           user: username,
-          external: opened.principal?.().external,
+          external: opened.principal().external,
           address: output.remoteAddress,
           sinceMs,
           end,

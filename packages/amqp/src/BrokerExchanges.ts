@@ -33,7 +33,7 @@ import { fromPlain, toPlain } from "./messages/PlainProperties.js"
 import { fromHeaders, toHeaders } from "./messages/PropertyHeaders.js"
 import { noteUnroutable } from "./publishing/unroutable.js"
 
-type Context = NonNullable<AmqpServerService["operatorAccess"]>["context"]
+type Context = AmqpServerService["operatorAccess"]["context"]
 
 const empty = Buffer.alloc(0)
 const nobody = {}
@@ -72,7 +72,7 @@ const publish = (
   const own = { host, context, rights, exchange, message: given, tenant, clientId, user }
   const denial = denialOf(own)
   if (denial !== undefined) return done(denial)
-  const blocked = context.blockedBy?.()
+  const blocked = context.blockedBy()
   if (blocked !== undefined) return done(unavailable(`the node is ${blocked}`))
   const { message = given, refusal, trace } = (sender.skipsInterceptors === true ? undefined : passOwn(own)) ?? {}
   if (refusal !== undefined) return settleRefusal(refusal, done)
@@ -129,7 +129,7 @@ const consume = (host: VirtualHost, name: string, consumer: QueueConsumer): (() 
 export const offerExchanges = ({ home, hosts, operatorAccess }: AmqpServerService) =>
   Effect.gen(function* () {
     const publisher = Option.getOrUndefined(yield* Effect.serviceOption(BrokerPublisher))
-    if (publisher === undefined || operatorAccess === undefined) return
+    if (publisher === undefined) return
     const { context } = operatorAccess
     const run = yield* FiberSet.makeRuntime<never>()
     const withHost = (tenant: string, failed: PublishDone, use: (host: VirtualHost) => void): void => {
@@ -143,7 +143,7 @@ export const offerExchanges = ({ home, hosts, operatorAccess }: AmqpServerServic
         }
       }
       const host = hosts.get(tenant)
-      if (host?.isRestoring === false || (home?.(tenant).is ?? "here") !== "here") attempt(host)
+      if (host?.isRestoring === false || home(tenant).is !== "here") attempt(host)
       else run(Effect.map(hosts.open(tenant), () => attempt(hosts.get(tenant))))
     }
     const exchanges: Exchanges = {

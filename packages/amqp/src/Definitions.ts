@@ -43,20 +43,20 @@ export interface DefinitionsService {
   /** Clients that may be connected to the tenant; undefined: no limit. */
   connectionsMax(tenant: string): number | undefined
   /** Queues that the tenant may have; undefined: no limit. */
-  queuesMax?(tenant: string): number | undefined
+  queuesMax(tenant: string): number | undefined
   /** For the users of this name in all tenants together; undefined: no limits. */
-  userLimits?(name: string): AmqpLimits | undefined
-  clusterName?(): string
+  userLimits(name: string): AmqpLimits | undefined
+  clusterName(): string | undefined
   /** Of queues that name no type; undefined: classic. */
-  defaultQueueType?(tenant: string): string | undefined
+  defaultQueueType(tenant: string): string | undefined
   /** Brings this node's metadata up to date, or gives up after a while. */
   readonly catchUp?: Effect.Effect<void>
   /** Whether other nodes may have changed the definitions without this node's knowledge. */
-  isCutOff?(): boolean
+  isCutOff(): boolean
   /** The definition that is stored under the name of this one, with its id. */
   find?(tenant: string, definition: Definition): Definition | undefined
   /** Whether every new exchange and queue gets an id, so that `expected` tells a successor from a missing object. */
-  assignsIds?(): boolean
+  readonly assignsIds: boolean
   /** Whether the exchange is the source of a stored binding. */
   isSource?(tenant: string, exchange: string): boolean
   /** The exchange's stored bindings as they are now, in the order in which they are cheapest to delete. Each is decoded when it is read. */
@@ -120,8 +120,14 @@ export const layerMemory = (tenants: ReadonlyArray<string> = ["default"]): Layer
         return definitions && [...definitions.values()].sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind))
       },
       tenants: () => [...byTenant.keys()],
+      assignsIds: false,
       tenantsOfUser: () => [],
       connectionsMax: () => undefined,
+      queuesMax: () => undefined,
+      userLimits: () => undefined,
+      clusterName: () => undefined,
+      defaultQueueType: () => undefined,
+      isCutOff: () => false,
       submit: (tenant, changes) =>
         Effect.sync(() => {
           for (const { change, definition } of changes) {

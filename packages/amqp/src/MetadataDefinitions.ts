@@ -1,7 +1,6 @@
 /**
  * `Definitions` in the cluster's metadata: every node sees the same exchanges, queues, bindings and policies, in the same order.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { kindsInOrder as order, largeChangeOf, tenantOfKey } from "./metadata/largeChange.js"
@@ -24,8 +23,7 @@ import { Definitions, definitionKey, policyKind } from "./Definitions.js"
 import type { Binding } from "./exchanges/Binding.js"
 import type { Definition, DefinitionChange } from "./topology/Definition.js"
 
-/** `withBinders`: false while a node could not read them. */
-export const toStored = (definition: Definition, withBinders = true): AmqpDefinition => {
+export const toStored = (definition: Definition): AmqpDefinition => {
   switch (definition.kind) {
     case "exchange": {
       const { arguments: given, autoDelete, id, internal, name, type } = definition.exchange
@@ -38,7 +36,7 @@ export const toStored = (definition: Definition, withBinders = true): AmqpDefini
     case "binding": {
       const { arguments: given, binders, destination, destinationKind, routingKey, source } = definition.binding
       const stored = { kind: "binding", source, destination, destinationKind, routingKey, arguments: tableText(given) } as const
-      return withBinders && binders !== undefined ? { ...stored, binders } : stored
+      return binders === undefined ? stored : { ...stored, binders }
     }
     case "policy": {
       const { definition: given, isOperator: _, ...policy } = definition.policy
@@ -189,15 +187,14 @@ const make: Effect.Effect<DefinitionsService, never, Metadata | Controller> = Ef
       const stored = table.get(nameKey(tenant, amqpDefinitionKey(toStored(definition))))
       return stored && fromStored(stored)
     },
-    assignsIds: () => clusterHas(metadata.image(), "amqp-ids"),
+    assignsIds: true,
     isSource: (tenant, exchange) => metadata.image().amqpByKey.withPrefix(bindingsPrefix(tenant, exchange)).next().done !== true,
     bindingsFrom: (tenant, exchange) => bindingsWith(metadata.image(), bindingsPrefix(tenant, exchange)),
     submit: (tenant, changes, objects = [], unusedExchange) =>
       Effect.gen(function* () {
         const expected = objects.map((one) => toStored(one)).map((one) => ({ key: amqpDefinitionKey(one), id: amqpIdOf(one) }))
-        const withBinders = clusterHas(metadata.image(), "binders")
         const puts = changes.filter(({ change }) => change === "put")
-        const put = puts.map(({ definition }) => toStored(definition, withBinders))
+        const put = puts.map(({ definition }) => toStored(definition))
         const portions = portionsOf(deletedKeysOf(changes, yield* equalBindings(metadata.image(), tenant, changes)))
         const change = (fields: Partial<Parameters<typeof submitChange>[1]>) =>
           submitChange(controller, { tenant, put: [], deleted: [], expected, ...fields })

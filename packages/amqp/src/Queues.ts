@@ -8,7 +8,7 @@ import { scopedTime } from "@effectmq/messaging/scheduling/groupTime"
 import { MemoryBudget } from "@effectmq/queues/scheduling/MemoryBudget"
 import type { ForeignTopic, Queue, QueueDeclaration, QueueHost } from "@effectmq/queues/Queue"
 import { noStorage } from "@effectmq/queues/QueueStorage"
-import { type DeliveryLease, Turns } from "@effectmq/queues/scheduling/Turns"
+import { type AdoptionLease, Turns } from "@effectmq/queues/scheduling/Turns"
 import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import type { Scope } from "effect/Scope"
 import { systemTime } from "@effectmq/runtime/clock/Time"
@@ -36,7 +36,7 @@ export interface QueuesService {
   /** As `QueueServerPorts.releaseSourceIds`. */
   readonly releaseSourceIds?: ((before: string) => void) | undefined
   /** Lets the consumers of other nodes keep their deliveries when the queues get a new owner. */
-  readonly adoption?: { wait(gate: DeliveryLease): void; readonly whenSettled: Queue["whenSettled"] } | undefined
+  readonly adoption?: { wait(gate: AdoptionLease): void; readonly whenSettled: Queue["whenSettled"] } | undefined
   /** @throws AmqpError where an argument makes no sense */
   declaration(definition: QueueDefinition, policy: Policy | undefined): QueueDeclaration
   /** @throws AmqpError where something else has the name, so that there can be no such queue */

@@ -17,7 +17,7 @@ import { emptyTable, long, tableOf } from "../src/codec/FieldTable.js"
 import { definitionKey, Definitions, DefinitionsError, type DefinitionsService } from "../src/Definitions.js"
 import type { QueueDefinition } from "../src/topology/Definition.js"
 import type { HostedQueue } from "../src/topology/Topology.js"
-import type { Done } from "../src/hosts/VirtualHost.js"
+import type { Done } from "../src/hosts/HostPorts.js"
 import type { HomeHost } from "../src/cluster/HomeHost.js"
 import { MirrorSession } from "../src/cluster/MirrorSession.js"
 import { toSent } from "../src/cluster/sentDefinitions.js"
@@ -325,11 +325,11 @@ it("a mirror's calls for a deleted queue or exchange leave their successors alon
     send: (frame: Uint8Array) => peer().onFrame(frame),
     close: () => {}
   })
-  const home = Object.assign(host, { mirrorsByGroup: new Map(), placementOf: ({ id }: HostedQueue) => ({ group: 1, id }) })
+  const home = Object.assign(host, { mirrorsByEndpoint: new Map(), placementOf: ({ id }: HostedQueue) => ({ group: 1, id }) })
   let answered = (_errorCode: string | undefined) => {}
   const session: MirrorSession = new MirrorSession(
     linkTo(() => mirror),
-    { time, open: (_, done) => done(home as unknown as HomeHost), reply: () => {} }
+    { time, open: (_, done) => done(home as unknown as HomeHost), isHome: () => true, reply: () => {} }
   )
   const mirror: Wire<FromMirror, FromHome> = new Wire<FromMirror, FromHome>(
     linkTo(() => session.wire),
@@ -339,7 +339,7 @@ it("a mirror's calls for a deleted queue or exchange leave their successors alon
       closed: () => {}
     }
   )
-  mirror.control({ is: "hello", tenant: "default" })
+  mirror.control({ is: "hello", tenant: "default", knowsBehind: true, mirrorId: "mirror" })
   const call = (request: MirrorCall) =>
     new Promise((resolve) => {
       answered = resolve
@@ -354,7 +354,7 @@ it("a mirror's calls for a deleted queue or exchange leave their successors alon
   ]).toEqual([undefined, undefined, undefined, "notFound"])
   expect(stored()).toEqual(["exchange", "queue", "binding"])
 
-  // A mirror of release 0.7.0 sends no id for an exchange.
+  // A mirror sends no id for an exchange that it has not heard of yet.
   await call({ is: "delete-exchange", name: "events", ifUnused: false })
   expect(stored()).toEqual(["queue"])
 })

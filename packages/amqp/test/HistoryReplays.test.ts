@@ -3,11 +3,13 @@ import { workUnitsPerTurn } from "@effectmq/network/budgets/ConnectionBudget"
 import * as Effect from "effect/Effect"
 import { expect, it, onTestFinished, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
-import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
+import { VirtualHost } from "../src/hosts/VirtualHost.js"
+import type { HostPorts } from "../src/hosts/HostPorts.js"
 import { EventPublisher } from "../src/events/EventPublisher.js"
 import { eventExchange } from "../src/hosts/EventSink.js"
 import { work } from "@effectmq/queues/scheduling/Work"
 import { idOf, messageOf } from "./QueueWorld.js"
+import { hostPorts } from "./hostPorts.js"
 
 const bindingOf = (source: string, destination: string) =>
   ({ source, destination, destinationKind: "exchange", routingKey: "#", arguments: emptyTable }) as const
@@ -24,7 +26,7 @@ const start = (room: number) => {
   }
   const topicsLoad = { givenCount: 0, isCongested: () => false, isFull: () => topics.shared.length >= topics.room }
   const keep: HostPorts["keep"] = (_, kept) => kept(undefined)
-  const host = new VirtualHost("/", { random: () => 0, keep, share, topicsLoad } as Partial<HostPorts> as HostPorts)
+  const host = new VirtualHost("/", hostPorts({ keep, share, topicsLoad }))
   const common = { durable: false, autoDelete: false, internal: false, arguments: emptyTable }
   host.declareExchange({ ...common, name: "history", type: "x-recent-history" }, () => {})
   for (let id = 0; id < 5; id++)

@@ -12,6 +12,7 @@ it("ends the connection if a frame that has waited hits a bug, and does not dist
     budget: { charge: () => false },
     context: {
       counters: {},
+      changes: { catchUp: nothing },
       pressure: { takeHigh: nothing, takeAlarmed: nothing },
       nowMs: () => 0,
       log: (_level: string, _message: string, { error }: { error: string }) => events.push(error.split("\n")[0] as string)
@@ -40,6 +41,7 @@ it.each(["has caught up", "has left"])("takes no frame of a virtual host that is
     budget: { yield: (task: () => void) => task() },
     context: {
       counters: {},
+      changes: { catchUp: nothing },
       pressure: { takeHigh: nothing, takeAlarmed: nothing },
       nowMs: () => 0,
       after: (_ms: number, task: () => void) => timers.push(task)

@@ -3,7 +3,6 @@
  */
 import { Table } from "@effectmq/metadata/core/image/Table"
 import * as MetadataStore from "@effectmq/metadata/MetadataStore"
-import { formOf } from "@effectmq/schemas/metadata/Forms"
 import * as Effect from "effect/Effect"
 import * as Layer from "effect/Layer"
 import { expect, it, onTestFinished, vi } from "vitest"
@@ -51,16 +50,8 @@ it("a queue that has just been read is looked up again only if the definitions h
     expect([second, definitions.find?.("default", second)]).toMatchObject([{ queue: { name: "b" } }, undefined])
   }).pipe(Effect.provide(Layer.provide(MetadataDefinitions.layer, MetadataStore.layerMemory())), Effect.runPromise))
 
-it("a binding is stored with its binders in a form of its own", () => {
-  const binders = [{ user: "ann", clientId: "app" }]
-  const binding = { source: "amq.topic", destination: "q", destinationKind: "queue", routingKey: "#", binders } as const
-  const forms = [true, false].map((withBinders) => {
-    const definition = MetadataDefinitions.toStored(
-      { kind: "binding", binding: { ...binding, arguments: new Map() } },
-      withBinders
-    )
-    const event = { _tag: "AmqpPut", tenant: "default", definition }
-    return formOf(event)
-  })
-  expect(forms).toEqual([3, 1])
+it.each([{ binders: [{ user: "ann", clientId: "app" }] }, {}])("a binding is read as it was stored: %o", (more) => {
+  const ends = { source: "amq.topic", destination: "q", destinationKind: "queue" } as const
+  const definition: Definition = { kind: "binding", binding: { ...ends, routingKey: "#", arguments: new Map(), ...more } }
+  expect(MetadataDefinitions.fromStored(MetadataDefinitions.toStored(definition))).toStrictEqual(definition)
 })

@@ -18,7 +18,8 @@ import { emptyTable } from "../src/codec/FieldTable.js"
 import * as Definitions from "../src/Definitions.js"
 import type { Definition } from "../src/topology/Definition.js"
 import type { HostedQueue } from "../src/topology/Topology.js"
-import type { Done, HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
+import type { VirtualHost } from "../src/hosts/VirtualHost.js"
+import type { Done, HostPorts } from "../src/hosts/HostPorts.js"
 import type { GroupQueues } from "../src/cluster/GroupQueues.js"
 import { type HeldMirror, objectsOf } from "../src/cluster/Holdings.js"
 import { HomeHost } from "../src/cluster/HomeHost.js"
@@ -130,7 +131,7 @@ export const start = async () => {
       listeners.set(mirror, resolve)
       const session: MirrorSession = new MirrorSession(
         linkTo(endpoints.get(mirror) as number, () => wire),
-        { time, open: (_, done) => done(home), reply: () => {} }
+        { time, open: (_, done) => done(home), isHome: () => true, reply: () => {} }
       )
       const wire: ReturnType<MirrorHost["connected"]> = mirror.connected(linkTo(1, () => session.wire))
     })

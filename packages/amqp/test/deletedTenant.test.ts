@@ -11,10 +11,11 @@ import * as Effect from "effect/Effect"
 import { expect, it, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
 import type { Definition } from "../src/topology/Definition.js"
-import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
+import { VirtualHost } from "../src/hosts/VirtualHost.js"
 import { publishMetadataEvents } from "../src/events/metadataEvents.js"
 import { largeChangeOf } from "../src/metadata/largeChange.js"
 import { fromStored, toStored } from "../src/MetadataDefinitions.js"
+import { hostPorts } from "./hostPorts.js"
 
 const exchangeOf = (name: string, durable = true): Definition => ({
   kind: "exchange",
@@ -53,7 +54,7 @@ it("reads only the policies of a large deleted tenant in the turn of its deletio
 })
 
 it("clears the transient exchanges of a virtual host without reading the durable ones", () => {
-  const host = new VirtualHost("large", { random: () => 0 } as HostPorts)
+  const host = new VirtualHost("large", hostPorts())
   for (const definition of [exchangeOf("stored"), exchangeOf("transient", false)]) host.apply({ change: "put", definition })
   const { topology } = host
   const walks = vi.spyOn(topology.exchangesByName, "values")

@@ -22,7 +22,8 @@ import { Definitions, DefinitionsError } from "../src/Definitions.js"
 import type { Routed } from "../src/exchanges/Matcher.js"
 import { findRoute } from "../src/routing/Route.js"
 import type { HostedQueue } from "../src/topology/Topology.js"
-import type { Done, VirtualHost } from "../src/hosts/VirtualHost.js"
+import type { VirtualHost } from "../src/hosts/VirtualHost.js"
+import type { Done } from "../src/hosts/HostPorts.js"
 import { nil } from "../src/codec/amqp10/Value.js"
 import { manage, type Response } from "../src/amqp10/management/manage.js"
 import { checkPolicyRetention } from "../src/admin/rights/checkPolicyRetention.js"
@@ -363,10 +364,10 @@ const connectMirror = async (host: VirtualHost, control: (received: FromHome) =>
     send: (frame: Uint8Array) => peer().onFrame(frame),
     close: () => {}
   })
-  const home = Object.assign(host, { mirrorsByGroup: new Map(), placementOf: ({ id }: HostedQueue) => ({ group: 1, id }) })
+  const home = Object.assign(host, { mirrorsByEndpoint: new Map(), placementOf: ({ id }: HostedQueue) => ({ group: 1, id }) })
   const session: MirrorSession = new MirrorSession(
     linkTo(() => mirror),
-    { time, open: (_, done) => done(home as unknown as HomeHost), reply: () => {} }
+    { time, open: (_, done) => done(home as unknown as HomeHost), isHome: () => true, reply: () => {} }
   )
   const mirror: Wire<FromMirror, FromHome> = new Wire<FromMirror, FromHome>(
     linkTo(() => session.wire),
@@ -375,7 +376,7 @@ const connectMirror = async (host: VirtualHost, control: (received: FromHome) =>
   )
   host.topology.watcher = (change, hosted) => session.changed(change, hosted)
   slowClock()
-  mirror.control({ is: "hello", tenant: "default" })
+  mirror.control({ is: "hello", tenant: "default", knowsBehind: true, mirrorId: "mirror" })
   await Promise.resolve()
 }
 

@@ -4,11 +4,9 @@
 import type { NodeLinkHandler } from "@effectmq/network/nodes/NodeTransport"
 import { QueueLink } from "@effectmq/queues/links/client/QueueLink"
 import { QueueServer } from "@effectmq/queues/links/server/QueueServer"
-import { plainSettings } from "@effectmq/queues/QueueSettings"
 import { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import { expect, it, vi } from "vitest"
 import { emptyTable } from "../src/codec/FieldTable.js"
-import type { HostPorts } from "../src/hosts/VirtualHost.js"
 import type { GroupQueues } from "../src/cluster/GroupQueues.js"
 import { HomeHost } from "../src/cluster/HomeHost.js"
 import { MirrorHost } from "../src/cluster/MirrorHost.js"
@@ -16,6 +14,7 @@ import { MirrorSession } from "../src/cluster/MirrorSession.js"
 import type { PlacingPorts } from "../src/cluster/PlacingHost.js"
 import { linkTo } from "./linkTo.js"
 import { messageOf, QueueWorld } from "./QueueWorld.js"
+import { hostPorts } from "./hostPorts.js"
 
 /** The home is group 1, the mirror group 2, and group 3 has the queues. It opens only the last one, so the home's backlog never gets there. */
 const start = async () => {
@@ -39,7 +38,7 @@ const start = async () => {
     })
     return { groupId, epoch: 1, time, link: () => link, streamFacts: () => ({}) } as unknown as GroupQueues
   }
-  const ports = { random: () => 0, settingsOf: () => plainSettings } as unknown as HostPorts
+  const ports = hostPorts()
   const home = new HomeHost("/", ports, "default", {} as PlacingPorts, groupOf(1))
   home.isRestoring = true
   for (let at = 0; at < 1100; at++) {
@@ -50,7 +49,7 @@ const start = async () => {
   home.restored()
   const session: MirrorSession = new MirrorSession(
     linkTo(2, () => wire),
-    { time, open: (_, done) => done(home), reply: () => {} }
+    { time, open: (_, done) => done(home), isHome: () => true, reply: () => {} }
   )
   const ready = vi.fn()
   const mirrorPorts = {
@@ -74,7 +73,7 @@ const start = async () => {
     }
     return world.accepted.length > 0
   }
-  return { mirror, publish, session }
+  return { publish }
 }
 
 it("has the home attach a queue ahead of its backlog when a client of a mirror uses it", async () => {
@@ -82,17 +81,9 @@ it("has the home attach a queue ahead of its backlog when a client of a mirror u
   expect(await publish()).toBe(true)
 })
 
-it("sends no such request to the home of an older release, which would end the link", async () => {
-  const { mirror, publish, session } = await start()
-  mirror.control({ is: "ready" }, undefined)
-  const control = vi.spyOn(session, "control")
-  expect(await publish()).toBe(false)
-  expect(control).not.toHaveBeenCalled()
-})
-
 it("gives a new mirror nothing if the virtual host has moved while the mirror waited", () => {
   const world = new QueueWorld()
-  const ports = { random: () => 0 } as unknown as HostPorts
+  const ports = hostPorts()
   const home = new HomeHost("/", ports, "default", {} as PlacingPorts, {} as GroupQueues)
   const link = { peerNodeId: 2, peerAddress: "", saturated: false, send: vi.fn(), close: vi.fn() }
   const session = new MirrorSession(link, {
@@ -101,8 +92,8 @@ it("gives a new mirror nothing if the virtual host has moved while the mirror wa
     isHome: () => false,
     reply: () => {}
   })
-  session.control({ is: "hello", tenant: "default" }, undefined)
-  expect([link.close.mock.calls, link.send.mock.calls, home.mirrorsByGroup.size]).toEqual([
+  session.control({ is: "hello", tenant: "default", knowsBehind: true, mirrorId: "mirror" }, undefined)
+  expect([link.close.mock.calls, link.send.mock.calls, home.mirrorsByEndpoint.size]).toEqual([
     [["the virtual host has moved"]],
     [],
     0

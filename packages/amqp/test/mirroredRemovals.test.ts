@@ -6,22 +6,13 @@ import { expect, it, vi } from "vitest"
 import { emptyTable, text, tableOf } from "../src/codec/FieldTable.js"
 import type { Routed } from "../src/exchanges/Matcher.js"
 import { findRoute } from "../src/routing/Route.js"
-import { Topology } from "../src/topology/Topology.js"
 import type { VirtualHost } from "../src/hosts/VirtualHost.js"
 import type { MirrorHost } from "../src/cluster/MirrorHost.js"
-import { MirrorSession } from "../src/cluster/MirrorSession.js"
 import { bind, declareExchange, declareQueue, exchangeOf, outcomeOf, start } from "./MirroredWorld.js"
-import { linkTo } from "./linkTo.js"
 import { messageOf } from "./QueueWorld.js"
 import { slowClock } from "./slowClock.js"
 
 const many = thresholds.bindingsAtOnce + 1
-
-/** A mirror of an older release removes all bindings together with their queue or exchange. */
-const makeOlder = ({ topology }: MirrorHost): void => {
-  topology.removeQueue = (name) => Topology.prototype.removeQueue.call(topology, name)
-  topology.removeExchange = (name) => Topology.prototype.removeExchange.call(topology, name)
-}
 
 it.each(["queue", "exchange"] as const)(
   "gives the successor of a deleted %s only its own bindings on every mirror",
@@ -29,8 +20,7 @@ it.each(["queue", "exchange"] as const)(
     const { connect, home } = await start()
     await Promise.all([declareExchange(home, "events"), declareQueue(home, "jobs")])
     await bind(home, "events", "jobs", many)
-    const [mirror, older] = [await connect(), await connect()]
-    makeOlder(older)
+    const mirror = await connect()
     let leftCount: number | undefined
     mirror.topology.observer = ({ change, definition }) => {
       if (change === "deleted" && definition.kind === kind) leftCount = mirror.topology.bindingCount
@@ -43,7 +33,7 @@ it.each(["queue", "exchange"] as const)(
     await bind(mirror, "events", "jobs")
 
     expect(leftCount).toBe(many)
-    for (const { topology } of [home, mirror, older, await connecting]) {
+    for (const { topology } of [home, mirror, await connecting]) {
       expect(topology.bindingsOf("exchange", "events").map(({ routingKey }) => routingKey)).toEqual(["k0"])
       expect([topology.bindingCount, topology.bindingCountTo("queue", "jobs")]).toEqual([1, 1])
     }
@@ -93,7 +83,7 @@ it.each([
   await bind(home, "amq.direct", "first", bindingCount)
   await connect()
   home.clear()
-  expect(home.mirrorsByGroup.size).toBe(mirrorCount)
+  expect(home.mirrorsByEndpoint.size).toBe(mirrorCount)
   expect((await connect()).topology.queuesByName.size).toBe(0)
 })
 
@@ -102,7 +92,7 @@ it("drops the mirrors of a tenant with very many transient exchanges, and gives 
   for (let at = 0; at < 3000; at++) await declareExchange(home, `x${at}`)
   await connect()
   home.clear()
-  expect(home.mirrorsByGroup.size).toBe(0)
+  expect(home.mirrorsByEndpoint.size).toBe(0)
   const mirror = await connect()
   await declareExchange(mirror, "x2999")
   expect([...mirror.topology.transientExchanges].map(({ id }) => id)).toEqual([home.exchangeNamed("x2999").id])
@@ -135,16 +125,6 @@ it("lets no mirror confirm a message while the home is behind", async () => {
   home.setBehind(false)
   await declareQueue(home, "later")
   expect(await Promise.all(mirrors.map(publish))).toEqual([true, true])
-})
-
-it("drops the mirror of an older release when the home falls behind", async () => {
-  const { home, time } = await start()
-  const link = linkTo(2, () => ({ onClose: () => {}, onFrame: () => {} }))
-  const session = new MirrorSession(link, { time, open: (_, done) => done(home), reply: () => {} })
-  session.control({ is: "hello", tenant: "default" }, undefined)
-  expect(home.mirrorsByGroup.size).toBe(1)
-  home.setBehind(true)
-  expect(home.mirrorsByGroup.size).toBe(0)
 })
 
 /** Returns a function that tells the highest number of changes in one turn. Every look at the clock takes a millisecond, so that jobs pause. */

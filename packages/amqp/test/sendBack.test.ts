@@ -4,7 +4,8 @@ import * as Fiber from "effect/Fiber"
 import { expect, it } from "vitest"
 import type { VirtualHost } from "../src/hosts/VirtualHost.js"
 import { sendBack } from "../src/publishing/sendBack.js"
-import { bury, type Death } from "../src/queue/Deaths.js"
+import { bury } from "../src/queue/Deaths.js"
+import type { Death } from "@effectmq/queues/messages/Death"
 import { messageOf } from "./QueueWorld.js"
 
 it.each([

@@ -4,10 +4,7 @@
 import type { Queue } from "@effectmq/queues/Queue"
 import * as Effect from "effect/Effect"
 import { expect, it } from "vitest"
-import { emptyTable } from "../src/codec/FieldTable.js"
-import { type HostPorts, VirtualHost } from "../src/hosts/VirtualHost.js"
 import { wakeInSteps } from "../src/hosts/wakeQueues.js"
-import { QueueWorld } from "./QueueWorld.js"
 
 /** Returns how many queues were woken in each turn. */
 const countsPerTurn = async (
@@ -38,12 +35,4 @@ it.each([{ ready: 1 }, { expiresMs: 1000 }])("wakes at most 100 queues in a turn
 
 it.each([{}, { fault: "not open", expiresMs: 1000 }])("takes few turns for queues without work: %o", async (given) => {
   expect((await countsPerTurn(20_000, given)).length).toBeLessThanOrEqual(51)
-})
-
-it("yields no values from `resumeQueues`, as programs written against 0.8.0 expect", () => {
-  const host = new VirtualHost("/", { random: () => 0 } as HostPorts)
-  const definition = { name: "q", durable: true, autoDelete: false, arguments: emptyTable }
-  host.topology.addQueue({ id: "one", isDeleted: false, definition, queue: new QueueWorld().queue(), owner: undefined })
-  const job: Generator<void> = host.resumeQueues()
-  expect(Array.from(job, (value) => typeof value)).toEqual(["undefined"])
 })

@@ -21,9 +21,9 @@ export type ReadCallback = (found: ReadonlyArray<StoredMessage>, nextOffset: num
 
 export interface LaneStore {
   /** No other store has this name, not even that of a later queue with the same name. */
-  readonly name?: string
+  readonly name: string
   /** The source ids of the messages that it has stored. `append` adds that of its message, which must not be a repeat. */
-  sources?(): DestinationSources | undefined
+  sources(): DestinationSources | undefined
   /**
    * Puts the message behind all others, at the end of the tick; answers its offset, which `entry` gets too. The publisher is told when it
    * is durable, or refused.
@@ -50,9 +50,9 @@ export interface LaneStore {
   /** Everything before this offset may have been given out. */
   givenOut(offset: number): void
   /** Whether the previous owner has crashed. It may then have delivered messages that it never stored. */
-  readonly followsCrash?: boolean
+  readonly followsCrash: boolean
   /** Reads report everything before this offset as given out. */
-  wasGivenOut?(offset: number): void
+  wasGivenOut(offset: number): void
 }
 
 /** Whom a store tells what happens to it. */

@@ -2,9 +2,14 @@
  * A classic or quorum queue: what enters, who gets it, and what becomes of it. It runs no effect, reads no clock of its own and knows no
  * disk: `Turns` says when, `LaneStore` keeps.
  *
- * Invariants
- * - Nothing is delivered, expired, dropped or purged while the deliveries of an earlier owner are still unknown.
- * - In a turn: late publishes enter, consumers get what they can take, what is over the limits or expired leaves, publishers are told.
+ * | phase      | publishes                      | deliveries, expiry and limits | gets, purges and `whenSettled` |
+ * | ---------- | ------------------------------ | ----------------------------- | ------------------------------ |
+ * | `adopting` | enter, or wait if it is full   | none                          | wait for the end of the phase  |
+ * | `serving`  | enter, or overflow             | in each turn                  | are answered                   |
+ * | `removed`  | are confirmed and dropped      | none                          | are answered                   |
+ *
+ * In a turn of a serving queue, consumers get what they can take, late publishes enter, messages that are over the limits or expired leave,
+ * and publishers are answered.
  */
 import type { StorageError } from "@effectmq/storage/StorageError"
 import type * as Effect from "effect/Effect"
@@ -50,6 +55,8 @@ import { peekLanes } from "./lanes/peekLanes.js"
 /** Bytes of messages without a store that consumers may hold before the queue waits for them. */
 const heldBytesMax = 64 * 1024 * 1024
 
+type Phase = "adopting" | "serving" | "removed"
+
 interface Late {
   readonly message: QueueMessage
   readonly publisher: Publisher | undefined
@@ -76,6 +83,7 @@ export class MessageQueue extends Lanes implements Queue, TurnTaker, Subscriptio
   private redeliveredCount = 0
   private acknowledgedCount = 0
   private observers: Observers | undefined
+  /** The state of the phase `adopting`. It is created on demand, and dropped by the first turn after that phase. */
   private adoption: Adoption | undefined
   private readonly claims = new Claims<QueueSubscription, Entry>()
 
@@ -98,6 +106,16 @@ export class MessageQueue extends Lanes implements Queue, TurnTaker, Subscriptio
     if (this.settings.expiresMs !== undefined || this.readyCount > 0) this.wake()
   }
 
+  /** Asking starts the adoption of the shard group. If the answer is `adopting`, the queue is woken when that has changed. */
+  private phase(): Phase {
+    if (this.isRemoved) return "removed"
+    return this.adoption?.isReading === true || this.turns.adoption?.allows(this, this.storage) === false ? "adopting" : "serving"
+  }
+
+  get mayLoad(): boolean {
+    return this.adoption?.isReading !== true
+  }
+
   counts(): QueueCounts {
     return {
       ready: this.readyCount + this.late.length,
@@ -113,7 +131,7 @@ export class MessageQueue extends Lanes implements Queue, TurnTaker, Subscriptio
   }
 
   whenCurrent(callback: () => void): void {
-    if (!this.isMarked && !this.isAdopting() && !this.waitsForStore()) return callback()
+    if (!this.isMarked && this.phase() !== "adopting" && !this.waitsForStore()) return callback()
     this.observers ??= new Observers(this.turns.time)
     this.observers.add(this.enteredCount + this.late.length, callback)
   }
@@ -156,22 +174,39 @@ export class MessageQueue extends Lanes implements Queue, TurnTaker, Subscriptio
   takeTurn(nowMs: number): void {
     this.isMarked = false
     const wasBehind = this.deadLetters.isBehind && !this.isRemoved
-    const isAdopting = this.isAdopting()
-    if (!isAdopting && this.adoption !== undefined) this.endAdoption(this.adoption)
+    if (this.phase() === "adopting") return this.takeAdoptingTurn(nowMs, wasBehind)
+    this.endAdoption()
     if (!this.isRemoved && this.host.isRestoring !== true) {
-      if (this.resting.count > 0) this.resting.takeDue(nowMs, (entry) => this.giveBack(entry))
+      this.endRests(nowMs)
       // Messages that wait only for the lease neither expire nor overflow.
-      const isOffered = !isAdopting && this.serve(nowMs)
-      while (this.late.length > 0 && !isAdopting) this.admit(this.late.shift() as Late, nowMs)
+      const isOffered = this.serve(nowMs)
+      while (this.late.length > 0) this.admit(this.late.shift() as Late, nowMs)
       if (isOffered) this.keepWithinLimits(nowMs)
-      for (const lane of this.lanes) lane.endTurn(isOffered)
-      this.deadLetters.send(nowMs)
-      if (wasBehind && !this.deadLetters.isBehind) this.wake()
+      this.endTurn(nowMs, isOffered, wasBehind)
       if (isOffered) this.lookAhead(nowMs)
     }
     this.receipts.send()
-    if (this.observers?.isEmpty === false && !this.deadLetters.isBehind && !wasBehind && !isAdopting)
+    if (this.observers?.isEmpty === false && !this.deadLetters.isBehind && !wasBehind)
       this.observers.notify(this.waitsForStore() ? this.enteredCount - this.readyCount : undefined)
+  }
+
+  /** No ready message leaves, because a consumer of the earlier owner may have it. */
+  private takeAdoptingTurn(nowMs: number, wasBehind: boolean): void {
+    if (this.host.isRestoring !== true) {
+      this.endRests(nowMs)
+      this.endTurn(nowMs, false, wasBehind)
+    }
+    this.receipts.send()
+  }
+
+  private endRests(nowMs: number): void {
+    if (this.resting.count > 0) this.resting.takeDue(nowMs, (entry) => this.giveBack(entry))
+  }
+
+  private endTurn(nowMs: number, isOffered: boolean, wasBehind: boolean): void {
+    for (const lane of this.lanes) lane.endTurn(isOffered)
+    this.deadLetters.send(nowMs)
+    if (wasBehind && !this.deadLetters.isBehind) this.wake()
   }
 
   /** The next message that can be given out. What has expired before it leaves. */
@@ -316,19 +351,15 @@ export class MessageQueue extends Lanes implements Queue, TurnTaker, Subscriptio
     })
   }
 
-  /** If the result is true, the queue is woken when that has changed. */
-  private isAdopting(): boolean {
-    return !this.isRemoved && (this.adoption?.isReading === true || this.turns.adoption?.allows(this, this.storage) === false)
+  private afterAdoption(request: () => void): void {
+    if (this.phase() === "adopting") (this.adoption ??= new Adoption()).defer(request)
+    else request()
   }
 
-  private afterAdoption(task: () => void): void {
-    if (this.isAdopting()) (this.adoption ??= new Adoption()).waiting.push(task)
-    else task()
-  }
-
-  private endAdoption({ waiting }: Adoption): void {
+  private endAdoption(): void {
+    const { adoption } = this
     this.adoption = undefined
-    for (const task of waiting) task()
+    adoption?.end()
   }
 
   storeUnstored(delivery: Delivery): void {
@@ -337,7 +368,7 @@ export class MessageQueue extends Lanes implements Queue, TurnTaker, Subscriptio
 
   get(noAck: boolean, callback: GetCallback): void {
     this.touch()
-    const isNext = this.getting.length + this.late.length === 0 && !this.isAdopting() && this.mayDeliver(true)
+    const isNext = this.getting.length + this.late.length === 0 && this.phase() !== "adopting" && this.mayDeliver(true)
     const entry = isNext ? this.first(this.turns.now()) : undefined
     if (entry !== undefined || (isNext && this.readyCount === 0)) this.answer(entry, noAck, callback)
     else {

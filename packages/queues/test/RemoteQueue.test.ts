@@ -445,6 +445,10 @@ it("begins to attach only a few waiting queues in each turn, so that clients are
   const turnOfEach: Array<number> = []
   let turn = 0
   const idleQueue = (): LinkedQueue => ({
+    isAttached: false,
+    isResumable: false,
+    isOverdue: false,
+    resume: () => {},
     attach: () => {},
     detached: () => {},
     takeTurn: () => void turnOfEach.push(turn),

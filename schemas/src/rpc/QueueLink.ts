@@ -4,8 +4,7 @@
  * | operation | from   | fields                                                                     |
  * | --------- | ------ | -------------------------------------------------------------------------- |
  * | control   | both   | size, JSON of a `QueueRequest` or `QueueNotice`, 1 and a message or 0      |
- * | publish   | user   | handle, message. Publishes are numbered from 0                             |
- * | sourced   | user   | 16 bytes of a source id, then as `publish`. Only after `takesSourceIds`    |
+ * | sourced   | user   | 16 bytes of a source id, handle, message. Publishes are numbered from 0    |
  * | copy      | user   | source id, handle: the last message again. Only after `releasesSourceIds`  |
  * | settle    | user   | `QueueSettlement`, delivery                                                |
  * | credit    | user   | consumer, deliveries taken, most deliveries, most bytes: all since it began |
@@ -35,9 +34,9 @@ export type ConsumersRequest = typeof ConsumersRequest.Type
 export const ConsumersAnswer = kind("answer", { willResume: Schema.Boolean })
 export type ConsumersAnswer = typeof ConsumersAnswer.Type
 
+/** The number 1 is retired. */
 export const QueueOperation = {
   control: 0,
-  publish: 1,
   settle: 2,
   credit: 3,
   receipts: 4,
@@ -47,7 +46,6 @@ export const QueueOperation = {
   repeat: 8,
   claim: 9
 } as const
-/** A node of release 0.6.0 takes `countedRelease` for `release`. */
 export const QueueSettlement = { ack: 0, reject: 1, release: 2, fail: 3, countedRelease: 4 } as const
 export const QueueReceipt = { accepted: 0, refusedByRule: 1, failed: 2 } as const
 export const messageFlag = { persistent: 1, hasDied: 2, sameHead: 4, framed: 8 } as const
@@ -126,7 +124,7 @@ const Settings = Schema.Struct({
   engine: OptionalText,
   /** When it opens, it takes the messages that an earlier queue of its name has left. */
   recoversLeftovers: OptionalFlag,
-  /** Set while a conditional deletion is under way: publishers are answered only when its outcome is known. Releases before 0.7.1 ignore it. */
+  /** Set while a conditional deletion is under way: publishers are answered only when its outcome is known. */
   withholdsReceipts: OptionalFlag
 })
 export type QueueSettings = typeof Settings.Type
@@ -171,10 +169,10 @@ export type ResumedConsumer = typeof ResumedConsumer.Type
 /** Each with a `call` gets one `answer`. */
 export const QueueRequest = orLaterKinds(
   Schema.Union([
-    /** With `needsProof`, `current` is answered after the group has confirmed its ownership. Releases before 0.7.1 ignore that field. */
+    /** With `needsProof`, `current` is answered after the group has confirmed its ownership. */
     kind(["current", "settled", "purge", "get"], { call, handle, needsProof: OptionalFlag }),
-    /** First. It ends an older link of that name and group. `repeats`: the user sends unanswered publishes again, as it does since 0.9.0. */
-    kind("hello", { name: Schema.Number, epoch: Schema.Number, repeats: OptionalFlag, linkId: OptionalText }),
+    /** First. It ends an older link of that name and group. `repeats` is always true. Without it, a leaving server of release 0.10.0 still takes publishes. */
+    kind("hello", { name: Schema.Number, epoch: Schema.Number, repeats: Schema.Boolean, linkId: OptionalText }),
     /** The tenant and the name identify a queue that has no lasting id. */
     kind("resume", {
       handle,
@@ -196,7 +194,6 @@ export const QueueRequest = orLaterKinds(
     }),
     /** With the `id` of a queue that was resumed. */
     kind("detach", { handle, id: OptionalText }),
-    /** Releases before 0.7.1 ignore `expectsConsumer`, and `isLost` of a cancel. Those before 0.9.0 ignore `hadConsumer`. */
     kind("touch", { handle, expectsConsumer: OptionalFlag, hadConsumer: OptionalFlag }),
     /** Answered once with each message and `hasMore`, then once without. */
     kind("peek", { call, handle, countMax: SentNumber }),
@@ -214,8 +211,7 @@ export const QueueRequest = orLaterKinds(
     kind("letter-routed", { letter: Schema.Number, ...LetterOutcome.fields })
   ])
 )
-/** The parameters remain for programs written against 0.6.0. */
-export type QueueRequest<_Declaration = never, _Settings = never, _Options = never> = typeof QueueRequest.Type
+export type QueueRequest = typeof QueueRequest.Type
 
 /** The requests of a union that get an answer, before they are given their number. */
 export type WithoutCall<A> = A extends { readonly call: number } ? Omit<A, "call"> : never
@@ -224,16 +220,15 @@ const QueueAnswer = Schema.Struct({
   isDone: Schema.Boolean,
   state: Schema.optional(LinkedQueueState),
   states: Schema.optional(Schema.Array(Schema.Tuple([handle, LinkedQueueState]))),
-  /** The next call `states` continues with other queues. Since 0.7.1. */
+  /** The next call `states` continues with other queues. */
   hasMoreStates: OptionalFlag,
   /** Messages purged, or left behind a get; the position of a stream's consumer. */
   count: Limit,
   delivery: Schema.optional(LinkedDelivery),
-  /** Of an attach: the server knows the operation `sourced`. Since 0.7.1. */
-  takesSourceIds: OptionalFlag,
-  /** Of an attach: the server knows `release-ids` and `copy`. False if its queues keep no source ids. Since 0.9.0. */
+  /** Of an attach: whether the server's queues keep source ids. Only then may the user send `release-ids` and `copy`. */
   releasesSourceIds: OptionalFlag,
-  /** Of an attach: the server knows the operation `repeat`. Since 0.10.0. */
+  /** These two are true in the answer to every attach. A user of release 0.10.0 needs them to send `sourced` and `repeat`. */
+  takesSourceIds: OptionalFlag,
   takesRepeats: OptionalFlag,
   /** Of a consume on a resumable link. */
   rank: Schema.optional(Schema.Number),
@@ -267,9 +262,8 @@ export const QueueNotice = orLaterKinds(
       barred: Texts,
       reached: Texts,
       isAtMostOnce: Schema.Boolean,
-      /** Since 0.7.1. */
       sourceId: OptionalText,
-      /** Since 0.10.0. A letter that follows unanswered ones must fail if one of those has failed. */
+      /** A letter that follows unanswered ones must fail if one of those has failed. */
       follows: OptionalFlag,
       mayBeRepeat: OptionalFlag
     })

@@ -18,7 +18,7 @@ import * as ConnectionLimits from "@effectmq/network/ConnectionLimits"
 import * as Network from "@effectmq/network/Network"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import * as AclAuthorizer from "@effectmq/security/AclAuthorizer"
-import * as AuditLog from "@effectmq/security/AuditLog"
+import * as OptionalParts from "@effectmq/security/OptionalParts"
 import { Authenticator } from "@effectmq/security/Authenticator"
 import * as Bans from "@effectmq/security/Bans"
 import { TestTime } from "@effectmq/server/testing/TestTime"
@@ -44,7 +44,7 @@ const start = async ({ isOpen = true } = {}) => {
   const time = new TestTime()
   const lines: Array<string> = []
   const logger = Logger.make(({ message }) => void lines.push(String(message)))
-  const runtime = AmqpServer.layer({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 0 }] }).pipe(
+  const runtime = AmqpServer.layerStrict({ listeners: [{ kind: "tcp", host: "127.0.0.1", port: 0 }] }).pipe(
     Layer.provideMerge(
       Layer.mergeAll(MetadataDefinitions.layer, Queues.layerMemory, Messaging.layer({ engine: "memory" }, time))
     ),
@@ -52,7 +52,7 @@ const start = async ({ isOpen = true } = {}) => {
       Layer.mergeAll(everybody(isOpen), AclAuthorizer.layer({ defaultEffect: "allow" }), Bans.layerNone, Network.layer)
     ),
     Layer.provideMerge(Layer.mergeAll(ShardEngines.layer({}), MetadataStore.layerMemory(), ConnectionLimits.layer())),
-    Layer.provide(Layer.mergeAll(PrometheusMeters.layer(), AuditLog.layerNone, Logger.layer([logger]))),
+    Layer.provide(Layer.mergeAll(PrometheusMeters.layer(), OptionalParts.layerNone, Logger.layer([logger]))),
     ManagedRuntime.make
   )
   onTestFinished(() => runtime.dispose())

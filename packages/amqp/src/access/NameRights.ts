@@ -1,13 +1,44 @@
 /**
  * Rights by names and keys, and on the topics that `amq.topic` and streams share with other protocols.
  */
+import type { ForeignTopic } from "@effectmq/queues/Queue"
 import { holdsCopies } from "@effectmq/schemas/ReservedTopics"
 import { deniesTopic, judgesNames, mayUseName, type Permissions, type Subject } from "@effectmq/security/Authorizer"
-import type { NameRights } from "../connections/ConnectionContext.js"
+import type { PublisherRights } from "../routing/Router.js"
 import type { Binder } from "../exchanges/Binding.js"
-import { sharedExchange } from "../routing/Route.js"
-import { streamTopicOf } from "../queue/StreamTopics.js"
-import { filterOfKey, topicOfKey } from "../routing/TopicMessage.js"
+import { sharedExchange, filterOfKey, topicOfKey } from "@effectmq/schemas/RoutingKey"
+import { streamTopicOf } from "@effectmq/metadata/core/placement/withStreams"
+
+/** What a client may do with exchanges and queues, by their names, and with the topics of a topic exchange. */
+export interface NameRights extends PublisherRights {
+  /** The name is that of a queue, unless `kind` says otherwise. */
+  configure(name: string, kind?: "queue" | "exchange"): boolean
+  write(name: string, kind?: "queue" | "exchange"): boolean
+  read(name: string, kind?: "queue" | "exchange"): boolean
+  /** As in `Permissions`. */
+  readonly learn?: ((check: (lacksAnswer?: () => boolean) => void) => Promise<boolean> | undefined) | undefined
+  /** May it publish with this routing key to a topic exchange? */
+  writeTopic(exchange: string, routingKey: string): boolean
+  /** Present if a publish to the default exchange needs a right to each queue that it names. */
+  writeQueue?(name: string): boolean
+  /** On whose rights a delayed message depends until it is due. */
+  readonly actor?: (() => Binder | undefined) | undefined
+  /** May it bind with this key to a topic exchange? */
+  readTopic(exchange: string, routingKey: string): boolean
+  /** Whether `writeKey` can refuse anything for now. */
+  limitsKeys(): boolean
+  /** By the rules for keys. They hold at the topic exchange that a client names, not at those behind it. */
+  writeKey(exchange: string, routingKey: string): boolean
+  readKey(exchange: string, bindingKey: string): boolean
+  /** May it read the topic of this name, or one bound to this filter, as a Kafka client would? */
+  readStream(topic: string): boolean
+  /** Of a topic that was created for its stream: false if a rule denies it in particular. */
+  readOwnStream(topic: string): boolean
+  /** May it read or write the topic that a stream of this name creates? */
+  seeOwnStream(queue: string, isNew?: boolean): boolean
+  /** May it read or write the topic? */
+  seeStream(topic: ForeignTopic): boolean
+}
 
 /** Stands for the publisher of a dead letter, who is not stored with it. */
 export const unknownPublisher = (tenant: string): Subject => ({

@@ -3,7 +3,7 @@
  * has any effect, and can be repeated once the answer is known.
  */
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { NameRights } from "../connections/ConnectionContext.js"
+import type { NameRights } from "./NameRights.js"
 
 /** Returns a promise if `act` has failed for want of an answer. The caller must then run it again. Any other error is thrown. */
 export const awaitRights = ({ learn }: Pick<NameRights, "learn">, act: () => void): Promise<unknown> | undefined => {

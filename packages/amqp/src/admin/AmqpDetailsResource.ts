@@ -37,9 +37,6 @@ import { withName } from "./management/namePattern.js"
 import { Metadata } from "@effectmq/metadata/Metadata"
 import { awaitCounts } from "./awaitCounts.js"
 import { hasCounts } from "../queue/knownCounts.js"
-import { checkCountsReadable } from "./checkCountsReadable.js"
-
-export { ConnectionDetailsQuery, QueueRangeQuery } from "@effectmq/schemas/admin/routes/amqpRoutes"
 
 const consumingConnectionsMax = 200
 
@@ -127,7 +124,6 @@ const listQueues = handle(amqpRoutes, "GET /amqp/details/queues", function* (req
   const { queuesByName } = host.topology
   const { items } = yield* pageOf(queuesByName.values(), ({ definition }) => definition.name, wished)
   yield* awaitCounts(items)
-  yield* checkCountsReadable(host, items)
   const detailsOf = yield* queueDetailsIn(host)
   return yield* okList(items, detailsOf)
 })
@@ -168,7 +164,6 @@ const queueRange = handle(amqpRoutes, "GET /amqp/details/queue-range", function*
   const names = from >= Math.min(to, found.length) ? [] : (yield* pageOf(found, (one) => one, { limit: to })).items.slice(from)
   const [shown, detailsOf] = [names.flatMap((one) => queuesByName.get(one) ?? []), yield* queueDetailsIn(host)]
   yield* awaitCounts(shown)
-  yield* checkCountsReadable(host, sums === true ? queuesByName.values() : shown)
   const queues: Array<AmqpQueueDetails> = []
   yield* inSteps("amqp.details-api", function* () {
     for (const hosted of shown) yield queues.push(detailsOf(hosted))
@@ -180,7 +175,6 @@ const queueRange = handle(amqpRoutes, "GET /amqp/details/queue-range", function*
 const showQueue = handle(amqpRoutes, "GET /amqp/details/queues/:name", function* (request) {
   const host = yield* hostOf(yield* tenant)
   const hosted = yield* openQueueNamed(host, request.params.name)
-  yield* checkCountsReadable(host, [hosted])
   return ok((yield* queueDetailsIn(host))(hosted))
 })
 
@@ -202,7 +196,7 @@ const weightOf = ({ channels }: AmqpConnectionSummary): number =>
 /** A caller without a role sees only the connections of its own user. */
 const visibleClients = (tenantId: string) =>
   Effect.zipWith(AmqpServer, AdminCaller, function* (server, { tag, user }) {
-    for (const client of server.clients?.(tenantId) ?? []) {
+    for (const client of server.clients(tenantId)) {
       if (tag === undefined || (client.user === user && client.external === undefined)) yield client
     }
   })
@@ -216,7 +210,7 @@ const listConnections = handle(amqpRoutes, "GET /amqp-connections", function* (r
   const add = (client: AmqpClient): boolean => {
     const { address, sinceMs, user = null } = client
     const id = `amqp-${nodeId}-${client.id}`
-    const details = (wished.id ?? id) === id ? client.details?.() : undefined
+    const details = (wished.id ?? id) === id ? client.details() : undefined
     if (details === undefined) return true
     const trafficRates = details.traffic && client.identity && ratesOf(client.identity, details.traffic, performance.now())
     const connection = { id, clientId: client.clientId, node, user, address, sinceMs, trafficRates, ...details }

@@ -9,8 +9,6 @@ import { amqpRoutes, type PatchAmqpLabelsBody } from "@effectmq/schemas/admin/ro
 import { type AmqpLabels, amqpLabels, noLabels } from "@effectmq/schemas/metadata/AmqpLabels"
 import * as Effect from "effect/Effect"
 
-export { PatchAmqpLabelsBody } from "@effectmq/schemas/admin/routes/amqpRoutes"
-
 /** Changes the given fields and keeps the others. Writes nothing if nothing changes. */
 export const putLabels = (tenantId: string, name: string, given: typeof PatchAmqpLabelsBody.Type) =>
   Effect.gen(function* () {

@@ -40,8 +40,7 @@ export const accessTo = (tenantId: string) =>
   Effect.gen(function* () {
     const { operatorAccess } = yield* AmqpServer
     const host = yield* hostOf(tenantId)
-    if (operatorAccess === undefined || isDetached(host))
-      return yield* unavailable(`vhost '${host.name}' is down: try again later`)
+    if (isDetached(host)) return yield* unavailable(`vhost '${host.name}' is down: try again later`)
     const { address = "", user } = yield* AdminCaller
     const common = { tenantId, host, user, context: operatorAccess.context }
     if (user === undefined) return { ...common, rights: undefined, binder: undefined }

@@ -10,21 +10,19 @@ import type { AmqpRouting, AmqpTrial, RouteStep } from "@effectmq/schemas/admin/
 import { amqpRoutes } from "@effectmq/schemas/admin/routes/amqpRoutes"
 import { AmqpServer } from "../AmqpServer.js"
 import { emptyTable } from "../codec/FieldTable.js"
-import type { NameRights } from "../connections/ConnectionContext.js"
-import type { Exchange } from "../exchanges/Exchange.js"
+import type { NameRights } from "../access/NameRights.js"
+import type { Exchange, Route } from "../exchanges/Exchange.js"
 import type { Routed } from "../exchanges/Matcher.js"
-import { findRoute, mayWriteTopicOf, type Route, sharedExchange } from "../routing/Route.js"
+import { findRoute, mayWriteTopicOf } from "../routing/Route.js"
+import { sharedExchange, topicOfKey } from "@effectmq/schemas/RoutingKey"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import { mayUseKey } from "../publishing/ownPublish.js"
 import { fromHeaders } from "../messages/PropertyHeaders.js"
 import { nameRights } from "../access/NameRights.js"
-import { countsFor } from "../topics/SharedTopics.js"
-import { topicOfKey } from "../routing/TopicMessage.js"
+import { countsFor } from "../topics/topicRoutes.js"
 import { hostOf, isDetached } from "./AmqpHost.js"
 import { unavailable } from "./AmqpMessagesResource.js"
 import { hasCounts } from "../queue/knownCounts.js"
-
-export { RoutingQuery } from "@effectmq/schemas/admin/routes/amqpRoutes"
 
 const stepsMax = 50
 
@@ -116,8 +114,7 @@ export const handlers = [
     const { tenant, trial: asked } = yield* request.query()
     const { operatorAccess } = yield* AmqpServer
     const host = yield* hostOf(yield* knownTenant(tenant))
-    if (operatorAccess === undefined || isDetached(host))
-      return yield* unavailable(`vhost '${host.name}' is down: try again later`)
+    if (isDetached(host)) return yield* unavailable(`vhost '${host.name}' is down: try again later`)
     const { publisher = { isRule: true }, routingKey, topic } = asked
     const exchange = host.topology.exchange(asked.exchange)
     const nowhere = { steps: [], unlisted: 0, exchanges: [], topics: [], isShared: false }

@@ -49,8 +49,6 @@ import { putLabels } from "./AmqpLabelsResource.js"
 import { passwordHashOf } from "./import/importUsers.js"
 import { expressionOf, permissionRules } from "./import/permissionRules.js"
 
-export { UsersQuery, PutUserQuery } from "@effectmq/schemas/admin/routes/amqpRoutes"
-
 const image = Effect.map(Metadata, (metadata) => metadata.image())
 
 const namesakes = (of: Image, name: string): ReadonlyArray<User> =>
@@ -185,11 +183,7 @@ const storeAccounts = (name: string, given: typeof Details.PutAmqpUserBody.Type,
         const preconditions = isHome
           ? [sameAccounts(now, name), sameUserRules(now, tenantId, name)]
           : [sameUser(tenantId, name, known)]
-        yield* changeAccounts(
-          now,
-          [...rules, accountStep({ ...known, tenant: tenantId, name, ...secrets, ...rights })],
-          preconditions
-        )
+        yield* changeAccounts([...rules, accountStep({ ...known, tenant: tenantId, name, ...secrets, ...rights })], preconditions)
         yield* audited(tenantId, getsPassword ? "user-put-password" : "user-put", name)
       })
     yield* store(defaultTenant, home)
@@ -208,7 +202,7 @@ const remove = (now: Image, user: User) =>
   Effect.gen(function* () {
     const { name, tenant: tenantId } = user
     const steps = [{ _tag: "DeleteUser", tenant: tenantId, name } as const, ...ruleSteps(now, tenantId, name, [])]
-    yield* changeAccounts(now, steps, [sameUser(tenantId, name, user), sameUserRules(now, tenantId, name)])
+    yield* changeAccounts(steps, [sameUser(tenantId, name, user), sameUserRules(now, tenantId, name)])
     yield* audited(tenantId, "user-delete", name)
   })
 
@@ -231,7 +225,7 @@ const patchLimits = Effect.fnUntraced(function* (request: RouteRequest<"PATCH /a
 
 const publishEvents = (tenantId: string, user: string, given: typeof Details.PutAmqpPermissionBody.Type) =>
   Effect.gen(function* () {
-    const events = (yield* AmqpServer).operatorAccess?.context.events
+    const events = (yield* AmqpServer).operatorAccess.context.events
     const vhost = hostOfTenant(tenantId, (yield* ServerSettings).live.current["amqp.tenant"])
     const common = { user, vhost, user_who_performed_action: (yield* AdminCaller).user }
     const { permission, topic, withoutTopic, withoutTopics } = given
@@ -260,7 +254,7 @@ const storePermission = (tenantId: string, given: typeof Details.PutAmqpPermissi
     const steps = [...(yield* rightsSteps(now, tenantId, name, { permission, topics }))]
     // No rule would limit a superuser.
     if (there?.superuser !== false) steps.push(accountStep({ ...account, tenant: tenantId, superuser: false }))
-    yield* changeAccounts(now, steps, [sameAccounts(now, name), sameUserRules(now, tenantId, name)])
+    yield* changeAccounts(steps, [sameAccounts(now, name), sameUserRules(now, tenantId, name)])
     yield* audited(tenantId, "amqp-permission-put", name, JSON.stringify({ permission, topics }))
   })
 

@@ -4,7 +4,7 @@
  */
 import * as HttpServerResponse from "effect/http/HttpServerResponse"
 import { AdminCaller } from "@effectmq/admin/AdminCaller"
-import { notFound, ok } from "@effectmq/admin/http/AdminRequest"
+import { ok } from "@effectmq/admin/http/AdminRequest"
 import { handle } from "@effectmq/admin/http/handle"
 import { ratesOf } from "@effectmq/admin/monitoring/Rates"
 import { ServerSettings } from "@effectmq/admin/ServerSettings"
@@ -49,16 +49,15 @@ const churnOf = (counters: AmqpCounters): AmqpChurn => ({
 
 const ownNode = Effect.gen(function* () {
   const { meters, operatorAccess } = yield* AmqpServer
-  if (operatorAccess === undefined) return yield* notFound("this server of AMQP has no counters")
   const { counters } = operatorAccess.context
   const now = yield* settings
   const totals = churnOf(counters)
   const node: AmqpNodeSummary = {
     nodeId: now["node.id"],
-    connections: meters?.value("effectmq_connections") ?? counters.connections,
+    connections: meters.value("effectmq_connections") ?? counters.connections,
     connectionsMax: now["limits.connectionsMax"],
-    memoryAlarmBytes: meters?.value("effectmq_memory_alarm_threshold_bytes"),
-    memoryByPart: memoryByPart((part) => meters?.value(memoryGauge, { part })),
+    memoryAlarmBytes: meters.value("effectmq_memory_alarm_threshold_bytes"),
+    memoryByPart: memoryByPart((part) => meters.value(memoryGauge, { part })),
     diskFreeBytes: (yield* diskSpace(now["data.dir"]))?.freeBytes,
     totals,
     rates: ratesOf(counters, totals, performance.now())

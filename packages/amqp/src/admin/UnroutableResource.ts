@@ -37,13 +37,13 @@ const mayRead = (permissions: Permissions, exchange: string, routingKey: string)
 export const handlers = [
   handle(amqpRoutes, "GET /amqp-unroutable", function* () {
     const tenantId = yield* tenant
-    const context = (yield* AmqpServer).operatorAccess?.context
+    const context = (yield* AmqpServer).operatorAccess.context
     const permissions = yield* Effect.orElseSucceed(callerPermissions(tenantId), () => "none" as const)
     const isShown = (exchange: string, routingKey: string) =>
       permissions === undefined || (permissions !== "none" && mayRead(permissions, exchange, routingKey))
     // An earlier tenant may have had the same name.
     const sinceMs = (yield* Metadata).image().tenantsById.get(tenantId)?.createdAtMs ?? 0
-    const entries = (context === undefined ? [] : unroutableIn(context, tenantId)).filter(({ lastAtMs }) => lastAtMs >= sinceMs)
+    const entries = unroutableIn(context, tenantId).filter(({ lastAtMs }) => lastAtMs >= sinceMs)
     return ok(combined(entries.map((one) => (isShown(one.exchange, one.routingKey) ? one : { ...one, routingKey: undefined }))))
   })
 ]

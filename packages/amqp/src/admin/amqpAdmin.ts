@@ -50,8 +50,8 @@ const homesOf = (server: AmqpServerService): Homes => ({
   noun: "virtual host",
   importPath: "/api/v1/amqp/definitions",
   of: (tenant) => {
-    const home = server.home?.(tenant)
-    return home?.is === "there" || home?.is === "lost" ? home : undefined
+    const home = server.home(tenant)
+    return home.is === "there" || home.is === "lost" ? home : undefined
   }
 })
 
@@ -62,7 +62,7 @@ const adminWith = (server: AmqpServerService, history: QueueHistory): ProtocolAd
     lists: { "amqp-connections": {}, "amqp-nodes": {}, "amqp-unroutable": UnroutableResource.list },
     homes: { amqp: homesOf(server) }
   },
-  clients: (tenant) => server.clients?.(tenant) ?? [],
+  clients: (tenant) => server.clients(tenant),
   backlog: (tenant, add) =>
     Effect.flatMap(refreshed(server.hosts.get(tenant)), () =>
       lookThrough(server.hosts.get(tenant)?.topology.queuesByName.values() ?? [], turnMax, ({ definition, queue }) => {

@@ -1,7 +1,6 @@
 /**
  * Stores a user's account together with its ACL rules, so that simultaneous changes on several nodes cannot leave a mixture of both.
  */
-import { clusterHas } from "@effectmq/schemas/Features"
 import { Controller, stamp } from "@effectmq/metadata/Controller"
 import { aclOf, type Image } from "@effectmq/metadata/core/image/Image"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
@@ -12,14 +11,9 @@ import { isImportedRule } from "./import/permissionRules.js"
 /** One change of the metadata has a limited size. */
 const stepsAtOnceMax = 500
 
-/** `image` is the one that the steps were computed from. While a node runs a release before 0.7.1, each step is a change of its own. */
-export const changeAccounts = (image: Image, steps: ReadonlyArray<AccountStep>, preconditions: ReadonlyArray<Precondition>) =>
+export const changeAccounts = (steps: ReadonlyArray<AccountStep>, preconditions: ReadonlyArray<Precondition>) =>
   Effect.gen(function* () {
     const controller = yield* Controller
-    if (!clusterHas(image, "change-accounts")) {
-      for (const step of steps) yield* controller.submit({ ...step, ...(yield* stamp) })
-      return
-    }
     for (let at = 0; at < steps.length; at += stepsAtOnceMax) {
       // The first part changes the state that the preconditions describe.
       const part = { steps: steps.slice(at, at + stepsAtOnceMax), preconditions: at === 0 ? preconditions : [] }

@@ -1,35 +1,32 @@
 /**
- * One AMQP 0.9.1 connection: frames in, methods out. The handshake is in `Handshake`, what a channel does in `methods/`.
+ * The state and the lifecycle of one AMQP 0.9.1 connection, and its output. `FrameDispatcher` takes its input, `Handshake` opens it, and
+ * `methods/` has the handlers of its channels.
  *
  * Frames are taken in order. A method that takes time (`hold`) keeps those behind it waiting, of all channels, until it is answered.
  * A soft error closes its channel, a hard one the connection [AMQP 4.10.1].
  */
 import { BytesError } from "@effectmq/bytes/BytesError"
-import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import type { CloseReason, Connection, ConnectionHandler } from "@effectmq/network/connections/Connection"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { writeContent } from "./codec/ContentWriter.js"
 import type { DeliverWriter } from "./codec/DeliverWriter.js"
 import { type FieldTable, emptyTable } from "../codec/FieldTable.js"
-import { beginFrame, endFrame, type FrameSink, FrameSplitter, BrokenFrame, FrameType, heartbeatFrame } from "./codec/Frames.js"
+import { beginFrame, endFrame, FrameSplitter, BrokenFrame, FrameType, heartbeatFrame } from "./codec/Frames.js"
 import type { PacketTap } from "@effectmq/network/clients/PacketTap"
-import { readMethod, UnknownMethod, writeMethod } from "./codec/MethodCodec.js"
-import type { FieldsOf, Method, MethodName } from "../codec/Methods.js"
-import { isPublish } from "./codec/PublishReader.js"
+import { UnknownMethod, writeMethod } from "./codec/MethodCodec.js"
+import type { FieldsOf, MethodName } from "../codec/Methods.js"
 import { AmqpError, idsOf } from "../codec/ReplyCode.js"
 import { afterCancels, remoteAutoDeleteQueuesOf } from "../cluster/afterCancels.js"
 import { Channel } from "./Channel.js"
 import type { ConnectionContext, OpenedHost, RelayedClient } from "../connections/ConnectionContext.js"
 import { Handshake } from "./Handshake.js"
-import { handleMethod } from "./handleMethod.js"
-import type { PublishTarget } from "./publish.js"
+import { type DispatchedConnection, FrameDispatcher } from "./FrameDispatcher.js"
+import type { PublishTarget } from "./ChannelConnection.js"
 import type { ConnectionBudget } from "@effectmq/network/budgets/ConnectionBudget"
 import { Intake, waitsFor } from "../connections/Intake.js"
-import { work, workUnits } from "@effectmq/queues/scheduling/Work"
-import { followPacketTrace, traceFrames } from "./packetTrace.js"
+import { followPacketTrace } from "./packetTrace.js"
 import { writeAck } from "./writeAck.js"
-import { afterClose } from "../messages/DroppedMessages.js"
 import { as091 } from "../messages/Formats.js"
 import { accessRefused } from "../connections/HostClient.js"
 import { connectionDetails } from "./connectionDetails.js"
@@ -37,18 +34,15 @@ import { channelClosed, channelOpened, connectionEnded } from "../events/clientL
 import type { ServedConnection } from "../connections/ServedConnection.js"
 import type { AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
 
-const reader = new ByteReader()
 const writer = new ByteWriter({ sizeBytes: 4096 })
 
 /** A frame before the client has agreed to a size; tokens in start-ok may be long. */
 const firstFrameMax = 16_384
 
-const settlements = new Set<MethodName>(["basic.ack", "basic.nack", "basic.reject", "basic.recover", "basic.recover-async"])
-
 const shutdown = () => new AmqpError("connectionForced", "broker forced connection closure with reason 'shutdown'")
 const noMemory = () => new AmqpError("resourceError", "no memory is left for unfinished messages and transactions")
 
-export class AmqpConnection implements ConnectionHandler, FrameSink {
+export class AmqpConnection implements ConnectionHandler, DispatchedConnection {
   /** When the newest chunk came, wall-clock ms. Without an initial number V8 stores a reference, which the chunk's messages share. */
   receivedAtMs: number
   readonly sinceMs: number
@@ -72,12 +66,13 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   /** While the client is traced. */
   tap: PacketTap | undefined = undefined
   /** The broker has sent connection.close. Only the channels that `closeForStop` has left open take further frames. */
-  private isClosing = false
+  isClosing = false
   /** The channels that had neither confirms nor a transaction when the broker forced the connection to close. */
-  private unconfirmedIds: ReadonlySet<number> | undefined
-  private holds = 0
+  unconfirmedIds: ReadonlySet<number> | undefined
+  /** The methods that keep later frames waiting. */
+  holds = 0
   /** Why publishers have to wait. */
-  private alarm: string | undefined
+  alarm: string | undefined
   private isBlocked = false
   private heartbeatMs = 0
   private heartbeatDueMs = 0
@@ -85,7 +80,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   private recent: Channel | undefined = undefined
   private isFlushDue = false
   private readonly splitter: FrameSplitter
-  private readonly handshake: Handshake
+  readonly handshake: Handshake
 
   constructor(
     readonly output: Connection,
@@ -98,7 +93,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     all.add(this)
     this.sinceMs = this.receivedAtMs = context.nowMs()
     this.frameMax = firstFrameMax
-    this.splitter = new FrameSplitter(this, firstFrameMax)
+    this.splitter = new FrameSplitter(new FrameDispatcher(this), firstFrameMax)
     this.budget = output.budget
     this.intake = new Intake(this, this.splitter, (error) => this.failed(undefined, error, undefined))
     this.alarm = context.blockedBy()
@@ -122,38 +117,6 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
 
   onData(chunk: Buffer): void {
     this.intake.take(chunk)
-  }
-
-  frame(type: number, channelId: number, bytes: Buffer, start: number, end: number): number {
-    const workBefore = work.units
-    let next = end + 1
-    let channel = this.recent
-    if (channel === undefined || channel.id !== channelId) {
-      channel = this.channelsById.get(channelId)
-      this.recent = channel
-    }
-    try {
-      if (type !== FrameType.heartbeat && (type < FrameType.method || type > FrameType.body))
-        throw new AmqpError("frameError", `a frame of the unknown type ${type}`)
-      if (channel !== undefined && !channel.isClosing) {
-        if (type === FrameType.method) {
-          if (!isPublish(bytes, start) || channel.publishing.isOpen) this.method(channel, bytes, start, end)
-          else if (this.alarm === undefined) next = channel.publishing.begin(bytes, start, end, this.frameMax)
-          else {
-            channel.publishing.beginApart(bytes, start, end)
-            this.block(this.alarm)
-          }
-        } else if (type === FrameType.header) channel.publishing.header(bytes, start, end)
-        else if (type === FrameType.body) channel.publishing.body(bytes, start, end)
-        else throw new AmqpError("unexpectedFrame", `a frame of type ${type} on channel ${channelId}`)
-      } else this.otherFrame(type, channelId, channel, bytes, start, end)
-    } catch (error) {
-      this.failed(channel, error, isPublish(bytes, start) ? "basic.publish" : undefined)
-    }
-    if (this.tap !== undefined) traceFrames(this.tap, bytes, start, next)
-    if (this.holds > 0) this.intake.pause(waitsFor.answer)
-    this.intake.charge(work.units - workBefore + workUnits.frame + ((next - start) >> 8))
-    return next
   }
 
   onDrain(): void {
@@ -206,7 +169,7 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
 
   /** No room for more deliveries: the client reads too slowly. */
   isFull(): boolean {
-    return this.output.saturated || this.isClosing || this.context.changes?.holdsDeliveries(this) === true
+    return this.output.saturated || this.isClosing || this.context.changes.holdsDeliveries(this)
   }
 
   /** A capability that the client says it has. */
@@ -311,7 +274,8 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     this.budget.yield(() => this.isBlocked || this.intake.resume(waitsFor.alarm))
   }
 
-  private block(reason: string): void {
+  /** The client has published during an alarm. */
+  block(reason: string): void {
     this.isBlocked = true
     this.intake.pause(waitsFor.alarm)
     if (this.can("connection.blocked")) this.send(0, "connection.blocked", { reason })
@@ -367,6 +331,22 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
     channel.send("channel.close", { replyCode: error.code, replyText: error.message, classId, methodId })
   }
 
+  channelOf(channelId: number): Channel | undefined {
+    if (this.recent?.id !== channelId) this.recent = this.channelsById.get(channelId)
+    return this.recent
+  }
+
+  /** @throws AmqpError */
+  openChannel(channelId: number, { host, rights }: OpenedHost): void {
+    if (this.channelMax !== 0 && channelId > this.channelMax) {
+      const explanation = `number of channels opened has reached the negotiated channel_max (${this.channelMax})`
+      throw new AmqpError("notAllowed", explanation, "channel.open")
+    }
+    channelOpened(this, channelId)
+    this.channelsById.set(channelId, new Channel(this, channelId, host, rights))
+    this.send(channelId, "channel.open-ok", { channelId: Buffer.alloc(0) })
+  }
+
   removeChannel(channel: Channel): void {
     this.channelsById.delete(channel.id)
     this.recent = undefined
@@ -417,69 +397,6 @@ export class AmqpConnection implements ConnectionHandler, FrameSink {
   private logError(error: AmqpError, level: "debug" | "info", what: string): void {
     const { message, summary = message } = error
     this.context.log(level, what, { address: this.output.remoteAddress, user: this.username ?? "", error: summary })
-  }
-
-  private method(channel: Channel, bytes: Buffer, start: number, end: number): void {
-    if (channel.publishing.isOpen)
-      throw new AmqpError("unexpectedFrame", "expected content header for class 60, got a method frame instead")
-    work.units += workUnits.method + ((end - start) >> 3)
-    // A method that may have to wait for rights must not refer to the received chunk.
-    const own =
-      channel.rights.learn === undefined ? reader.reset(bytes, start, end) : reader.reset(Buffer.from(bytes.subarray(start, end)))
-    const method = readMethod(own)
-    if (!this.isClosing || settlements.has(method.name)) handleMethod(this, channel, method)
-  }
-
-  /** Of channel 0, of a channel that is closing, or of none. */
-  private otherFrame(
-    type: number,
-    channelId: number,
-    channel: Channel | undefined,
-    bytes: Buffer,
-    start: number,
-    end: number
-  ): void {
-    work.units += workUnits.method + ((end - start) >> 3)
-    if (type === FrameType.heartbeat) {
-      if (channelId !== 0) throw new AmqpError("unexpectedFrame", `a heartbeat on channel ${channelId}`)
-      return
-    }
-    if (channelId === 0) {
-      if (type !== FrameType.method) throw new AmqpError("unexpectedFrame", `a frame of type ${type} on channel 0`)
-      const method = readMethod(reader.reset(bytes, start, end))
-      if (method.name === "connection.close-ok") this.output.close("closed-by-broker")
-      else if (!this.isClosing || method.name === "connection.close") this.handshake.method(method)
-      return
-    }
-    if (type === FrameType.header && this.unconfirmedIds?.has(channelId)) this.context.dropped?.(afterClose, this.clientId)
-    if (this.isClosing) return
-    if (channel !== undefined) {
-      if (type === FrameType.method) this.whileClosing(channel, readMethod(reader.reset(bytes, start, end)))
-      return
-    }
-    if (type !== FrameType.method) throw new AmqpError("channelError", "expected 'channel.open'")
-    const method = readMethod(reader.reset(bytes, start, end))
-    // A close that crossed ours was answered already.
-    if (method.name === "channel.close-ok") return
-    if (method.name !== "channel.open" || this.opened === undefined)
-      throw new AmqpError("channelError", "expected 'channel.open'", method.name)
-    if (this.channelMax !== 0 && channelId > this.channelMax) {
-      throw new AmqpError(
-        "notAllowed",
-        `number of channels opened has reached the negotiated channel_max (${this.channelMax})`,
-        method.name
-      )
-    }
-    const { host, rights } = this.opened
-    channelOpened(this, channelId)
-    this.channelsById.set(channelId, new Channel(this, channelId, host, rights))
-    this.send(channelId, "channel.open-ok", { channelId: Buffer.alloc(0) })
-  }
-
-  /** After a channel's error nothing counts but the end of it; the number is free then. */
-  private whileClosing(channel: Channel, method: Method): void {
-    if (method.name === "channel.close") this.send(channel.id, "channel.close-ok", {})
-    else if (method.name === "channel.close-ok") this.removeChannel(channel)
   }
 
   /** @throws what is a bug */

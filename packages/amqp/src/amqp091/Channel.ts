@@ -10,7 +10,8 @@ import type { VirtualHost } from "../hosts/VirtualHost.js"
 import type { ChannelConnection } from "./ChannelConnection.js"
 import type { ChannelConsumer } from "./ChannelConsumer.js"
 import { Confirms } from "./Confirms.js"
-import type { NameRights, ReplyTaker } from "../connections/ConnectionContext.js"
+import type { ReplyTaker } from "../connections/ConnectionContext.js"
+import type { NameRights } from "../access/NameRights.js"
 import { Publishing } from "./Publishing.js"
 import type { Transaction } from "./Transaction.js"
 import { Unacked } from "./Unacked.js"
@@ -131,7 +132,7 @@ export class Channel {
   /** Of the newest delivery, while tracing is on. */
   traceDelivery(message: AmqpMessage, destination: string, isAwaited: boolean): void {
     const { clientId, context, opened } = this.connection
-    const spans = context.pipeline?.spans
+    const spans = context.pipeline.spans
     if (spans?.isOn !== true) return
     const to = { tenant: opened?.tenant ?? "", protocol: "amqp", destination, clientId } as const
     this.traces ??= new ChannelTraces()

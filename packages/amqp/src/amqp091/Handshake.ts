@@ -79,7 +79,7 @@ export class Handshake implements LoginWaiter {
 
   begin(): void {
     const { options } = this.connection.context
-    const clusterName = this.connection.context.clusterName?.()
+    const clusterName = this.connection.context.clusterName()
     const serverProperties = tableOf({
       ...(clusterName !== undefined && { cluster_name: text(clusterName) }),
       capabilities: table(Object.fromEntries(capabilities.map((name) => [name, bool(true)]))),
@@ -107,7 +107,7 @@ export class Handshake implements LoginWaiter {
     connection.clientId = client.clientId
     followPacketTrace(connection)
     connection.tuned(channelMax, frameMax, heartbeatSeconds)
-    this.loggedIn = connection.context.relayed?.(client, connection.output.remoteAddress, connection.output.transport)
+    this.loggedIn = connection.context.relayed(client, connection.output.remoteAddress, connection.output.transport)
     this.open(virtualHost)
   }
 
@@ -139,7 +139,7 @@ export class Handshake implements LoginWaiter {
       connection.release()
     }
     connection.hold()
-    if (connection.opened?.updateSecret === undefined) answer(false)
+    if (connection.opened === undefined) answer(false)
     else connection.opened.updateSecret(secret, answer)
   }
 
@@ -260,7 +260,7 @@ export class Handshake implements LoginWaiter {
       } else {
         connection.opened = opened
         // The name beside a token is not checked, and `user_id` is checked against this one.
-        const principal = opened.principal?.()
+        const principal = opened.principal()
         if (principal?.external !== undefined) connection.username = principal.user
         connection.budget.tenant = opened.tenant ?? ""
         connectionOpened(connection, "AMQP 0-9-1")

@@ -21,8 +21,6 @@ import { queueDelete } from "./methods/queueDelete.js"
 import { queuePurge } from "./methods/queuePurge.js"
 import { txCommit, txRollback, txSelect } from "./methods/tx.js"
 
-export type { Handler }
-
 export const methodHandlers: { readonly [Name in MethodName]?: Handler<Name> } = {
   "access.request": accessRequest,
   "basic.ack": basicAck,

@@ -14,5 +14,3 @@ export const queueNameOf = (channel: Channel, given: string): string => {
   if (channel.lastQueue === "") throw new AmqpError("notFound", "no previously declared queue")
   return channel.lastQueue
 }
-
-export { checkNotDefault, checkReserved } from "../connections/hostRights.js"

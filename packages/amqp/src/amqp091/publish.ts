@@ -26,8 +26,6 @@ import {
   pass
 } from "../publishing/hostPublish.js"
 
-export { give, PublishTarget, replyAddress }
-
 export interface PublishingChannel extends RoutingChannel {
   readonly replyName: string | undefined
   readonly confirms: Confirms | undefined
@@ -49,7 +47,7 @@ const targetOf = (channel: RoutingChannel, head: PublishHead): PublishTarget => 
   if (known?.head === head && known.epoch === host.epoch && known.rightsEpoch === connection.rightsEpoch) return known
   if (head.immediate) throw new AmqpError("notImplemented", "immediate=true", "basic.publish")
   const exchange = exchangeToPublish(channel, head.exchange, head.routingKey)
-  const limitsKeys = exchange.declaration.type === "topic" && rights.limitsKeys?.() === true
+  const limitsKeys = exchange.declaration.type === "topic" && rights.limitsKeys()
   const target = new PublishTarget(head, exchange, host.epoch, connection.rightsEpoch, limitsKeys)
   connection.lastTarget = target
   return target

@@ -107,7 +107,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
 
   get isFull(): boolean {
     if (this.unsettledCount < this.unsettledMax)
-      return this.output.saturated || this.context.changes?.holdsDeliveries(this) === true
+      return this.output.saturated || this.context.changes.holdsDeliveries(this) === true
     this.context.log("info", tooManyUnacknowledged, { address: this.output.remoteAddress })
     return true
   }
@@ -165,7 +165,7 @@ export class Amqp10Connection implements ConnectionHandler, Frames.FrameSink, Se
     if (this.closesAtMs > 0) {
       if (performative.kind === "close") this.output.close("closed-by-broker")
       else if (this.isForcedOut && performative.kind === "transfer" && performative.settled === true && !performative.more)
-        this.context.dropped?.(afterClose, this.clientId)
+        this.context.dropped(afterClose, this.clientId)
     } else if (type === Frames.FrameType.sasl) this.opening.sasl(performative)
     else if (this.opened === undefined) this.opening.performative(performative)
     else this.performative(this.opened, bytes.readUInt16BE(start + 6), session, performative, end - start)

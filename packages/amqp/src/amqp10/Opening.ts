@@ -70,7 +70,7 @@ export class Opening implements LoginWaiter {
   relayed({ client, open }: RelayedPeer): void {
     const { context, output } = this.peer
     this.peer.username = client.principal.user
-    this.loggedIn = context.relayed?.(client, output.remoteAddress, output.transport)
+    this.loggedIn = context.relayed(client, output.remoteAddress, output.transport)
     this.stage = "open"
     const frame = Buffer.from(open, "base64")
     this.performative(compositeOf(readValue(new ByteReader(frame, frameHeadBytes))) as Composite, client.clientId)
@@ -119,7 +119,7 @@ export class Opening implements LoginWaiter {
       else if (peer.isClosed || this.stage !== "opening") opened.left()
       else {
         // The name beside a token is not checked, and `user-id` is checked against this one.
-        const principal = opened.principal?.()
+        const principal = opened.principal()
         if (principal?.external !== undefined) peer.username = principal.user
         this.answerOpen(false)
         peer.begin(opened, open)

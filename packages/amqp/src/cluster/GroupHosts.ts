@@ -11,7 +11,6 @@ import { hostLinkChannel } from "@effectmq/schemas/rpc/HostLink"
 import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
-import * as Option from "effect/Option"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import { VirtualHosts, type VirtualHostsParts } from "../hosts/VirtualHosts.js"
@@ -71,8 +70,8 @@ export class GroupHosts extends VirtualHosts {
   static make(active: ActiveGroup, parts: VirtualHostsParts, metadata: MetadataService, spread: SpreadPorts, node?: NodeParts) {
     return Effect.gen(function* () {
       const { transport } = yield* ClusterContext
-      const controller = Option.getOrUndefined(yield* Effect.serviceOption(Controller))
-      if (transport === undefined || controller === undefined) return undefined
+      const controller = yield* Controller
+      if (transport === undefined) return undefined
       let made: GroupHosts | undefined
       const ownQueue = (tenant: string, name: string, id: string): Queue | undefined => made?.unplacedQueue(tenant, name, id)
       const group = yield* GroupQueues.make(active, metadata, transport, spread.dropped, node && { ...node, ownQueue })
@@ -174,13 +173,13 @@ export class GroupHosts extends VirtualHosts {
   /** The first step of a planned move. Mirrors stop sending messages to the group's topics while those can still pass them on. */
   releaseMirrors(isLost: () => boolean): Effect.Effect<void> {
     const { nodeMirrors, topicsByTenant } = this
-    const mirrors = () => [...this.all()].flatMap(([, host]) => [...(host as HomeHost).mirrorsByGroup.values()])
+    const mirrors = () => [...this.all()].flatMap(([, host]) => [...(host as HomeHost).mirrorsByEndpoint.values()])
     const isUsed = () =>
       mirrors().some(({ isBusy }) => isBusy) ||
       [...topicsByTenant].some(([tenant, way]) => nodeMirrors?.topicsOf(tenant)?.isUsing(way))
     return Effect.suspend(() => {
       this.isLeaving = true
-      for (const mirror of mirrors()) mirror.announceMove?.()
+      for (const mirror of mirrors()) mirror.announceMove()
       return waitUntil(() => isLost() || !isUsed(), releasedMsMax)
     })
   }

@@ -11,7 +11,7 @@ import { runInSteps, visitInSteps } from "@effectmq/runtime/scheduler/inSteps"
 import * as Effect from "effect/Effect"
 import type { Binding } from "../exchanges/Binding.js"
 import { type HostedQueue, isKept } from "../topology/Topology.js"
-import { askNode, brokersWith } from "./askNode.js"
+import { askNode, otherBrokers } from "./askNode.js"
 import type { MirrorHost } from "./MirrorHost.js"
 import type { QueueLinks } from "./QueueLinks.js"
 import { lastingIdOf, toSent } from "./sentDefinitions.js"
@@ -86,7 +86,7 @@ const ask = (group: QueueLinks, nodes: NodeTransportService, node: NodeState, re
 export const gatherHoldings = (group: QueueLinks, nodes: NodeTransportService, own: Answer) =>
   Effect.gen(function* () {
     const request = { is: "ask", group: group.groupId, epoch: group.epoch } as const
-    const others = brokersWith(group, nodes, "lasting-mirrors")
+    const others = otherBrokers(group, nodes)
     const mirrors = (yield* Effect.forEach(others, (node) => ask(group, nodes, node, request), {
       concurrency: "unbounded"
     })).flat()

@@ -6,7 +6,7 @@ import type { Wire } from "@effectmq/queues/links/Wire"
 import type { FromHome, FromMirror, MirrorCall } from "@effectmq/schemas/rpc/HostLink"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import type { AmqpError } from "../codec/ReplyCode.js"
-import type { Done } from "../hosts/VirtualHost.js"
+import type { Done } from "../hosts/HostPorts.js"
 
 /** Calls fail once the home has been away for this long. */
 const patienceMs = 60_000

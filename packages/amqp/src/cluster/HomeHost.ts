@@ -17,15 +17,15 @@ import type { DefinitionChange, Policy, QueueDefinition } from "../topology/Defi
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"
 import type { HostPeers } from "../hosts/HostPeers.js"
 import type { HostedQueue } from "../topology/Topology.js"
-import type { Done, HostPorts } from "../hosts/VirtualHost.js"
+import type { Done, HostPorts } from "../hosts/HostPorts.js"
 import { declarationOf } from "../queue/QueueArguments.js"
-import { streamTopicOf } from "../queue/StreamTopics.js"
+import { streamTopicOf } from "@effectmq/metadata/core/placement/withStreams"
 import type { DeleteConditions } from "../hosts/ConditionalDeletions.js"
 import { canSpread } from "../queue/canSpread.js"
 import type { GroupQueues } from "./GroupQueues.js"
 import { deleteStreamTopic, recordLeftover } from "./Leftovers.js"
 import type { HeldMirror, HeldObject } from "./Holdings.js"
-import { applyMsMax, type Mirror, MirrorSeat } from "./MirrorSeat.js"
+import { applyMsMax, type Mirror, type MirrorNotice, MirrorSeat } from "./MirrorSeat.js"
 import { MirrorClient, PlacingHost, type PlacingPorts } from "./PlacingHost.js"
 import { fromSent, isGone, markConsumed } from "./sentDefinitions.js"
 
@@ -64,7 +64,7 @@ const openingElsewhere =
     if (placement === undefined) return ports.openQueue(definition, policy, host, done)
     const declaration = { ...declarationOf(definition), settings: ports.settingsOf(definition, policy) }
     const isStream = declaration.kind === "stream"
-    const foreignTopic = isStream ? ports.foreignTopic?.(name)?.name : undefined
+    const foreignTopic = isStream ? ports.foreignTopic(name)?.name : undefined
     const ownTopic = isStream && foreignTopic === undefined ? streamTopicOf(name) : undefined
     const manager = new HomeManager(host as HomeHost, placing, definition, isStream)
     const facts = group.streamFacts(tenant, name, { foreignTopic, ownTopic })
@@ -75,15 +75,15 @@ const openingElsewhere =
   }
 
 export class HomeHost extends PlacingHost {
-  /** By the endpoint of their node. The mirror of an earlier release belongs to a shard group. */
-  readonly mirrorsByGroup = new Map<number, Mirror>()
+  /** Each node has at most one mirror of the virtual host. */
+  readonly mirrorsByEndpoint = new Map<number, Mirror>()
   /** The virtual host has left this node. Its exclusive queues and the unanswered calls of its mirrors go to the next home. */
   hasLeft = false
   private changeCount = 0
   override readonly peers: HostPeers = {
     group: () => (canSpread(this.group.metadata.image()) ? this.group.groupId : undefined),
-    replyTo: (group) => {
-      const mirror = this.mirrorsByGroup.get(group)
+    replyTo: (endpoint) => {
+      const mirror = this.mirrorsByEndpoint.get(endpoint)
       return mirror && ((message) => mirror.reply(message) || this.group.dropped("too many direct replies wait", this.name))
     },
     refresh: (done) => this.refresh(done)
@@ -108,7 +108,7 @@ export class HomeHost extends PlacingHost {
 
   /** A mirror may have clients. It closes by itself when its tenant is deleted. */
   override get isIdle(): boolean {
-    return super.isIdle && this.mirrorsByGroup.size === 0
+    return super.isIdle && this.mirrorsByEndpoint.size === 0
   }
 
   get delay(): HostPorts["delay"] {
@@ -169,27 +169,27 @@ export class HomeHost extends PlacingHost {
     const seat: MirrorSeat = new MirrorSeat(mirrorId, owners, () => this.removeMirror(endpoint, seat, owners))
     let waitedMs = 0
     const check = (): void => {
-      if (this.mirrorsByGroup.get(endpoint) !== seat) return
+      if (this.mirrorsByEndpoint.get(endpoint) !== seat) return
       if (!this.isRestoring && groupOf(metadata.image(), groupId)?.isOpen === true) waitedMs += seatCheckMs
       const isOver = waitedMs > applyMsMax || !isAlive(metadata.image(), nodeOfEndpoint(endpoint))
       if (isOver && !this.isRestoring) seat.close()
       else time.after(seatCheckMs, check)
     }
-    this.mirrorsByGroup.set(endpoint, seat)
+    this.mirrorsByEndpoint.set(endpoint, seat)
     time.after(seatCheckMs, check)
     return seat
   }
 
   /** Passes a notice of one mirror to the others. */
-  notifyOthers(origin: number, notice: Parameters<NonNullable<Mirror["notify"]>>[0]): void {
-    for (const [endpoint, mirror] of this.mirrorsByGroup) if (endpoint !== origin) mirror.notify?.(notice)
+  notifyOthers(origin: number, notice: MirrorNotice): void {
+    for (const [endpoint, mirror] of this.mirrorsByEndpoint) if (endpoint !== origin) mirror.notify(notice)
   }
 
   /** The names of its clients' exclusive queues are free at once, so the clients can declare them again through another mirror. */
   removeMirror(origin: number, mirror: Mirror, owners: Map<number, MirrorClient>): void {
-    if (this.mirrorsByGroup.get(origin) === mirror) this.mirrorsByGroup.delete(origin)
+    if (this.mirrorsByEndpoint.get(origin) === mirror) this.mirrorsByEndpoint.delete(origin)
     if (this.hasLeft) return
-    for (const user of mirror.countsByUser?.keys() ?? [])
+    for (const user of mirror.countsByUser.keys())
       this.notifyOthers(origin, { is: "counts", origin, user, connections: 0, channels: 0 })
     if (owners.size === 0) return
     for (const owner of owners.values()) owner.isReleased = true
@@ -206,7 +206,7 @@ export class HomeHost extends PlacingHost {
 
   closeMirrors(): void {
     this.hasLeft = true
-    for (const mirror of this.mirrorsByGroup.values()) mirror.close("the virtual host has moved")
+    for (const mirror of this.mirrorsByEndpoint.values()) mirror.close("the virtual host has moved")
   }
 
   /** Ends the exclusive queues of all released clients of mirrors together, so that very many are abandoned and removed in steps. */
@@ -220,7 +220,7 @@ export class HomeHost extends PlacingHost {
   }
 
   override setBehind(isBehind: boolean): void {
-    for (const mirror of this.mirrorsByGroup.values()) mirror.setBehind?.(isBehind)
+    for (const mirror of this.mirrorsByEndpoint.values()) mirror.setBehind(isBehind)
     super.setBehind(isBehind)
   }
 
@@ -228,7 +228,7 @@ export class HomeHost extends PlacingHost {
   override clear(): void {
     super.clear()
     if (!this.removals.isClearing && ![...this.topology.queuesByName.values()].some(({ isAbandoned }) => isAbandoned)) return
-    for (const mirror of this.mirrorsByGroup.values()) mirror.close("the virtual host is deleted")
+    for (const mirror of this.mirrorsByEndpoint.values()) mirror.close("the virtual host is deleted")
   }
 
   override apply(change: DefinitionChange, done?: Done): void {
@@ -268,7 +268,7 @@ export class HomeHost extends PlacingHost {
   ): void {
     // The client may be the owner itself, after a crash of its node. The name becomes free when that node is fenced.
     const holder = this.topology.hosted(definition.name)?.owner
-    const seat = holder instanceof MirrorClient ? this.mirrorsByGroup.get(holder.group) : undefined
+    const seat = holder instanceof MirrorClient ? this.mirrorsByEndpoint.get(holder.endpoint) : undefined
     if (seat instanceof MirrorSeat)
       return void seat.callbacks.push(() => guarded(done, () => this.declareQueue(definition, owner, connection, done)))
     const declared: Done<HostedQueue> = (error, hosted) =>
@@ -285,13 +285,13 @@ export class HomeHost extends PlacingHost {
   private tell(change: DefinitionChange, hosted?: HostedQueue): void {
     this.changeCount++
     if (hosted?.isDeleted === true) this.group.server.withdraw(hosted.id)
-    for (const mirror of this.mirrorsByGroup.values()) mirror.changed(change, hosted)
+    for (const mirror of this.mirrorsByEndpoint.values()) mirror.changed(change, hosted)
   }
 
   /** Delays an answer until the mirrors have all changes so far. */
   mirrored<A>(done: Done<A>, which: (mirror: Mirror) => boolean = () => true): Done<A> {
     return (error, value) => {
-      const mirrors = [...this.mirrorsByGroup.values()].filter(which)
+      const mirrors = [...this.mirrorsByEndpoint.values()].filter(which)
       const all = new Gathering(mirrors.length + 1, { settled: () => done(error, value) }, 0)
       for (const mirror of mirrors) mirror.whenApplied(() => all.settled(0, true))
       all.settled(0, true)

@@ -6,7 +6,7 @@
 import { inTurns } from "@effectmq/runtime/scheduler/FairQueue"
 import { Controller, type ControllerService } from "@effectmq/metadata/Controller"
 import { type Image, nameKey, topicOf } from "@effectmq/metadata/core/image/Image"
-import { queueGroupOf } from "@effectmq/metadata/core/placement/withStreams"
+import { queueGroupOf, streamTopicOf } from "@effectmq/metadata/core/placement/withStreams"
 import * as Definitions from "@effectmq/metadata/Definitions"
 import type { MetadataService } from "@effectmq/metadata/Metadata"
 import { amqpLeftovers } from "@effectmq/schemas/metadata/AmqpLeftovers"
@@ -15,7 +15,7 @@ import type { QueuePlacement } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
 import type { QueuesService } from "../Queues.js"
-import { deleteTopicOfStream, streamTopicOf } from "../queue/StreamTopics.js"
+import { deleteTopicOfStream } from "../queue/StreamTopics.js"
 
 const change = (controller: ControllerService, tenant: string, step: Definitions.Step) =>
   Effect.provideService(Definitions.change(tenant, [step]), Controller, controller)

@@ -18,7 +18,8 @@ import type { QueueDefinition } from "../topology/Definition.js"
 import type { ExchangeDeclaration } from "../exchanges/Exchange.js"
 import type { HostPeers } from "../hosts/HostPeers.js"
 import type { HostedQueue } from "../topology/Topology.js"
-import { type Done, type HostPorts, VirtualHost } from "../hosts/VirtualHost.js"
+import { VirtualHost } from "../hosts/VirtualHost.js"
+import type { Done, HostPorts } from "../hosts/HostPorts.js"
 import type { DeleteConditions } from "../hosts/ConditionalDeletions.js"
 import { ClientCounts } from "../access/ClientCounts.js"
 import { HomeCalls, waitingBytesOf } from "./HomeCalls.js"
@@ -55,14 +56,13 @@ interface HomeLink {
   phase: "greeting" | "copying" | "sweeping" | "current"
   isBehind: boolean
   isMoving: boolean
-  takesWants: boolean
   /** The latest mark that has arrived during the sweep. */
   mark?: number
 }
 
 export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   readonly mirrorId = randomUUID()
-  /** Undefined until it has had a whole topology. A home of an earlier release has the epoch -1. */
+  /** Undefined until it has had a whole topology. */
   version: TopologyVersion | undefined
   isEnded = false
   readonly numbersByOwner = new Map<object, number>()
@@ -73,7 +73,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   private readonly copy: TopologyCopy
   private readonly declarations = new Set<Declaration>()
   readonly clientCounts = new ClientCounts({
-    isLimited: (user) => this.hasCurrentHome && this.mirror.isLimited(user),
+    isLimited: (user) => this.mirror.isLimited(user),
     report: (counts, done) => this.calls.call({ is: "count", ...counts }, (error) => done(error === undefined))
   })
   override readonly peers: HostPeers = {
@@ -105,26 +105,24 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
       find: ports.find,
       // Only the home can have a queue opened. The proxy asks after each failed try, so a request may be dropped.
       want: (queue) => {
-        if (this.link?.takesWants === true && !this.link.wire.isSaturated) this.link.wire.control({ is: "want", name: queue })
+        const { link } = this
+        // The home ends a link on which a request arrives before it has accepted the mirror.
+        const isAccepted = link !== undefined && link.phase !== "greeting" && this.version !== undefined
+        if (isAccepted && !link.wire.isSaturated) link.wire.control({ is: "want", name: queue })
       },
       ownerOf: (number) => this.ownersByNumber.get(number) ?? stranger,
       remember: (exchange, message) => void this.calls.offer({ is: "remember", exchange }, message),
-      consumed: (queue) => this.hasCurrentHome && this.calls.notify({ is: "consumed", name: queue.name, id: queue.id }),
+      consumed: (queue) => this.calls.notify({ is: "consumed", name: queue.name, id: queue.id }),
       queueRemoved: (hosted) => {
         for (const declaration of this.declarations) if (declaration.name === hosted.definition.name) declaration.deleted = hosted
       }
     })
   }
 
-  /** Whether its latest home runs 0.9.0 or later. */
-  get hasCurrentHome(): boolean {
-    return (this.version?.epoch ?? -1) >= 0
-  }
-
   connected(stream: NodeLink): Wire<FromMirror, FromHome> {
     const wire = new Wire<FromMirror, FromHome>(stream, this.mirror.links.time, this, FromHome)
     const resumedOwners = this.version && [...this.ownersByNumber.keys()]
-    this.link = { wire, phase: resumedOwners ? "greeting" : "copying", isBehind: false, isMoving: false, takesWants: false }
+    this.link = { wire, phase: resumedOwners ? "greeting" : "copying", isBehind: false, isMoving: false }
     if (this.isEnded) wire.close("the mirror has ended")
     else wire.control({ is: "hello", tenant: this.tenant, knowsBehind: true, mirrorId: this.mirrorId, resumedOwners })
     return wire
@@ -138,7 +136,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
   close(reason: string): void {
     if (this.isEnded) return
     this.isEnded = true
-    if (this.hasCurrentHome) this.link?.wire.control({ is: "bye" })
+    if (this.version !== undefined) this.link?.wire.control({ is: "bye" })
     this.disconnect(reason)
     this.router.gate.stop()
     this.mirror.ended()
@@ -185,7 +183,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
 
   override deleteQueue(hosted: HostedQueue, done: Done<number>, conditions?: DeleteConditions): void {
     const { ready } = hosted.queue.counts()
-    this.calls.call({ is: "delete-queue", name: hosted.definition.name, id: this.idAtHome(hosted), ...conditions }, (error) =>
+    this.calls.call({ is: "delete-queue", name: hosted.definition.name, id: lastingIdOf(hosted), ...conditions }, (error) =>
       done(error, ready)
     )
   }
@@ -227,8 +225,7 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
       }
       case "ready":
         link.phase = "sweeping"
-        link.takesWants = received.takesWants === true
-        this.version = received.version ?? { epoch: -1, changes: 0 }
+        this.version = received.version
         return runInSteps("amqp.mirror-host", this.becomeCurrent(link))
       case "behind":
         link.isBehind = received.isBehind
@@ -258,11 +255,9 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
     else if (!this.isEnded) this.mirror.disconnected()
   }
 
-  /** A home of an earlier release answers with its definitions. */
   private greeted(link: HomeLink, received: FromHome): void {
     if (received.is !== "resumed" || !received.hasSeat) return this.close("the home has no seat for the mirror")
     link.phase = "copying"
-    link.takesWants = true
     this.copy.beginRenewal()
     this.clientCounts.restart()
   }
@@ -291,15 +286,11 @@ export class MirrorHost extends VirtualHost implements WireHandler<FromHome> {
     }
   }
 
+  /** A call may be repeated at the next home, so it names a stored queue by its stored id, even if that is empty. */
   private sentBinding(binding: Binding) {
     const [source, destination] = [this.topology.exchange(binding.source), this.topology.destinationOf(binding)]
-    const destinationId = destination !== undefined && "queue" in destination ? this.idAtHome(destination) : destination?.id
+    const destinationId = destination !== undefined && "queue" in destination ? lastingIdOf(destination) : destination?.id
     return { definition: toSent({ kind: "binding", binding }), sourceId: source?.id, destinationId }
-  }
-
-  /** A call may be repeated at the next home, so it names a stored queue by its stored id, even if that is empty. */
-  private idAtHome(hosted: HostedQueue): string {
-    return this.hasCurrentHome ? lastingIdOf(hosted) : hosted.id
   }
 
   private numberOf(owner: object): number {

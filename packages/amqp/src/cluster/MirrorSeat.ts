@@ -8,18 +8,19 @@ import type { HostedQueue } from "../topology/Topology.js"
 import { waitingBytesOf, waitingRepliesBytesMax } from "./HomeCalls.js"
 import type { MirrorClient } from "./PlacingHost.js"
 
-/** A mirror as its home sees it. A seat lacks the optional members, because it will get the whole topology. */
+export type MirrorNotice = Extract<FromHome, { is: "counts" | "consumed" }>
+
+/** A mirror as its home sees it. */
 export interface Mirror {
   /** Whether it serves clients, and has yet to report their counts to this home. */
   readonly isResuming: boolean
   /** Whether the end of its link could lose or repeat a message. */
-  readonly isBusy?: boolean
-  readonly countsByUser?: ReadonlyMap<string, UserCounts>
+  readonly isBusy: boolean
+  readonly countsByUser: ReadonlyMap<string, UserCounts>
   changed(change: DefinitionChange, hosted?: HostedQueue): void
-  setBehind?(isBehind: boolean): void
-  /** Sends a notice that the mirrors of earlier releases do not get. */
-  notify?(notice: Extract<FromHome, { is: "counts" | "consumed" }>): void
-  announceMove?(): void
+  setBehind(isBehind: boolean): void
+  notify(notice: MirrorNotice): void
+  announceMove(): void
   /** Calls back when it has all changes so far, or is dropped. */
   whenApplied(callback: () => void): void
   /** Returns false if there is no room for the message. */
@@ -32,6 +33,7 @@ export const applyMsMax = 10_000
 
 export class MirrorSeat implements Mirror {
   readonly isResuming = true
+  readonly isBusy = false
   /** False only while the mirror is known to have every change. */
   mayLackChanges = true
   countsByUser = new Map<string, UserCounts>()
@@ -48,6 +50,11 @@ export class MirrorSeat implements Mirror {
   changed(): void {
     this.mayLackChanges = true
   }
+
+  // A seat needs no notices, because its mirror gets the whole state when it connects.
+  setBehind(): void {}
+  notify(): void {}
+  announceMove(): void {}
 
   whenApplied(callback: () => void): void {
     if (this.mayLackChanges) this.callbacks.push(callback)

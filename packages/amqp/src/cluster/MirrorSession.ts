@@ -14,9 +14,10 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { Definition, DefinitionChange, QueueDefinition } from "../topology/Definition.js"
 import { RoutedMessage } from "../routing/RoutedMessage.js"
 import type { HostedQueue } from "../topology/Topology.js"
-import type { Done, VirtualHost } from "../hosts/VirtualHost.js"
+import type { VirtualHost } from "../hosts/VirtualHost.js"
+import type { Done } from "../hosts/HostPorts.js"
 import type { HomeHost } from "./HomeHost.js"
-import { applyMsMax, type Mirror, MirrorSeat } from "./MirrorSeat.js"
+import { applyMsMax, type Mirror, type MirrorNotice, MirrorSeat } from "./MirrorSeat.js"
 import { MirrorClient } from "./PlacingHost.js"
 import { guarded } from "../codec/guarded.js"
 import { fromSent, isGone, markConsumed, toSent, toSentError } from "./sentDefinitions.js"
@@ -26,7 +27,7 @@ export interface MirrorSessionPorts {
   /** undefined: this group is not its home. */
   open(tenant: string, done: (host: HomeHost | undefined) => void): void
   /** Whether this group still has the virtual host, which may move while a new mirror waits. */
-  isHome?(host: HomeHost): boolean
+  isHome(host: HomeHost): boolean
   /** Gives a direct reply to a client of this node. */
   reply(host: VirtualHost, message: AmqpMessage): void
 }
@@ -37,13 +38,14 @@ type Hello = Extract<FromMirror, { readonly is: "hello" }>
 
 export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   readonly wire: Wire<FromHome, FromMirror>
-  private readonly group: number
+  /** Of the mirror's node. */
+  private readonly endpoint: number
   private host: HomeHost | undefined
   readonly countsByUser = new Map<string, UserCounts>()
   isResuming = false
   /** The answers that wait until a resuming mirror has been sent the topology. */
   private afterTopology: Array<() => void> = []
-  /** Undefined for the mirror of an earlier release, and once either side has ended the mirror. */
+  /** Undefined before the greeting, and once either side has ended the mirror. */
   private mirrorId: string | undefined
   private isPausing = false
   /** Messages of the mirror that are being stored. */
@@ -52,7 +54,6 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   /** While the mirror is getting the definitions that existed when it connected: the changes since then. */
   private later: Array<FromHome> | undefined
   private whenDrained: (() => void) | undefined
-  private knowsBehind = false
   private changeCount = 0
   private appliedCount = 0
   private readonly waiting = new Fifo<{ readonly mark: number; readonly callback: () => void; readonly stop: () => void }>()
@@ -61,7 +62,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     stream: NodeLink,
     private readonly ports: MirrorSessionPorts
   ) {
-    this.group = stream.peerNodeId
+    this.endpoint = stream.peerNodeId
     this.wire = new Wire(stream, ports.time, this, FromMirror)
   }
 
@@ -74,7 +75,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     if (this.isPausing) this.wire.control({ is: "moving" })
   }
 
-  notify(notice: FromHome): void {
+  notify(notice: MirrorNotice): void {
     if (this.mirrorId !== undefined) this.wire.control(notice)
   }
 
@@ -82,10 +83,8 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     this.sendInOrder(this.messageOf(change, definition, hosted))
   }
 
-  /** A mirror of an older release cannot pause its confirms. Its session is closed instead, and its clients reconnect. */
   setBehind(isBehind: boolean): void {
-    if (this.knowsBehind) this.sendInOrder({ is: "behind", isBehind })
-    else if (isBehind) this.close("the virtual host applies a large change")
+    this.sendInOrder({ is: "behind", isBehind })
   }
 
   private sendInOrder(sent: FromHome): void {
@@ -119,7 +118,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
 
   reply(message: AmqpMessage): boolean {
     if (this.wire.isSaturated) return false
-    this.wire.control({ is: "reply", group: this.group }, message)
+    this.wire.control({ is: "reply", group: this.endpoint }, message)
     return true
   }
 
@@ -131,7 +130,6 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   control(received: FromMirror, message: AmqpMessage | undefined): void {
     const { host } = this
     if (received.is === "hello") {
-      this.knowsBehind = received.knowsBehind === true
       this.mirrorId = received.mirrorId
       return this.ports.open(received.tenant, (opened) => this.greet(opened, received))
     }
@@ -143,7 +141,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
         return this.close("the mirror has ended")
       case "consumed":
         markConsumed(host.topology, received)
-        return host.notifyOthers(this.group, received)
+        return host.notifyOthers(this.endpoint, received)
       case "paused":
         return void (this.isPausing = false)
       case "release":
@@ -173,7 +171,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   }
 
   closed(): void {
-    const { group, host, mirrorId, ownersByNumber } = this
+    const { endpoint, host, mirrorId, ownersByNumber } = this
     const callbacks = this.afterTopology.splice(0)
     for (let one = this.waiting.shift(); one !== undefined; one = this.waiting.shift()) {
       one.stop()
@@ -181,12 +179,12 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     }
     const mayHaveClients = this.isResuming || this.later === undefined
     if (host !== undefined && mirrorId !== undefined && mayHaveClients) {
-      const seat = host.reserveSeat(group, mirrorId, ownersByNumber)
+      const seat = host.reserveSeat(endpoint, mirrorId, ownersByNumber)
       seat.mayLackChanges = this.appliedCount < this.changeCount
       seat.countsByUser = this.countsByUser
       for (const callback of callbacks) seat.callbacks.push(callback)
     } else {
-      host?.removeMirror(group, this, ownersByNumber)
+      host?.removeMirror(endpoint, this, ownersByNumber)
       for (const callback of callbacks) callback()
     }
   }
@@ -194,11 +192,11 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
   private greet(host: HomeHost | undefined, { mirrorId, resumedOwners }: Hello): void {
     if (this.wire.isClosed) return
     if (host === undefined) return this.close("this shard group does not have the virtual host")
-    if (this.ports.isHome?.(host) === false) return this.close("the virtual host has moved")
-    const earlier = host.mirrorsByGroup.get(this.group)
+    if (!this.ports.isHome(host)) return this.close("the virtual host has moved")
+    const earlier = host.mirrorsByEndpoint.get(this.endpoint)
     // The home may not have noticed the end of the earlier link.
     if (earlier instanceof MirrorSession) earlier.wire.close("a newer link replaces it")
-    const former = host.mirrorsByGroup.get(this.group)
+    const former = host.mirrorsByEndpoint.get(this.endpoint)
     const hasSeat = former instanceof MirrorSeat && former.mirrorId === mirrorId
     if (!hasSeat) former?.close("a newer mirror replaces it")
     if (resumedOwners !== undefined) this.wire.control({ is: "resumed", hasSeat })
@@ -211,17 +209,17 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     this.isResuming = true
     this.ownersByNumber = seat.ownersByNumber
     for (const number of this.ownersByNumber.keys()) if (!owners.has(number)) this.release(number)
-    host.removeMirror(this.group, seat, new Map())
+    host.removeMirror(this.endpoint, seat, new Map())
     this.afterTopology = [() => (this.isResuming = false), ...seat.callbacks]
-    for (const message of seat.replies) this.wire.control({ is: "reply", group: this.group }, message)
+    for (const message of seat.replies) this.wire.control({ is: "reply", group: this.endpoint }, message)
   }
 
   private begin(host: HomeHost): void {
-    host.mirrorsByGroup.set(this.group, this)
+    host.mirrorsByEndpoint.set(this.endpoint, this)
     this.host = host
     this.later = []
-    for (const [origin, { countsByUser }] of host.mirrorsByGroup)
-      for (const counts of countsByUser?.values() ?? []) this.notify({ is: "counts", origin, ...counts })
+    for (const [origin, { countsByUser }] of host.mirrorsByEndpoint)
+      for (const counts of countsByUser.values()) this.notify({ is: "counts", origin, ...counts })
     if (host.router.gate.isBehind) this.setBehind(true)
     const [messages, steps] = [this.firstMessages(host, this.later), new Steps("amqp.mirror-session")]
     const sendMore = (): void => {
@@ -324,7 +322,7 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
       done(accepted ? undefined : new AmqpError("resourceError", "the message cannot be stored"))
     }
     this.storingCount++
-    message.sourceId = call.messageId && sourceIdOf(call.is, call.messageId)
+    message.sourceId = sourceIdOf(call.is, call.messageId)
     if (call.is === "share") return void host.share(message, { settled })
     const { actor, delayMs, deniedKeys, exchange, isDeadLetter } = call
     host.delay(exchange, message, delayMs, { settled }, 0, deniedKeys, actor, isDeadLetter)
@@ -334,12 +332,12 @@ export class MirrorSession implements WireHandler<FromMirror>, Mirror {
     const counts = { user, connections, channels }
     if (connections > 0) this.countsByUser.set(user, counts)
     else this.countsByUser.delete(user)
-    host.notifyOthers(this.group, { is: "counts", origin: this.group, ...counts })
+    host.notifyOthers(this.endpoint, { is: "counts", origin: this.endpoint, ...counts })
     host.mirrored(done, ({ isResuming }) => isResuming)(undefined)
   }
 
   private declareQueue(host: HomeHost, definition: QueueDefinition, number: number | undefined, done: Done<unknown>): void {
-    const client = this.ownersByNumber.get(number ?? -1) ?? new MirrorClient(this.group, number ?? -1)
+    const client = this.ownersByNumber.get(number ?? -1) ?? new MirrorClient(this.endpoint, number ?? -1)
     if (number !== undefined) this.ownersByNumber.set(number, client)
     host.declareQueue(definition, number === undefined ? undefined : client, client, (error) => {
       if (client.isReleased) host.release(client)

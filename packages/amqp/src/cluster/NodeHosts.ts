@@ -15,7 +15,6 @@ import { Metadata, type MetadataService } from "@effectmq/metadata/Metadata"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import * as FiberSet from "effect/FiberSet"
-import * as Option from "effect/Option"
 import { type HostHome, homeElsewhere } from "../hosts/HostHomes.js"
 import { countOf, Definitions } from "../Definitions.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
@@ -45,7 +44,7 @@ type CommonParts = Omit<VirtualHostsParts, "definitions" | "queues" | "topics">
 const mirrorMsMax = 8000
 const mirrorRetryMs = 50
 
-const partsOf = (common: CommonParts, metadata: MetadataService | undefined) =>
+const partsOf = (common: CommonParts, metadata: MetadataService) =>
   Effect.map(
     Effect.all([Definitions, Queues, Messaging]),
     ([definitions, queues, messaging]): VirtualHostsParts => ({
@@ -57,25 +56,18 @@ const partsOf = (common: CommonParts, metadata: MetadataService | undefined) =>
     })
   )
 
-const activate = (
-  group: ActiveGroup,
-  common: CommonParts,
-  metadata: MetadataService | undefined,
-  spread: SpreadPorts,
-  node?: NodeParts
-) =>
+const activate = (group: ActiveGroup, common: CommonParts, metadata: MetadataService, spread: SpreadPorts, node?: NodeParts) =>
   Effect.gen(function* () {
     // A failed restore keeps its hold, because the other groups would take the partial routes as complete.
     const releaseJoin = (yield* Messaging).holdJoin?.()
     const parts = yield* partsOf(common, metadata)
     const { definitions } = parts
-    const spanning =
-      metadata !== undefined && (yield* areMoving) ? yield* GroupHosts.make(group, parts, metadata, spread, node) : undefined
+    const spanning = (yield* areMoving) ? yield* GroupHosts.make(group, parts, metadata, spread, node) : undefined
     const hosts = spanning ?? new VirtualHosts(parts)
     const run = yield* FiberSet.makeRuntime<never>()
     /** Elsewhere nobody may gather messages in its queues. */
     const isOwn = (tenant: string) =>
-      metadata === undefined || !sharesPartitions(metadata.image()) || hostGroupOf(metadata.image(), tenant) === group.groupId
+      !sharesPartitions(metadata.image()) || hostGroupOf(metadata.image(), tenant) === group.groupId
     const openOwn = Effect.suspend(() => {
       const closed = definitions.tenants().filter((tenant) => hosts.get(tenant) === undefined && isOwn(tenant))
       return forEachInSteps(
@@ -101,7 +93,7 @@ const activate = (
       spread.leave(new Set(leaving))
       return leaving
     }
-    const stopSlots = metadata?.onChange(({ after, before }) => {
+    const stopSlots = metadata.onChange(({ after, before }) => {
       if (topicOf(after, defaultTenant, amqpHomesTopic) === topicOf(before, defaultTenant, amqpHomesTopic)) return
       const left = leaveWhere((tenant) => (hostGroupOf(after, tenant) ?? group.groupId) !== group.groupId)
       for (const host of left) if (host instanceof HomeHost) host.closeMirrors()
@@ -111,7 +103,7 @@ const activate = (
       Effect.sync(() => {
         stopDefinitions()
         hosts.stopChanges()
-        stopSlots?.()
+        stopSlots()
       })
     )
     if (spanning !== undefined) group.handover?.onDeparture(() => spanning.releaseMirrors(() => group.isLost()))
@@ -146,7 +138,7 @@ export class NodeHosts extends VirtualHosts {
   private constructor(
     parts: VirtualHostsParts,
     private readonly groups: Activations<VirtualHosts>,
-    private readonly metadata: MetadataService | undefined,
+    private readonly metadata: MetadataService,
     private readonly nodeId: number | undefined
   ) {
     super(parts)
@@ -154,23 +146,22 @@ export class NodeHosts extends VirtualHosts {
 
   static make(common: CommonParts, spread: SpreadPorts) {
     return Effect.gen(function* () {
-      const metadata = Option.getOrUndefined(yield* Effect.serviceOption(Metadata))
+      const metadata = yield* Metadata
       const nodeId = (yield* ClusterContext).transport?.nodeId
       let node: NodeParts | undefined
       const groups = yield* register((group) => activate(group, common, metadata, spread, node))
       if (nodeId !== undefined) yield* FixedPlacement.start(nodeId)
-      const controller = Option.getOrUndefined(yield* Effect.serviceOption(Controller))
+      const controller = yield* Controller
       const prepare: GroupHosts["prepare"] = (to, tenant, name, waitMs, done) => {
         const hosts = groups.get(to) ?? groups.all()[0]
         if (hosts instanceof GroupHosts) hosts.prepare(to, tenant, name, waitMs, done)
         else done(false)
       }
-      const placing = metadata &&
-        controller && { metadata, controller, prepare, run: common.run, locator: spread.locator, isDetached: true }
-      const makeHost: VirtualHostsParts["makeHost"] = placing && ((...given) => new PlacingHost(...given, placing))
+      const placing = { metadata, controller, prepare, run: common.run, locator: spread.locator, isDetached: true }
+      const makeHost: VirtualHostsParts["makeHost"] = (...given) => new PlacingHost(...given, placing)
       const hosts = new NodeHosts({ ...(yield* partsOf(common, metadata)), makeHost }, groups, metadata, nodeId)
       // Groups that can move are activated only after all protocols have started.
-      if (metadata !== undefined && controller !== undefined) node = yield* hosts.startMirrors(metadata, spread)
+      node = yield* hosts.startMirrors(metadata, spread)
       return hosts
     })
   }
@@ -228,9 +219,7 @@ export class NodeHosts extends VirtualHosts {
   }
 
   readonly home = (tenant: string): HostHome =>
-    this.metadata === undefined || this.groupOf(tenant) !== undefined
-      ? { is: "here" }
-      : homeElsewhere(this.metadata.image(), this.nodeId, tenant)
+    this.groupOf(tenant) !== undefined ? { is: "here" } : homeElsewhere(this.metadata.image(), this.nodeId, tenant)
 
   override get(tenant: string): VirtualHost | undefined {
     return this.groupOf(tenant)?.get(tenant)
@@ -248,17 +237,13 @@ export class NodeHosts extends VirtualHosts {
     for (const hosts of this.groups.all()) yield* hosts.visitStoredQueues(visit)
   }
 
-  /** Whether a mirror serves the user. A home of an earlier release counts only its own clients against a limit, and takes no messages for topics. */
-  readonly mirror = (tenant: string, user = ""): Effect.Effect<boolean> =>
-    Effect.map(
-      this.openMirror(tenant),
-      (mirror) =>
-        mirror !== undefined && (mirror.hasCurrentHome || (this.firstGroup !== undefined && !this.isLimited(tenant, user)))
-    )
+  /** Opens this node's mirror of the virtual host, and returns whether it can serve clients. */
+  readonly mirror = (tenant: string): Effect.Effect<boolean> =>
+    Effect.map(this.openMirror(tenant), (mirror) => mirror !== undefined)
 
-  /** Returns how to stop. Without metadata the listener is never called. */
+  /** Returns how to stop. */
   onMetadataChange(listener: Parameters<MetadataService["onChange"]>[0]): () => void {
-    return this.metadata?.onChange(listener) ?? (() => {})
+    return this.metadata.onChange(listener)
   }
 
   /** The virtual host or a mirror of it, for the broker's own messages. */
@@ -272,7 +257,7 @@ export class NodeHosts extends VirtualHosts {
   private openMirror(tenant: string): Effect.Effect<MirrorHost | undefined> {
     return Effect.gen({ self: this }, function* () {
       const { metadata, nodeMirrors } = this
-      if (nodeMirrors === undefined || metadata === undefined) return undefined
+      if (nodeMirrors === undefined) return undefined
       const isMissing = () =>
         nodeMirrors.get(tenant) === undefined && this.home(tenant).is !== "lost" && canMirror(metadata.image())
       const opened = Effect.gen({ self: this }, function* () {
@@ -309,11 +294,11 @@ export class NodeHosts extends VirtualHosts {
 
   private isLimited(tenant: string, user: string): boolean {
     const { definitions } = this.parts
-    return definitions.connectionsMax(tenant) !== undefined || definitions.userLimits?.(user) !== undefined
+    return definitions.connectionsMax(tenant) !== undefined || definitions.userLimits(user) !== undefined
   }
 
   private groupOf(tenant: string): VirtualHosts | undefined {
-    const image = this.metadata?.image()
-    return image !== undefined && sharesPartitions(image) ? this.groups.get(hostGroupOf(image, tenant)) : this.groups.all()[0]
+    const image = this.metadata.image()
+    return sharesPartitions(image) ? this.groups.get(hostGroupOf(image, tenant)) : this.groups.all()[0]
   }
 }

@@ -10,7 +10,8 @@ import { type Holding, type HoldingsRequest, hostLinkChannel } from "@effectmq/s
 import * as Effect from "effect/Effect"
 import * as Latch from "effect/Latch"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import type { HostPorts, VirtualHost } from "../hosts/VirtualHost.js"
+import type { VirtualHost } from "../hosts/VirtualHost.js"
+import type { HostPorts } from "../hosts/HostPorts.js"
 import { waitUntil } from "../waitUntil.js"
 import { objectsOf } from "./Holdings.js"
 import { MirrorHost, type MirrorPorts } from "./MirrorHost.js"
@@ -112,11 +113,7 @@ export class NodeMirrors {
     if (home === undefined || this.isStopped || !image.tenantsById.has(tenant)) return undefined
     const throughHome: TopicsWay = {
       share: (message, publisher) => {
-        // The home of an earlier release does not take the message, so the clients have to be relayed there.
-        if (!mirror.hasCurrentHome) {
-          publisher?.settled(0, false)
-          links.time.afterTick(() => mirror.close("the node has no shard group"))
-        } else mirror.sendToHome({ is: "share", messageId: randomUUID() }, message, publisher, 0)
+        mirror.sendToHome({ is: "share", messageId: randomUUID() }, message, publisher, 0)
         return 1
       }
     }

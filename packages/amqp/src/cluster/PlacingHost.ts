@@ -9,7 +9,8 @@ import * as Effect from "effect/Effect"
 import { AmqpError } from "../codec/ReplyCode.js"
 import type { QueueDefinition } from "../topology/Definition.js"
 import type { HostedQueue } from "../topology/Topology.js"
-import { type Done, type HostPorts, VirtualHost } from "../hosts/VirtualHost.js"
+import { VirtualHost } from "../hosts/VirtualHost.js"
+import type { Done, HostPorts } from "../hosts/HostPorts.js"
 import { canSpread } from "../queue/canSpread.js"
 import { type Choice, type PlacerPorts, QueuePlacer } from "./QueuePlacer.js"
 import { guarded } from "../codec/guarded.js"
@@ -27,7 +28,8 @@ export class MirrorClient {
   isReleased = false
 
   constructor(
-    readonly group: number,
+    /** Of the mirror's node. */
+    readonly endpoint: number,
     readonly number: number
   ) {}
 }
@@ -68,7 +70,7 @@ export class PlacingHost extends VirtualHost {
     if (this.deletions.defers("queue", name, done, again)) return
     if (this.waitingByName.get(name)?.push(again) !== undefined) return
     this.ports.settingsOf(definition, undefined)
-    this.ports.checkQueue?.(definition)
+    this.ports.checkQueue(definition)
     const waiting: Array<() => void> = []
     const finish: Done<HostedQueue> = (error, hosted) => {
       this.waitingByName.delete(name)
@@ -77,7 +79,7 @@ export class PlacingHost extends VirtualHost {
     }
     this.waitingByName.set(name, waiting)
     const isKept = definition.durable && owner === undefined
-    const choice = this.placer.choose(definition, isKept, connection instanceof MirrorClient ? connection.group : undefined)
+    const choice = this.placer.choose(definition, isKept, connection instanceof MirrorClient ? connection.endpoint : undefined)
     const declare = (group: number | undefined): void =>
       guarded(finish, () => super.declareQueue(this.place(definition, group), owner, connection, finish))
     const prepared = Effect.flatMap(choice, (chosen) => (isKept ? this.prepare(name, chosen) : Effect.succeed(chosen.group)))

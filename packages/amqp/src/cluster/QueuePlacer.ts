@@ -22,7 +22,7 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { QueueDefinition } from "../topology/Definition.js"
 import { typeOf } from "../topology/Equivalence.js"
 import type { Topology } from "../topology/Topology.js"
-import { streamTopicOf } from "../queue/StreamTopics.js"
+import { streamTopicOf } from "@effectmq/metadata/core/placement/withStreams"
 
 export interface PlacerPorts {
   readonly metadata: MetadataService
@@ -121,11 +121,11 @@ export class QueuePlacer {
   }
 }
 
-/** The group of an earlier release's mirror, or else the first group of the mirror's node, if it has any. */
+/** The first group of the mirror's node, if it has any. */
 const groupNear = (image: Image, origin: number): number | undefined => {
   const nodeId = nodeOfEndpoint(origin)
   const own = generalGroupsOf(image).filter(({ owner }) => owner === nodeId)
-  return (groupOf(image, origin) ?? own.find(({ groupId }) => groupId === nodeId) ?? own[0])?.groupId
+  return (own.find(({ groupId }) => groupId === nodeId) ?? own[0])?.groupId
 }
 
 /** The replicas that it asks for, as far as there are nodes; undefined: the cluster's usual ones. */

@@ -5,7 +5,6 @@ import { canServe } from "@effectmq/metadata/core/placement/Groups"
 import type { NodeTransportService, NodeUnreachable } from "@effectmq/network/nodes/NodeTransport"
 import { Wire } from "@effectmq/queues/links/Wire"
 import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
-import { type Feature, versionHas } from "@effectmq/schemas/Features"
 import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import * as Effect from "effect/Effect"
 import type * as Schema from "effect/Schema"
@@ -26,12 +25,10 @@ export interface Question<Request, Answer> {
   take(answer: Answer): boolean
 }
 
-/** The running brokers, apart from this node, that know the feature. */
-export const brokersWith = ({ metadata }: Asker, { nodeId: ownId }: NodeTransportService, feature: Feature): Array<NodeState> => {
+/** The running brokers, apart from this node. */
+export const otherBrokers = ({ metadata }: Asker, { nodeId: ownId }: NodeTransportService): Array<NodeState> => {
   const image = metadata.image()
-  return [...image.nodesById.values()].filter(
-    ({ nodeId, version }) => nodeId !== ownId && canServe(image, nodeId) && versionHas(version, feature)
-  )
+  return [...image.nodesById.values()].filter(({ nodeId }) => nodeId !== ownId && canServe(image, nodeId))
 }
 
 /**

@@ -9,7 +9,7 @@ import type { NodeState } from "@effectmq/schemas/metadata/Node"
 import { endpointOfNode, nodeOfEndpoint } from "@effectmq/schemas/rpc/GroupLink"
 import { ConsumersAnswer, ConsumersRequest, consumersChannel } from "@effectmq/schemas/rpc/QueueLink"
 import * as Effect from "effect/Effect"
-import { askPatiently, brokersWith } from "./askNode.js"
+import { askPatiently, otherBrokers } from "./askNode.js"
 import type { QueueLinks, QueueLinksParts } from "./QueueLinks.js"
 
 /** The links of this node's clients, and its transport to other nodes. */
@@ -51,7 +51,7 @@ export const consumerNodes = (
         const question = { channel: consumersChannel, request, schema: ConsumersAnswer, take }
         return askPatiently(() => !hasResumed(endpointOfNode(node.nodeId)), parts, transport, node, question)
       }
-      const others = Effect.forEach(brokersWith(parts, transport, "lasting-consumers"), ask, { concurrency: "unbounded" })
+      const others = Effect.forEach(otherBrokers(parts, transport), ask, { concurrency: "unbounded" })
       run(Effect.map(others, () => done(links.ownerChanged(request) ? [...endpoints, links.groupId] : endpoints)))
     }
   }

@@ -5,7 +5,7 @@ import type { ConnectedClient } from "@effectmq/network/clients/ConnectedClient"
 import type { AmqpConnectionDetails } from "@effectmq/schemas/admin/AmqpDetails"
 
 export interface AmqpClient extends ConnectedClient {
-  details?(): AmqpConnectionDetails
+  details(): AmqpConnectionDetails
   /** The same object for as long as it is connected. */
   readonly identity?: object
 }

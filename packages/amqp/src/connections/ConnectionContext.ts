@@ -1,7 +1,6 @@
 /**
- * What a connection needs of the server around it; small enough to be made by hand in a test.
+ * What a connection needs of the server around it.
  */
-import type { ForeignTopic } from "@effectmq/queues/Queue"
 import type { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
 import type { ConnectionChanges } from "./ConnectionChanges.js"
 import type { UsedRight } from "@effectmq/schemas/admin/UsedRight"
@@ -12,7 +11,7 @@ import type { RelayService } from "@effectmq/network/nodes/relay/Relay"
 import type { Principal } from "@effectmq/security/Authenticator"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import type { Binder } from "../exchanges/Binding.js"
-import type { PublisherRights } from "../routing/Router.js"
+import type { NameRights } from "../access/NameRights.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import type { AmqpOptions } from "../AmqpOptions.js"
 import type { ReportDrop } from "../messages/DroppedMessages.js"
@@ -20,37 +19,6 @@ import type { EventSink } from "../hosts/EventSink.js"
 import type { ConnectionUsage } from "../access/UserUsage.js"
 import type { Pipeline } from "@effectmq/messaging/pipeline/Pipeline"
 import type { PacketWatches } from "@effectmq/network/clients/PacketTraces"
-
-/** What a client may do with exchanges and queues, by their names, and with the topics of a topic exchange. */
-export interface NameRights extends PublisherRights {
-  /** The name is that of a queue, unless `kind` says otherwise. */
-  configure(name: string, kind?: "queue" | "exchange"): boolean
-  write(name: string, kind?: "queue" | "exchange"): boolean
-  read(name: string, kind?: "queue" | "exchange"): boolean
-  /** As in `Permissions`. */
-  readonly learn?: ((check: (lacksAnswer?: () => boolean) => void) => Promise<boolean> | undefined) | undefined
-  /** May it publish with this routing key to a topic exchange? */
-  writeTopic(exchange: string, routingKey: string): boolean
-  /** Present if a publish to the default exchange needs a right to each queue that it names. */
-  writeQueue?(name: string): boolean
-  /** On whose rights a delayed message depends until it is due. */
-  readonly actor?: (() => Binder | undefined) | undefined
-  /** May it bind with this key to a topic exchange? */
-  readTopic(exchange: string, routingKey: string): boolean
-  /** Whether `writeKey` can refuse anything for now. */
-  limitsKeys?(): boolean
-  /** By the rules for keys. They hold at the topic exchange that a client names, not at those behind it. */
-  writeKey?(exchange: string, routingKey: string): boolean
-  readKey?(exchange: string, bindingKey: string): boolean
-  /** May it read the topic of this name, or one bound to this filter, as a Kafka client would? */
-  readStream?(topic: string): boolean
-  /** Of a topic that was created for its stream: false if a rule denies it in particular. */
-  readOwnStream?(topic: string): boolean
-  /** May it read or write the topic that a stream of this name creates? */
-  seeOwnStream?(queue: string, isNew?: boolean): boolean
-  /** May it read or write the topic? */
-  seeStream?(topic: ForeignTopic): boolean
-}
 
 /** With `isOverloaded`, the secret was not checked, and the client should connect again. */
 export type SecretUpdated = (isAccepted: boolean, isOverloaded?: boolean) => void
@@ -108,14 +76,14 @@ export interface OpenedHost {
   /** Absent: its bindings do not depend on its rights. */
   readonly binder?: Binder | undefined
   /** Who the client has turned out to be, whatever name it gave; another object after a new secret. */
-  readonly principal?: () => Principal
-  readonly usedRights?: () => Iterable<UsedRight>
+  readonly principal: () => Principal
+  readonly usedRights: () => Iterable<UsedRight>
   /** Of SASL; absent for a client that another node has authenticated. */
   readonly mechanism?: string | undefined
   /** Absent for a client without a user. */
   readonly usage?: ConnectionUsage | undefined
   /** Authenticates the same user again, with another password or token. */
-  updateSecret?(secret: Buffer, done: SecretUpdated): void
+  updateSecret(secret: Buffer, done: SecretUpdated): void
   /** The connection is over. */
   left(): void
   /** Whether the client may still be here: after a new secret, or a change of its rights. */
@@ -165,12 +133,13 @@ export interface ConnectionContext {
   /** As they are now; a connection keeps those it began with. */
   readonly options: AmqpOptions
   readonly counters: AmqpCounters
-  readonly changes?: Pick<ConnectionChanges, "catchUp" | "holdsDeliveries"> | undefined
-  readonly dropped?: ReportDrop | undefined
-  readonly pipeline?: Pipeline | undefined
-  readonly packets?: PacketWatches | undefined
+  readonly changes: Pick<ConnectionChanges, "catchUp" | "holdsDeliveries">
+  readonly dropped: ReportDrop
+  readonly pipeline: Pipeline
+  /** Undefined if the node offers no packet traces. */
+  readonly packets: PacketWatches | undefined
   readonly events?: EventSink | undefined
-  clusterName?(): string | undefined
+  clusterName(): string | undefined
   /** Wall-clock ms. */
   nowMs(): number
   after(delayMs: number, task: () => void): void
@@ -181,14 +150,14 @@ export interface ConnectionContext {
   /** undefined: refused, after a delay that is the same for all. With `isOverloaded`, the password was not checked, and the client should try again. */
   login(request: LoginRequest, done: (loggedIn: LoggedIn | undefined, isOverloaded?: boolean) => void): void
   /** Of a client that another node has let in. */
-  relayed?(client: Pick<RelayedClient, "principal" | "clientId">, address: string, transport?: string): LoggedIn
+  relayed(client: Pick<RelayedClient, "principal" | "clientId">, address: string, transport?: string): LoggedIn
   /** undefined for a node alone. */
   readonly relay?: Pick<RelayService, "pass"> | undefined
   /** By the whole name of the address they gave out. */
   readonly repliesByName: Map<string, ReplyTaker>
   /** Bytes on their way to the disk. */
   readonly pressure: WritePressure
-  readonly audit?: AuditService | undefined
+  readonly audit: AuditService
   /** Why publishers have to wait; undefined: they need not. */
   blockedBy(): string | undefined
   log(level: "debug" | "info" | "warn", message: string, fields: Readonly<Record<string, string | number>>): void

@@ -2,7 +2,8 @@
  * A client in its virtual host, whichever version of AMQP it speaks: what the checks of rights and the way of a publish need of it.
  */
 import { AmqpError } from "../codec/ReplyCode.js"
-import type { ConnectionContext, NameRights, OpenedHost } from "./ConnectionContext.js"
+import type { ConnectionContext, OpenedHost } from "./ConnectionContext.js"
+import type { NameRights } from "../access/NameRights.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 
 export interface HostConnection {

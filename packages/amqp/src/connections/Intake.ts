@@ -8,7 +8,6 @@ import type { Connection } from "@effectmq/network/connections/Connection"
 import { type ConnectionBudget, yieldUntil } from "@effectmq/network/budgets/ConnectionBudget"
 import { containFault } from "@effectmq/network/clients/containFault"
 import type { WritePressure } from "@effectmq/queues/scheduling/WritePressure"
-import type { FrameSplitter } from "../amqp091/codec/Frames.js"
 import type { ConnectionContext, OpenedHost } from "./ConnectionContext.js"
 
 /** One bit each. */
@@ -45,6 +44,13 @@ interface IntakeOwner {
   onShutdown(): void
 }
 
+/** Splits received bytes into the frames of one protocol version. */
+interface FrameSource {
+  feed(chunk: Buffer): void
+  resume(): void
+  stop(): void
+}
+
 export class Intake {
   /** No interceptor wants messages without headers. The interceptors are asked again for each chunk. */
   isPipelineIdle = false
@@ -59,7 +65,7 @@ export class Intake {
 
   constructor(
     private readonly owner: IntakeOwner,
-    private readonly splitter: Pick<FrameSplitter, "feed" | "resume" | "stop">,
+    private readonly splitter: FrameSource,
     private readonly failed: (error: unknown) => void
   ) {}
 
@@ -77,7 +83,7 @@ export class Intake {
   take(chunk?: Buffer): void {
     const { owner, splitter } = this
     const { changes, counters, pressure } = owner.context
-    changes?.catchUp(owner)
+    changes.catchUp(owner)
     if (this.isHostCatchingUp) return this.holdForHost(chunk)
     const { published, publishedBytes } = counters
     const load = owner.opened?.host.topicsLoad

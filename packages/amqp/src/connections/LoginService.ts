@@ -36,9 +36,9 @@ export interface LoginParts extends LoginPorts {
   readonly defaultTenant: () => string
   /** Where the virtual hosts are; all of them here where it is not given. */
   readonly homes?: Pick<HostHomes, "of">
-  /** Whether `host` has a mirror that serves the user. Without one, the client is served by the home or relayed there. */
-  readonly mirror?: (tenant: string, user?: string) => Effect.Effect<boolean>
-  readonly isStopping?: () => boolean
+  /** Whether `host` has a mirror. Without one, the client is served by the home or relayed there. */
+  readonly mirror: (tenant: string) => Effect.Effect<boolean>
+  readonly isStopping: () => boolean
   /** Opens the virtual host of a tenant; undefined: it cannot be opened. */
   readonly host: (tenant: string) => Effect.Effect<VirtualHost | undefined>
 }
@@ -77,7 +77,7 @@ const overloaded: OpenRefusal = { refused: tooManyLogins, isPassing: true }
 export const makeLogin = (parts: LoginParts, services: Context.Context<never>) => {
   const run = Effect.runForkWith(services)
   const login = new Login(parts)
-  const users = new UserUsage((name) => parts.definitions.userLimits?.(name))
+  const users = new UserUsage((name) => parts.definitions.userLimits(name))
 
   const authenticate = (tenant: string, request: LoginRequest): Checked => {
     const { address, certificateCommonName, clientId, password, username } = request
@@ -133,7 +133,7 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
   ): Effect.Effect<HostElsewhere | OpenRefusal | undefined> =>
     Effect.gen(function* () {
       const isLost = parts.homes?.of(tenant).is === "lost"
-      if (!isLost && parts.mirror !== undefined && (yield* parts.mirror(tenant, principal.user))) return undefined
+      if (!isLost && (yield* parts.mirror(tenant))) return undefined
       const home = parts.homes?.of(tenant) ?? { is: "here" }
       const name = hostOfTenant(tenant, parts.defaultTenant())
       const later = (why: string) => ({ refused: `vhost '${name}' ${why}: try again later`, isPassing: true })
@@ -185,7 +185,7 @@ export const makeLogin = (parts: LoginParts, services: Context.Context<never>) =
         cluster?.change(user, -1, 0)
         return refusal
       }
-      if (parts.isStopping?.() === true || (cluster !== undefined && (totals === undefined || host.router.gate.isStopped)))
+      if (parts.isStopping() || (cluster !== undefined && (totals === undefined || host.router.gate.isStopped)))
         return refuse({ refused: `vhost '${name}' is down: try again later`, isPassing: true })
       const overLimit = principal.user === undefined ? undefined : users.refusalOf(user, (totals?.connections ?? 1) - 1)
       if (overLimit !== undefined) return refuse({ refused: `${refused}: ${overLimit}` })

@@ -6,7 +6,7 @@ import { actorOf } from "@effectmq/security/audit/AuditActor"
 import type { HostClient } from "./HostClient.js"
 
 export const auditPurge = ({ connection, host }: HostClient, queue: string, count: number): void =>
-  connection.context.audit?.record({
+  connection.context.audit.record({
     kind: "admin-change",
     tenant: tenantOfHost(host.name, connection.context.options.defaultTenant),
     by: actorOf("AMQP", connection.username).by,

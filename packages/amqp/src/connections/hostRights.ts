@@ -7,7 +7,8 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import type { Binding } from "../exchanges/Binding.js"
 import type { QueueDefinition } from "../topology/Definition.js"
 import { typeOf } from "../topology/Equivalence.js"
-import { mayWriteTopicOf, sharedExchange } from "../routing/Route.js"
+import { mayWriteTopicOf } from "../routing/Route.js"
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import type { HostedQueue } from "../topology/Topology.js"
 import type { HostClient, HostConnection } from "./HostClient.js"
 
@@ -29,19 +30,18 @@ export const checkNotDefault = (exchange: string): void => {
 export const refusalToConsume = ({ connection, rights }: RightsClient, queue: Queue): AmqpError | undefined => {
   if (!rights.read(queue.name)) return connection.refused("read", `queue '${queue.name}'`)
   const { ownTopic } = queue
-  if (ownTopic !== undefined && rights.readOwnStream?.(ownTopic) === false)
-    return connection.refused("read", `topic '${ownTopic}'`)
+  if (ownTopic !== undefined && !rights.readOwnStream(ownTopic)) return connection.refused("read", `topic '${ownTopic}'`)
   const topic = queue.mqttFilter?.() ?? queue.foreignTopic
-  return topic !== undefined && rights.readStream?.(topic) === false ? connection.refused("read", `topic '${topic}'`) : undefined
+  return topic !== undefined && !rights.readStream(topic) ? connection.refused("read", `topic '${topic}'`) : undefined
 }
 
 const checkTopic = ({ connection, host, rights }: RightsClient, definition: QueueDefinition): void => {
   const topic = host.foreignTopic(definition)
   const { name } = definition
   const isOwnStream = topic === undefined && typeOf(definition) === "stream"
-  if (isOwnStream && rights.seeOwnStream?.(name, host.topology.queue(name) === undefined) === false)
+  if (isOwnStream && !rights.seeOwnStream(name, host.topology.queue(name) === undefined))
     throw connection.refused("read", `topic '${name}'`)
-  if (topic !== undefined && rights.seeStream?.(topic) === false) throw connection.refused("read", `topic '${topic.name}'`)
+  if (topic !== undefined && !rights.seeStream(topic)) throw connection.refused("read", `topic '${topic.name}'`)
 }
 
 /** For a client that only asks about the queue: any one right will do. */
@@ -117,7 +117,7 @@ export const checkBinding = ({ connection, host, rights }: RightsClient, binding
   if (!rights.read(source, "exchange")) throw connection.refused("read", `exchange '${source}'`)
   if (
     host.topology.exchange(source)?.declaration.type === "topic" &&
-    (!rights.readTopic(source, routingKey) || rights.readKey?.(source, routingKey) === false)
+    (!rights.readTopic(source, routingKey) || !rights.readKey(source, routingKey))
   ) {
     throw connection.refused("read", `topic '${routingKey}' in exchange '${source}'`)
   }

@@ -211,7 +211,7 @@ export class Deletions {
 
   /** Returns the removal of the bindings that a stored deletion has left behind, if there are any. */
   private remainderOf({ late, object, rest, unread: known, waiting }: Deletion): Deletion | undefined {
-    // While a node of 0.7.0 is registered, a successor has no id either, and the store would not protect its newer bindings.
+    // A binding can also follow the deletion of an object that was stored without an id, so its late bindings are left to `OrphanedBindings`.
     if (hasId(object)) for (const binding of late) rest.push(binding)
     const unread = hasId(object) && object.kind === "exchange" ? this.storedFrom?.(object.exchange.name) : known
     if (!fill(rest, unread, 1)) return undefined

@@ -50,9 +50,9 @@ export interface HostPorts extends RouterPorts {
   /** How a queue behaves under a policy. */
   readonly settingsOf: (definition: QueueDefinition, policy: Policy | undefined) => QueueDeclaration["settings"]
   /** Whether there may be such a queue, beside what its arguments say. @throws AmqpError */
-  readonly checkQueue?: (definition: QueueDefinition) => void
-  readonly foreignTopic?: (queue: string) => ForeignTopic | undefined
-  readonly defaultQueueType?: () => string | undefined
+  readonly checkQueue: (definition: QueueDefinition) => void
+  readonly foreignTopic: (queue: string) => ForeignTopic | undefined
+  readonly defaultQueueType: () => string | undefined
   /** Keeps durable definitions, or forgets them, as `DefinitionsService.submit` does. */
   readonly keep: (
     changes: ReadonlyArray<DefinitionChange>,
@@ -61,34 +61,34 @@ export interface HostPorts extends RouterPorts {
     unusedExchange?: string
   ) => void
   /** Whether an exchange only looks unused, because its stored bindings have yet to be applied. It counts as used then. */
-  readonly awaitsBindings?: ((exchange: ExchangeDeclaration) => boolean) | undefined
+  readonly awaitsBindings: (exchange: ExchangeDeclaration) => boolean
   /** As `DefinitionsService.find`. */
   readonly find?: ((definition: Definition) => Definition | undefined) | undefined
   /** As `DefinitionsService.bindingsFrom`. */
-  readonly bindingsFrom?: ((exchange: string) => Iterator<Binding> | undefined) | undefined
+  readonly bindingsFrom: (exchange: string) => Iterator<Binding> | undefined
   /** Ends a queue that is out of the topology already. Answers how many messages were ready. */
   readonly endQueue: (queue: Queue, done: () => void) => number
   /** Whether the queue must not end now although it is unused, because no client can reach it. */
-  readonly isSpared?: ((queue: Queue) => boolean) | undefined
+  readonly isSpared: (queue: Queue) => boolean
   /** As `QueuesService.whenOwned`. */
   readonly whenOwned?: ((callback: () => void) => void) | undefined
   readonly topicsLoad?: TopicsLoad | undefined
   /** Takes dead letters through the pipeline to the router. */
   readonly deadLetter?: QueueHost["deadLetter"] | undefined
-  readonly rewritten?: (topic: string) => string | undefined
+  readonly rewritten: (topic: string) => string | undefined
   /** Calls back when other nodes go by the bindings of `amq.topic` too. */
   readonly whenRouted?: ((callback: () => void) => void) | undefined
   /** Whether that client may still bind to `amq.topic` with the key. Absent: all may. */
   readonly mayBind?: ((binder: Binder, routingKey: string) => boolean) | undefined
   readonly binders?: BinderCatchUp | undefined
   /** A binding has stopped routing, because `mayBind` refuses all its binders. */
-  readonly onSuspended?: ((binding: Binding) => void) | undefined
+  readonly onSuspended: (binding: Binding) => void
   /** A stored queue has begun to wait for a transient queue of its name, or a stored exchange has replaced a transient one. */
-  readonly onNameConflict?: ((kind: Binding["destinationKind"], name: string) => void) | undefined
+  readonly onNameConflict: (kind: Binding["destinationKind"], name: string) => void
   /** Whether the publisher of a delayed message may still write to its exchange. Absent: all may. */
   readonly mayPublish?: ((actor: Binder, exchange: string) => boolean) | undefined
   /** As `SharedTopics.expectBindings`. */
-  readonly expectBindings?: ((areExpected: boolean) => void) | undefined
+  readonly expectBindings: (areExpected: boolean) => void
   /** A binding of `amq.topic` has come or gone. */
   readonly changed: (binding: Binding, change: 1 | -1) => void
 }

@@ -57,7 +57,7 @@ export class OpeningQueues {
   /** Lets a stored queue and its bindings wait, because a transient queue has its name. */
   block(definition: QueueDefinition, { onNameConflict }: Pick<HostPorts, "onNameConflict">): void {
     const { name } = definition
-    if (!this.blockedByName.has(name)) onNameConflict?.("queue", name)
+    if (!this.blockedByName.has(name)) onNameConflict("queue", name)
     this.blockedByName.set(name, definition)
     if (!this.bindingsByFailedQueue.has(name)) this.bindingsByFailedQueue.set(name, new LargeMap())
   }

@@ -108,7 +108,7 @@ export class OrphanedBindings {
   private removeSome(groups: Iterable<Iterable<Orphan>>): Effect.Effect<void, DefinitionsError> {
     const { definitions, tenant } = this
     return Effect.suspend(() => {
-      if (definitions.assignsIds?.() !== true) return Effect.void
+      if (!definitions.assignsIds) return Effect.void
       return forEachInSteps("amqp.orphaned-bindings", batchesOf(groups), (batch) => {
         const changes = batch.map(({ definition }) => ({ change: "deleted", definition }) as const)
         const expected = [...new Map(batch.map(({ missing }) => [definitionKey(missing), missing])).values()]

@@ -1,5 +1,6 @@
 /**
- * One virtual host: declares, deletes and binds, and is what its queues know of the world.
+ * One virtual host, which applies changes to its topology and opens and ends its queues. `requests/` checks and stores the declarations and
+ * bindings of clients.
  *
  * Durable things are kept first and then there: `HostPorts.keep` answers when a restart would know them. The others are there at once.
  * Whoever asks is answered by a callback, perhaps before the call returns. Callers have checked rights.
@@ -13,29 +14,29 @@ import { AmqpError } from "../codec/ReplyCode.js"
 import { AutoDeletions } from "../topology/AutoDeletions.js"
 import { ConditionalDeletions, type DeleteConditions } from "./ConditionalDeletions.js"
 import { giveRecent } from "../topology/giveRecent.js"
-import { exchangeInUse } from "../topology/exchangeInUse.js"
-import { guarded } from "../codec/guarded.js"
 import { OpeningQueues } from "./OpeningQueues.js"
 import { followPolicies, PolicyPass } from "./PolicyPass.js"
 import { putExchange } from "./putExchange.js"
 import { queueLocked } from "../queue/queueLocked.js"
 import { Removals } from "../topology/Removals.js"
+import { bind, unbind } from "./requests/bindingRequests.js"
+import { declareQueue } from "./requests/declareQueue.js"
+import { declareExchange, endExchange } from "./requests/exchangeRequests.js"
+import type { RequestParts } from "./requests/RequestParts.js"
 import { takeName } from "./takeName.js"
 import { wakeQueues } from "./wakeQueues.js"
-import { boundAgain, Suspensions } from "../topology/Binders.js"
-import { type Binder, type Binding, bindingKey } from "../exchanges/Binding.js"
+import { Suspensions } from "../topology/Binders.js"
+import type { Binder, Binding } from "../exchanges/Binding.js"
 import type { Definition, DefinitionChange, Policy, QueueDefinition } from "../topology/Definition.js"
 import { Deletions } from "./Deletions.js"
-import { checkExclusive, checkSameExchange, checkSameQueue, typeOf } from "../topology/Equivalence.js"
-import { checkExchange, type Exchange, type ExchangeDeclaration } from "../exchanges/Exchange.js"
+import { typeOf } from "../topology/Equivalence.js"
+import type { Exchange, ExchangeDeclaration, Route } from "../exchanges/Exchange.js"
 import { checkPolicy, isSamePolicy, policyFor } from "../topology/Policies.js"
-import { type Route, sharedExchange } from "../routing/Route.js"
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { Router } from "../routing/Router.js"
-import { type HostedQueue, isKept, mayEnd, Topology } from "../topology/Topology.js"
+import { type HostedQueue, isKept, Topology } from "../topology/Topology.js"
 import { type Done, type HostPorts, storedOf, type TopicsLoad, UnknownOutcome } from "./HostPorts.js"
 import type { HostPeers } from "./HostPeers.js"
-
-export type { Done, HostPorts, TopicsLoad }
 
 export class VirtualHost implements QueueHost {
   readonly topology: Topology
@@ -51,6 +52,7 @@ export class VirtualHost implements QueueHost {
   protected readonly deletions: Deletions
   protected readonly removals: Removals
   private readonly conditionalDeletions: ConditionalDeletions
+  private readonly parts: RequestParts
   private readonly policyPass = new PolicyPass(() => followPolicies(this, this.ports, this.conditionalDeletions))
   /** Who is told when a queue has ended whose deletion is being stored. */
   private readonly endedByQueue = new Map<HostedQueue, Done<number>>()
@@ -67,9 +69,19 @@ export class VirtualHost implements QueueHost {
     this.conditionalDeletions = new ConditionalDeletions(this)
     this.autoDeletions = new AutoDeletions(this.topology, this.router.gate, {
       isUsed: (exchange) => this.deletions.isUsed(exchange),
-      awaitsBindings: ({ declaration }) => ports.awaitsBindings?.(declaration) === true,
-      end: (exchange) => this.endExchange(exchange, true, () => {})
+      awaitsBindings: ({ declaration }) => ports.awaitsBindings(declaration),
+      end: (exchange) => endExchange(this.parts, exchange, true, () => {})
     })
+    this.parts = {
+      host: this,
+      ports,
+      deletions: this.deletions,
+      removals: this.removals,
+      opening: this.opening,
+      put: (definition, done, isStored) => this.put(definition, done, isStored),
+      leave: (bindings) => this.leave(bindings),
+      openQueue: (definition, owner, done) => this.openQueue(definition, owner, done)
+    }
   }
 
   /** It has no clients, no queues, and nothing else that only its memory holds. */
@@ -93,13 +105,8 @@ export class VirtualHost implements QueueHost {
 
   /** All stored definitions are applied: queues may expire messages, and themselves. */
   restored(): void {
-    Array.from(this.resumeQueues())
-  }
-
-  /** Does the same, and yields after each queue. */
-  *resumeQueues(): Generator<void> {
     this.isRestoring = false
-    for (const _ of wakeQueues(this.topology)) yield
+    Array.from(wakeQueues(this.topology))
   }
 
   /** Its tenant is deleted, and with it what was durable. The rest goes too. */
@@ -110,7 +117,7 @@ export class VirtualHost implements QueueHost {
 
   /** The virtual host begins to apply a large change, or has caught up. */
   setBehind(isBehind: boolean): void {
-    this.ports.expectBindings?.(isBehind)
+    this.ports.expectBindings(isBehind)
     this.router.gate.setBehind(isBehind)
   }
 
@@ -149,60 +156,22 @@ export class VirtualHost implements QueueHost {
 
   /** Where a publish to the topic goes, by the tenant's rules for rewriting. */
   rewritten(topic: string): string {
-    return this.ports.rewritten?.(topic) ?? topic
+    return this.ports.rewritten(topic) ?? topic
   }
 
   declareExchange(declaration: ExchangeDeclaration, done: Done): void {
-    const again = () => this.declareExchange(declaration, done)
-    if (this.deletions.defers("exchange", declaration.name, done, again)) return
-    const known = this.topology.exchange(declaration.name)
-    if (known !== undefined) {
-      // The exchange survives if any of its queues does, so it is enough to ask one of them at a time.
-      const [binding] = known.declaration.autoDelete ? known.bindingsByKey.values() : []
-      if (binding !== undefined && this.removals.defers(binding.destinationKind, binding.destination, done, again)) return
-      const bound = binding?.destinationKind === "queue" ? this.topology.queuesByName.get(binding.destination) : undefined
-      return this.unlessEnding(bound, done, again, () => {
-        if (known.isDeleted || this.deletions.isPending("exchange", known.name)) return again()
-        checkSameExchange(this.name, known.declaration, declaration)
-        done(undefined)
-      })
-    }
-    checkExchange(declaration)
-    this.topology.checkRoom("exchange", declaration.arguments, declaration.durable)
-    if (!declaration.durable) return this.put({ kind: "exchange", exchange: { ...declaration, id: -this.epoch } }, done)
-    const definition = { kind: "exchange", exchange: declaration } as const
-    this.ports.keep([{ change: "put", definition }], (error) => (error ? done(error) : this.applyStored(definition, done)))
+    declareExchange(this.parts, declaration, done)
   }
 
   /** What is not there is deleted already. */
   deleteExchange(name: string, ifUnused: boolean, done: Done): void {
     const exchange = this.topology.exchange(name)
     if (exchange === undefined) done(undefined)
-    else this.endExchange(exchange, ifUnused, done)
+    else endExchange(this.parts, exchange, ifUnused, done)
   }
 
-  private endExchange(exchange: Exchange, ifUnused: boolean, done: Done): void {
-    const { declaration, name } = exchange
-    if (exchange.isDeleted) return done(undefined)
-    if (this.deletions.defers("exchange", name, done, () => this.endExchange(exchange, ifUnused, done))) return
-    if (ifUnused && (this.deletions.isUsed(exchange) || this.ports.awaitsBindings?.(declaration) === true))
-      throw exchangeInUse(this.name, name)
-    const stored: Done = (error) => {
-      if (error instanceof UnknownOutcome && ifUnused) error.withdraw(() => {})
-      if (error === undefined && !exchange.isDeleted) this.removals.remove("exchange", name)
-      this.removals.whenFree("exchange", name, () => done(error))
-    }
-    if (declaration.durable) this.deletions.store(exchange, stored, ifUnused)
-    else stored(undefined)
-  }
-
-  /** An equal binding may be stored with its arguments in another order or width, and so under another key. */
-  private asKnown(binding: Binding): Binding {
-    return this.topology.exchange(binding.source)?.bindingsByKey.get(bindingKey(binding)) ?? binding
-  }
-
-  bind(given: Binding, done: Done): void {
-    this.bindEnds(given, this.exchangeNamed(given.source), this.topology.destinationOf(given), done)
+  bind(binding: Binding, done: Done): void {
+    bind(this.parts, binding, done)
   }
 
   /** The durable bindings that `act` makes between the same two ends are stored in one change, and fail together. */
@@ -210,58 +179,8 @@ export class VirtualHost implements QueueHost {
     this.deletions.gather(act)
   }
 
-  /** The caller's rights were checked for these two objects, so a request that has to wait never binds their successors. */
-  private bindEnds(given: Binding, from: Exchange, to: HostedQueue | Exchange | undefined, done: Done): void {
-    const { destination, destinationKind, source } = given
-    const missing = () => {
-      const what = from.isDeleted ? `exchange '${source}'` : `${destinationKind} '${destination}'`
-      return new AmqpError("notFound", `no ${what} in vhost '${this.name}'`)
-    }
-    if (from.isDeleted || to === undefined || to.isDeleted) throw missing()
-    const again = () => this.bindEnds(given, from, to, done)
-    if (this.deletions.defers("exchange", source, done, again)) return
-    if (this.deletions.defers(destinationKind, destination, done, again)) return
-    const known = this.asKnown(given)
-    const binding = known === given ? given : boundAgain(known, given)
-    from.matcher.check(binding)
-    if (binding === given) this.topology.checkRoom("binding", binding.arguments, this.topology.isDurable(binding))
-    const { binders, whenRouted } = this.ports
-    binders?.note(binding)
-    const isShared = binding.source === sharedExchange && whenRouted !== undefined
-    // The binder waits for the replay, or it could pile up replays without end.
-    const isReplayed = destinationKind === "exchange" && from.matcher.recent !== undefined
-    const bound: Done = (error) => {
-      if (isShared) whenRouted(() => done(error))
-      else if (isReplayed) this.router.whenReplayed(() => done(error), binding)
-      else done(error)
-    }
-    const definition = { kind: "binding", binding } as const
-    if (!this.topology.isDurable(binding)) return this.put(definition, bound, false)
-    this.deletions.storeBinding("put", binding, (error) => {
-      if (error !== undefined) bound(error)
-      else if (from.isDeleted || to.isDeleted) bound(missing())
-      else if (storedOf(this.ports, definition) === undefined) bound(undefined)
-      else this.put(definition, bound)
-    })
-  }
-
-  unbind(given: Binding, done: Done): void {
-    const again = () => guarded(done, () => this.unbind(given, done))
-    const waiting = this.opening.waiting(given)
-    if (waiting !== undefined && this.opening.defers(given.destination, again)) return
-    // If a transient queue has taken the name of one that failed to open, the client means the transient queue's binding.
-    const held = this.topology.destinationOf(given) === undefined ? waiting : undefined
-    const binding = held ?? this.asKnown(given)
-    if (held === undefined && !this.topology.isDurable(binding)) {
-      if (this.topology.unbind(binding)) this.leave([binding])
-      return done(undefined)
-    }
-    const change = { change: "deleted", definition: { kind: "binding", binding } } as const
-    const ends = [this.topology.exchange(binding.source), this.topology.destinationOf(binding)]
-    this.deletions.storeBinding("deleted", binding, (error) => {
-      const isOutdated = ends.some((end) => end?.isDeleted) || this.ports.find?.(change.definition) !== undefined
-      return error !== undefined || isOutdated ? done(error) : this.apply(change, done)
-    })
+  unbind(binding: Binding, done: Done): void {
+    unbind(this.parts, binding, done)
   }
 
   /** Makes the policy or replaces it. */
@@ -278,13 +197,13 @@ export class VirtualHost implements QueueHost {
 
   /** The topic that the queue would use though it was not made for it. */
   foreignTopic(definition: QueueDefinition): ForeignTopic | undefined {
-    return typeOf(definition) === "stream" ? this.ports.foreignTopic?.(definition.name) : undefined
+    return typeOf(definition) === "stream" ? this.ports.foreignTopic(definition.name) : undefined
   }
 
   /** With the host's default type, where it names none and can have one. A queue that is there keeps its type. */
   withDefaultType(definition: QueueDefinition): QueueDefinition {
     const { arguments: given, autoDelete, durable, name } = definition
-    const type = this.ports.defaultQueueType?.() ?? "classic"
+    const type = this.ports.defaultQueueType() ?? "classic"
     if (type === "classic" || given.has("x-queue-type") || !durable || autoDelete) return definition
     const known = this.topology.hosted(name)
     if (known !== undefined && typeOf(known.definition) !== type) return definition
@@ -293,46 +212,7 @@ export class VirtualHost implements QueueHost {
 
   /** `owner`: the connection that wants it for itself. */
   declareQueue(definition: QueueDefinition, owner: object | undefined, connection: object, done: Done<HostedQueue>): void {
-    const { name } = definition
-    const again = () => this.declareQueue(definition, owner, connection, done)
-    this.removals.endIfAbandoned(name)
-    if (this.deletions.defers("queue", name, done, again)) return
-    if (this.opening.defers(name, () => guarded(done, again))) return
-    const known = this.topology.queuesByName.get(name)
-    if (known !== undefined) {
-      if (known.owner === undefined || known.owner === connection) known.queue.touch(known.definition.autoDelete)
-      return this.unlessEnding(known, done, again, () => {
-        const isForeign = known.owner !== undefined && known.owner !== connection
-        if (isForeign || (known.owner === undefined) !== (owner === undefined)) throw queueLocked(this.name, name)
-        checkSameQueue(this.name, known.definition, definition)
-        done(undefined, known)
-      })
-    }
-    this.ports.settingsOf(definition, undefined)
-    if (owner !== undefined) checkExclusive(definition)
-    this.ports.checkQueue?.(definition)
-    this.topology.checkRoom("queue", definition.arguments, definition.durable && owner === undefined)
-    if (!definition.durable || owner !== undefined) return this.openQueue(definition, owner, done)
-    // A transient queue may take the name during the write. The repeated declaration is then refused.
-    const opened: Done<HostedQueue> = (error, hosted) => (hosted && !isKept(hosted) ? guarded(done, again) : done(error, hosted))
-    this.ports.keep([{ change: "put", definition: { kind: "queue", queue: definition } }], (error) => {
-      const stored = storedOf(this.ports, { kind: "queue", queue: definition })
-      if (error !== undefined) done(error)
-      else if (stored?.kind !== "queue" || this.deletions.isPending("queue", name)) guarded(done, again)
-      else this.openQueue(stored.queue, undefined, opened)
-    })
-  }
-
-  /**
-   * A queue that is unused decides to end in its next turn, perhaps on another node. This waits for that decision,
-   * and calls `ended` if the queue has ended or is being deleted, and `stays` otherwise.
-   */
-  private unlessEnding(hosted: HostedQueue | undefined, failed: Done<never>, ended: () => void, stays: () => void): void {
-    if (hosted === undefined || !mayEnd(hosted) || hosted.queue.whenCurrent === undefined) return stays()
-    const decided = () => {
-      if (!this.deletions.defers("queue", hosted.definition.name, failed, ended)) (hosted.isDeleted ? ended : stays)()
-    }
-    hosted.queue.whenCurrent(() => guarded(failed, decided))
+    declareQueue(this.parts, definition, owner, connection, done)
   }
 
   /** Answers how many messages were ready. A durable queue stays as it is where its deletion cannot be stored. */
@@ -410,7 +290,7 @@ export class VirtualHost implements QueueHost {
   ended(queue: Queue): void {
     this.opening.finish(queue.name)
     const hosted = this.topology.handleOf(queue)
-    if (hosted === undefined || this.ports.isSpared?.(queue) === true) return
+    if (hosted === undefined || this.ports.isSpared(queue)) return
     if (isKept(hosted)) this.deletions.storeEnded(hosted)
     if (!hosted.isDeleted) this.endQueue(hosted)
   }

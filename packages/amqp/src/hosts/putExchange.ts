@@ -52,7 +52,7 @@ export function* replaceExchange(
   }
   const successor = topology.replaceExchange(known, exchange, keepsOutgoing)
   followPolicy(successor, policies)
-  onNameConflict?.("exchange", name)
+  onNameConflict("exchange", name)
   for (const binding of topology.eachBindingOf("exchange", name)) {
     yield topology.watcher?.({ change: "put", definition: { kind: "binding", binding } })
     if (successor.isDeleted) return

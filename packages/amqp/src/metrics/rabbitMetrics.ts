@@ -4,6 +4,7 @@
  */
 import { processStep } from "@effectmq/admin/ProcessLayout"
 import type { Image } from "@effectmq/metadata/core/image/Image"
+import type { MetersService } from "@effectmq/metrics/Meters"
 import type { Queue, QueueCounts } from "@effectmq/queues/Queue"
 import type { AmqpNodeSummary } from "@effectmq/schemas/admin/AmqpCluster"
 import type { Settings } from "@effectmq/schemas/config/Settings"
@@ -11,7 +12,7 @@ import { inSteps } from "@effectmq/runtime/scheduler/inSteps"
 import { nextTurnOf } from "@effectmq/runtime/scheduler/turns"
 import { hostOfTenant } from "@effectmq/schemas/VirtualHostName"
 import * as Effect from "effect/Effect"
-import type { AmqpServerService } from "../AmqpServer.js"
+import type { VirtualHosts } from "../hosts/VirtualHosts.js"
 import type { AmqpCounters } from "../connections/ConnectionContext.js"
 import { ownRabbitNodeName } from "../server/rabbitNodeName.js"
 import { clusterNameOf } from "../metadata/storedLimits.js"
@@ -19,7 +20,7 @@ import { isLoading } from "@effectmq/metrics/StoredGauges"
 import { knownCounts, unknownCounts } from "../queue/knownCounts.js"
 
 export interface MetricSources {
-  readonly server: AmqpServerService
+  readonly server: { readonly hosts: VirtualHosts; readonly meters: MetersService }
   readonly node: AmqpNodeSummary
   readonly counters: AmqpCounters
   readonly image: Image
@@ -107,15 +108,15 @@ const addIdentity = (out: Exposition, { image, node, settings }: MetricSources, 
 
 const addNode = (out: Exposition, { counters, node: { totals }, server: { meters } }: MetricSources): void => {
   const add = (name: string, help: string, value: number | undefined) => out.add(`rabbitmq_${name}`, help, value)
-  const isRaised = (alarm: string) => meters?.value("effectmq_alarm_active", { name: alarm }) ?? 0
+  const isRaised = (alarm: string) => meters.value("effectmq_alarm_active", { name: alarm }) ?? 0
   add("alarms_memory_used_watermark", "1 while the alarm memory-high is raised", isRaised("memory-high"))
   add(
     "alarms_free_disk_space_watermark",
     "1 while the disk is at its reserve, or the storage takes no writes",
     Math.max(isRaised("storage-takes-no-writes"), isRaised("storage-reserve-reached"))
   )
-  add("process_resident_memory_bytes", "Resident memory", meters?.value("effectmq_process_resident_memory_bytes"))
-  add("erlang_uptime_seconds", "Time since the start", meters?.value("effectmq_process_uptime_seconds"))
+  add("process_resident_memory_bytes", "Resident memory", meters.value("effectmq_process_resident_memory_bytes"))
+  add("erlang_uptime_seconds", "Time since the start", meters.value("effectmq_process_uptime_seconds"))
   add("connections", "Open AMQP connections", totals.connectionsOpened - totals.connectionsClosed)
   add("connections_opened_total", "Opened connections", totals.connectionsOpened)
   add("connections_closed_total", "Closed connections", totals.connectionsClosed)
@@ -154,7 +155,7 @@ export const rabbitMetrics = (sources: MetricSources, wanted: MetricsWanted): Ef
       yield* inSteps("amqp.rabbit-metrics", () =>
         sources.server.hosts.visitStoredQueues((queue, tenant) => queues.push({ queue, tenant }))
       )
-    const isPartial = sources.server.meters !== undefined && isLoading(sources.server.meters)
+    const isPartial = isLoading(sources.server.meters)
     const sums = new Map(metrics.map(([name, , , read]) => [name, isPartial ? (read(unknownCounts) ?? 0) : 0]))
     for (const [at, { queue, tenant }] of queues.entries()) {
       if (at % queuesPerTurn === queuesPerTurn - 1) yield* nextTurnOf("amqp.rabbit-metrics")

@@ -9,7 +9,8 @@ import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { replyAddress, replyTakerOf } from "./replies.js"
 import type { Exchange } from "../exchanges/Exchange.js"
-import { mayWriteTopicOf, sharedExchange } from "../routing/Route.js"
+import { mayWriteTopicOf } from "../routing/Route.js"
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { mayHaveCopies, RoutedMessage } from "../routing/RoutedMessage.js"
 import type { HostClient } from "../connections/HostClient.js"
 import { decideMessage, type PassedMessage, passMessage, reachOf, routeTraced } from "../routing/passMessage.js"
@@ -17,7 +18,7 @@ import { checkLimit, limits } from "../limits.js"
 import { indirectWork } from "@effectmq/network/budgets/ConnectionBudget"
 
 const checkKey = ({ connection, rights }: HostClient, exchange: string, key: string): void => {
-  if (rights.writeKey?.(exchange, key) === false) throw connection.refused("write", `topic '${key}' in exchange '${exchange}'`)
+  if (!rights.writeKey(exchange, key)) throw connection.refused("write", `topic '${key}' in exchange '${exchange}'`)
 }
 
 const checkQueue = ({ connection, rights }: HostClient, name: string): void => {
@@ -74,7 +75,7 @@ export const learnToPublish = (client: HostClient, message: AmqpMessage, hasCopi
   client.rights.learn?.(() => {
     try {
       const exchange = exchangeToPublish(client, message.exchange, message.routingKey)
-      if (hasCopies) checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys?.() === true)
+      if (hasCopies) checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys())
       checkRoute(client, exchange, message, hasCopies)
     } catch (error) {
       // The publish itself reports the refusal.

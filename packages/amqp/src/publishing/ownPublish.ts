@@ -4,7 +4,8 @@
 import type { MessageSource } from "@effectmq/messaging/Interceptor"
 import type { PublishFailure } from "@effectmq/messaging/publisher/BrokerPublisher"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import type { ConnectionContext, NameRights } from "../connections/ConnectionContext.js"
+import type { ConnectionContext } from "../connections/ConnectionContext.js"
+import type { NameRights } from "../access/NameRights.js"
 import type { Exchange } from "../exchanges/Exchange.js"
 import { RoutedMessage } from "../routing/RoutedMessage.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
@@ -26,7 +27,7 @@ export const mayUseKey = (
 ): boolean => {
   if (rights === undefined) return true
   if (name === "") return rights.writeQueue?.(key) !== false
-  return declaration.type !== "topic" || (rights.writeTopic(name, key) && rights.writeKey?.(name, key) !== false)
+  return declaration.type !== "topic" || (rights.writeTopic(name, key) && rights.writeKey(name, key))
 }
 
 /** Why it is denied, by its own key or one in CC and BCC. @throws AmqpError past a limit */
@@ -48,7 +49,7 @@ export const denialOf = (publish: OwnPublish): PublishFailure | undefined => {
 /** undefined while the pipeline is not active. */
 export const passOwn = (publish: OwnPublish): PassedMessage | undefined => {
   const { clientId, context, exchange, host, message, tenant, user } = publish
-  if (context.pipeline?.isActive !== true) return undefined
+  if (context.pipeline.isActive !== true) return undefined
   const cause = exchange.isDelayed && new RoutedMessage(message, message.routingKey).delayMs() > 0 ? "delayed" : "publish"
   const guard = {
     rewritten: (topic: string) => host.rewritten(topic),

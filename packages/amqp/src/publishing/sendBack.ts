@@ -11,7 +11,7 @@ import { awaitCallback } from "@effectmq/runtime/scheduler/awaitCallback"
 import type { AmqpSentBack } from "@effectmq/schemas/admin/AmqpDetails"
 import * as Effect from "effect/Effect"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
-import type { NameRights } from "../connections/ConnectionContext.js"
+import type { NameRights } from "../access/NameRights.js"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import { lastDeathOf } from "../queue/Deaths.js"
 

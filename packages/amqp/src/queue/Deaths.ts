@@ -11,10 +11,8 @@
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { readProperties } from "../codec/ContentHeader.js"
 import { emptyTable, type Field, type FieldTable, long, text } from "../codec/FieldTable.js"
-import { type Buried, type Death, type DeathReason, mayEnter } from "@effectmq/queues/messages/Death"
+import type { Buried, Death, DeathReason } from "@effectmq/queues/messages/Death"
 import { as091, propertiesWith, withHeaders } from "../messages/Formats.js"
-
-export { type Buried, type Death, type DeathReason, mayEnter }
 
 const textsOf = (field: Field | undefined): ReadonlyArray<string> =>
   field?.type === "A" ? field.value.flatMap((one) => (one.type === "S" ? [one.value] : [])) : []

@@ -32,8 +32,6 @@ import * as Option from "effect/Option"
 import { AmqpError } from "../codec/ReplyCode.js"
 import { canSpread } from "./canSpread.js"
 
-export { streamTopicOf }
-
 const isMadeFor = (topic: Topic, queue: string): boolean => streamOfTopic(topic) === queue
 
 /** Whether the topic was made for a stream, or has the name of a queue, which may be one. */

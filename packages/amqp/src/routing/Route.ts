@@ -9,8 +9,6 @@ import type { Exchange, Route } from "../exchanges/Exchange.js"
 import type { Routed } from "../exchanges/Matcher.js"
 import { work, workUnits } from "@effectmq/queues/scheduling/Work"
 
-export type { Route }
-
 export interface Topology {
   readonly epoch: number
   exchange(name: string): Exchange | undefined
@@ -20,8 +18,6 @@ export interface Topology {
   /** Calls back whenever a queue or an exchange has been removed. */
   onRemoval?(listener: () => void): void
 }
-
-export { sharedExchange }
 
 /** Whose message it is. */
 export interface TopicRights {

@@ -9,8 +9,9 @@ import type { DeadLetter, Progress, Publisher, Queue } from "@effectmq/queues/Qu
 import { Cache } from "@effectmq/runtime/caches/Cache"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { type Binder, type Binding, bindingKey } from "../exchanges/Binding.js"
-import type { Exchange } from "../exchanges/Exchange.js"
-import { admitsQueue, findRoute, mayWriteTopicOf, type Route, sharedExchange, type TopicRights, type Topology } from "./Route.js"
+import type { Exchange, Route } from "../exchanges/Exchange.js"
+import { admitsQueue, findRoute, mayWriteTopicOf, type TopicRights, type Topology } from "./Route.js"
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { RoutedMessage } from "./RoutedMessage.js"
 import { work, workUnits } from "@effectmq/queues/scheduling/Work"
 import { systemTime } from "@effectmq/runtime/clock/Time"
@@ -186,12 +187,6 @@ export class Router {
   forwarding(message: AmqpMessage, origin?: Origin): Forwarding | undefined {
     const { forwarding } = this.ports
     return forwarding && Forwarding.of(forwarding, message, origin)
-  }
-
-  /** @deprecated Use `publishOwn`, which waits while the queue of broadcasts is full. */
-  replay(exchange: Exchange, remembered: AmqpMessage): void {
-    const message = remembered.withoutSourceId()
-    this.replays.run(() => void this.deliver(message, this.replayRoute(exchange, message), undefined, 0))
   }
 
   /** The messages that the source of a new binding has remembered go to its destination. */

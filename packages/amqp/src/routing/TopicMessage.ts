@@ -6,14 +6,11 @@
 import { Message } from "@effectmq/messaging/messages/Message"
 import { headersOfProperties, propertiesOfHeaders } from "@effectmq/messaging/messages/MessageHeaders"
 import { sourceIdOfMessage } from "@effectmq/messaging/messages/sourceIdOfMessage"
-import { filterOfKey, keyOfTopic, patternOfFilter, topicOfKey } from "@effectmq/schemas/RoutingKey"
+import { keyOfTopic, topicOfKey, sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
 import { readProperties, writeProperties } from "../codec/ContentHeader.js"
-import { sharedExchange } from "./Route.js"
 import { fromHeaders, toHeaders } from "../messages/PropertyHeaders.js"
 import { as091 } from "../messages/Formats.js"
-
-export { filterOfKey, keyOfTopic, patternOfFilter, topicOfKey }
 
 /** The header in which RabbitMQ has MQTT's Response Topic. */
 const replyTopicHeader = "x-reply-to-topic"

@@ -28,7 +28,6 @@ export const amqpOptions = (settings: Settings): AmqpOptions => ({
   transientQueuesMax: settings["amqp.transientQueuesMax"],
   argumentBytesMax: settings["amqp.argumentBytesMax"],
   nackCounts: settings["amqp.queues.nackCountsAsFailure"],
-  joinsDataSections: true,
   queueLocator: settings["amqp.queues.locator"],
   anonymous: settings["amqp.anonymous"],
   external: settings["auth.certificateUsers"],

@@ -2,10 +2,13 @@
  * Where AMQP listens, from the settings. Every listener serves both versions.
  */
 import { type OpenBeyondLoopback, protocolListeners, transportListeners } from "@effectmq/admin/protocols/ProtocolListeners"
-import type { ListenerLimits } from "@effectmq/network/listeners/ListenOptions"
+import type { IfUnavailable } from "@effectmq/network/clients/ListenWhereFree"
+import type { ListenerLimits, ListenOptions } from "@effectmq/network/listeners/ListenOptions"
 import type { Resolved } from "@effectmq/schemas/config/Settings"
 import * as Result from "effect/Result"
-import type { AmqpListener } from "../AmqpServer.js"
+
+/** `ifUnavailable` says whether an address that cannot be bound stops the start, causes a warning, or is skipped silently. */
+export type AmqpListener = ListenOptions & { readonly ifUnavailable?: IfUnavailable }
 
 export const amqpListeners = (
   atStart: Resolved,

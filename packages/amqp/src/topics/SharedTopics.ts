@@ -23,10 +23,11 @@ import * as Effect from "effect/Effect"
 import type { AmqpMessage } from "../messages/AmqpMessage.js"
 import { decodeDelayed } from "../messages/DelayedMessage.js"
 import type { Binding } from "../exchanges/Binding.js"
-import { type Route, sharedExchange } from "../routing/Route.js"
+import type { Route } from "../exchanges/Exchange.js"
+import { sharedExchange, filterOfKey, keyOfTopic, topicOfKey } from "@effectmq/schemas/RoutingKey"
 import type { VirtualHost } from "../hosts/VirtualHost.js"
 import { type KeepFor, QueueHandover } from "./QueueHandover.js"
-import { filterOfKey, fromTopicMessage, keyOfTopic, toTopicMessage, topicOfKey } from "../routing/TopicMessage.js"
+import { fromTopicMessage, toTopicMessage } from "../routing/TopicMessage.js"
 import type { SharedTopics } from "../hosts/VirtualHosts.js"
 import { DueMessages, type Obstacle } from "./DueMessages.js"
 import type { Destination, KeepDiverted, Origin } from "../routing/Forwarding.js"
@@ -35,8 +36,6 @@ import { deniedKey, divertedAt, fullQueue, jsonOf, publishedBy, sourceIdOfWaitin
 import { work, workUnits } from "@effectmq/queues/scheduling/Work"
 import { indirectWork } from "@effectmq/network/budgets/ConnectionBudget"
 import { queuesOfDiverted, routeOfDue, routeOfTopic } from "./topicRoutes.js"
-
-export { countsFor } from "./topicRoutes.js"
 
 const firstRetryMs = 1000
 

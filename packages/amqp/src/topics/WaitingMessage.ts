@@ -11,7 +11,7 @@ import type { Codec } from "effect/Schema"
 import { type AmqpMessage, framedMessage } from "../messages/AmqpMessage.js"
 import { shortened } from "../codec/FieldTable.js"
 import { encodeDelayed } from "../messages/DelayedMessage.js"
-import { sharedExchange } from "../routing/Route.js"
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 
 /** The user property of a waiting message that names a key under which it may not enter `amq.topic`. */
 export const deniedKey = "denied-key"

@@ -77,26 +77,6 @@ export class SettledOffsets extends OffsetLedger {
     else for (let at = 0; at < pageOffsets; at++) if (((bits[at >>> 5] as number) >>> (at & 31)) & 1) super.settle(start + at)
   }
 
-  /** @deprecated Use `isSettled`. */
-  has(offset: number): boolean {
-    return this.isSettled(offset)
-  }
-
-  /** @deprecated Use `settle`. */
-  add(offset: number): void {
-    this.settle(offset)
-  }
-
-  /** @deprecated Use `settle`. */
-  addRange(from: number, to: number): void {
-    this.settle(from, to)
-  }
-
-  /** @deprecated Use `settle`. */
-  moveTo(offset: number): void {
-    this.settle(this.lowest, offset)
-  }
-
   /** Whether the page may say more than `lowest` does. */
   private matters(number: number): boolean {
     return this.aboveCount > 0 && number >= pageOf(this.lowest) && number * pageOffsets < this.end

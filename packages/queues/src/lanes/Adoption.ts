@@ -1,5 +1,8 @@
 /**
- * Finds the messages that consumers have from an earlier owner of a queue. See docs/adr/0027.
+ * The phase in which a queue takes over the deliveries of its earlier owner. See docs/adr/0027.
+ *
+ * The phase begins when the queue first has to wait for the consumers of other nodes, or when it is given their claims. It ends in the first
+ * turn in which the shard group's `AdoptionLease` allows the queue and all claims have been read. A link that resumes later starts it again.
  *
  * A crash can lose the end of a shard, whose offsets are then used again. A claim therefore matches only if the arrival time does too.
  */
@@ -33,7 +36,7 @@ const readClaims = (
         const stored = messagesByOffset.get(offsetAt(at))
         if (stored === undefined) found(indexes[at], "settled")
         else if (isSameArrival(stored, claims[indexes[at]])) {
-          const entry = lane.adopt(stored)
+          const entry = lane.takeStored(stored)
           if (entry !== undefined) found(indexes[at], entry)
         }
       }
@@ -45,13 +48,22 @@ const readClaims = (
 
 export class Adoption {
   private readingCount = 0
-  /** Requests whose result depends on which messages are held. */
-  readonly waiting: Array<() => void> = []
+  private readonly deferred: Array<() => void> = []
 
   get isReading(): boolean {
     return this.readingCount > 0
   }
 
+  /** Keeps a request whose result depends on which messages are held, until the phase ends. */
+  defer(request: () => void): void {
+    this.deferred.push(request)
+  }
+
+  end(): void {
+    for (const request of this.deferred) request()
+  }
+
+  /** Takes the claimed messages out of their lanes, and passes each to `hold`. */
   read(
     lanes: ReadonlyArray<Lane>,
     claims: ReadonlyArray<DeliveryClaim>,
@@ -69,7 +81,6 @@ export class Adoption {
     const readLane = (at: number): void => {
       const lane = lanes.at(at)
       if (lane === undefined) {
-        for (const one of lanes) one.isAdopting = false
         this.readingCount--
         return done(results)
       }
@@ -80,13 +91,12 @@ export class Adoption {
         const index = indexesByOffset.get(entry.offset)
         return index !== undefined && isSameArrival(entry, claims[index])
       }
-      for (const entry of indexes.length === 0 ? [] : lane.adoptLoaded(isClaimed))
+      for (const entry of indexes.length === 0 ? [] : lane.takeLoaded(isClaimed))
         found(indexesByOffset.get(entry.offset) as number, entry)
       const unread = indexes.filter((index) => results[index] === "lost")
       readClaims(lane, claims, unread, found, () => readLane(at + 1))
     }
     this.readingCount++
-    for (const lane of lanes) lane.isAdopting = true
     readLane(0)
   }
 }

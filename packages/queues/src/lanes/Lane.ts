@@ -4,7 +4,7 @@
  * Invariants
  * - `returned` and `window` are ordered by `order`, and all of `returned` comes before all of `window`.
  * - What is only in the store is a range of offsets, from `loadOffset` on: it costs no memory, however long it is. While there is
- *   any, a new message joins it there. The offsets in `adopted` are left out of that range.
+ *   any, a new message joins it there. The offsets in `takenOffsets` are left out of that range.
  * - If the queue can move, no message is stored before the ready messages ahead of it. The next owner thus finds them in their order.
  */
 import type { QueueMessage } from "../messages/QueueMessage.js"
@@ -26,15 +26,17 @@ const windowLow = 1024
 /** What a waiting message costs beside its bytes. */
 const entryBytes = 256
 
-/** Makes the order of an adopted message negative, and keeps it a small integer. */
-const adoptedOrderShift = 2 ** 29
+/** Makes the order of a message from `takeStored` negative, and keeps it a small integer. */
+const takenOrderShift = 2 ** 29
 
 const orderOf = ({ order }: Entry): number => order
 
 /** What a lane needs of its queue. */
 export interface LaneOwner {
-  readonly declaration?: { readonly durable: boolean }
+  readonly declaration: { readonly durable: boolean }
   readonly settings: Pick<QueueSettings, "lengthMax" | "deadLetterExchange">
+  /** False while the queue searches the store for the deliveries of an earlier owner, which must not become ready. */
+  readonly mayLoad: boolean
   /** When a message that came then is void; Infinity: never. */
   expiresAtMs(message: QueueMessage, arrivedAtMs: number): number
   /** There may be something to give out that was not there. */
@@ -53,6 +55,8 @@ export class Lane implements LaneStoreOwner {
   /** Unsettled messages that are only in the store, and the bytes of their bodies. */
   private storedCount = 0
   private storedBytes = 0
+  /** The offsets from `loadOffset` on that `takeStored` has taken. Each stays here until loading has passed it. */
+  private takenOffsets: Set<number> | undefined
   /** What came in this turn may be given out although it expires at once: from this order on, or from this offset. */
   private freshFrom = 0
   /** One past the highest order that was taken and not recalled. */
@@ -65,9 +69,6 @@ export class Lane implements LaneStoreOwner {
   private hasUnstored = false
   /** Messages that are only in memory, and wait for their dead letters to be stored. */
   private dying: Set<Entry> | undefined
-  private adopted: Set<number> | undefined
-  /** Set while the deliveries of an earlier owner are read. Nothing is loaded meanwhile. */
-  isAdopting = false
   private readonly slab = new MessageSlab()
   store: LaneStore | undefined
 
@@ -122,11 +123,11 @@ export class Lane implements LaneStoreOwner {
       this.enter(entry, message)
     }
     if (store === undefined || staysInMemory) {
-      if (message.sourceId !== undefined) store?.sources?.()?.remember(message.sourceId)
+      if (message.sourceId !== undefined) store?.sources()?.remember(message.sourceId)
       return false
     }
     const offset = store.append(message, arrivedAtMs, entry, publisher, tag)
-    if (wasGivenOut) store.wasGivenOut?.(offset + 1)
+    if (wasGivenOut) store.wasGivenOut(offset + 1)
     if (!fits) {
       work.units += workUnits.spill
       if (this.storedCount === 0) this.loadOffset = offset
@@ -170,13 +171,13 @@ export class Lane implements LaneStoreOwner {
    * Takes a message out of those that are only in the store. Returns undefined if it is not among them. Its order is negative, so it goes
    * before all loaded messages if it comes back.
    */
-  adopt({ message, offset, arrivedAtMs, failures }: StoredMessage): Entry | undefined {
-    if (this.storedCount === 0 || offset < this.loadOffset || this.adopted?.has(offset) === true) return undefined
-    this.adopted = (this.adopted ?? new Set()).add(offset)
+  takeStored({ message, offset, arrivedAtMs, failures }: StoredMessage): Entry | undefined {
+    if (this.storedCount === 0 || offset < this.loadOffset || this.takenOffsets?.has(offset) === true) return undefined
+    this.takenOffsets = (this.takenOffsets ?? new Set()).add(offset)
     this.storedCount--
     this.storedBytes -= message.bodySize
     const expiresAtMs = this.owner.expiresAtMs(message, arrivedAtMs)
-    const order = offset - this.loadOffset - adoptedOrderShift
+    const order = offset - this.loadOffset - takenOrderShift
     const entry = new Entry(undefined, this.priority, order, message.bodySize, expiresAtMs, arrivedAtMs)
     entry.offset = offset
     entry.failures = failures
@@ -184,7 +185,7 @@ export class Lane implements LaneStoreOwner {
   }
 
   /** Takes claimed messages out of the window. A queue may load them between its opening and the adoption of its consumers. */
-  adoptLoaded(isClaimed: (entry: Entry) => boolean): ReadonlyArray<Entry> {
+  takeLoaded(isClaimed: (entry: Entry) => boolean): ReadonlyArray<Entry> {
     const claimed: Array<Entry> = []
     this.window.filter((entry) => {
       if (!isClaimed(entry)) return true
@@ -206,7 +207,7 @@ export class Lane implements LaneStoreOwner {
   /** Whether `storeUnstored` has written the entry. Its publisher has a confirm, so it stays in memory if the store refuses it. */
   private wasConfirmedInMemory({ message }: Entry): boolean {
     if (this.budget.unstored?.isMoving !== false || message === undefined || this.isQuorum) return false
-    return !message.persistent || this.owner.declaration?.durable === false
+    return !message.persistent || !this.owner.declaration.durable
   }
 
   private enter(entry: Entry, message: QueueMessage): void {
@@ -248,8 +249,8 @@ export class Lane implements LaneStoreOwner {
   }
 
   /** Whether a message behind `storedFrom` is not ready, because a consumer has had it from an earlier owner. */
-  isAdopted(offset: number): boolean {
-    return this.adopted?.has(offset) === true
+  isTaken(offset: number): boolean {
+    return this.takenOffsets?.has(offset) === true
   }
 
   /** Its next message is being read: what comes after it has to wait too. */
@@ -322,9 +323,9 @@ export class Lane implements LaneStoreOwner {
       this.left(entry)
       visit(entry)
     }
-    const adopted = [...(this.adopted ?? [])].sort((left, right) => left - right)
-    if (this.storedCount > 0) this.store?.settleFrom(this.loadOffset, this.storedBytes, adopted)
-    this.adopted = undefined
+    const taken = [...(this.takenOffsets ?? [])].sort((left, right) => left - right)
+    if (this.storedCount > 0) this.store?.settleFrom(this.loadOffset, this.storedBytes, taken)
+    this.takenOffsets = undefined
     this.storedCount = 0
     this.storedBytes = 0
   }
@@ -372,7 +373,7 @@ export class Lane implements LaneStoreOwner {
     store.read(from, readBytesMax, (found, nextOffset) => {
       this.isLoading = false
       // What was purged meanwhile is not wanted.
-      if (this.storedCount > 0 && this.loadOffset === from && !this.isAdopting) this.enterFound(found, nextOffset)
+      if (this.storedCount > 0 && this.loadOffset === from && this.owner.mayLoad) this.enterFound(found, nextOffset)
       this.owner.wake()
     })
   }
@@ -384,10 +385,10 @@ export class Lane implements LaneStoreOwner {
         this.loadOffset = one.offset
         return
       }
-      if (this.adopted?.delete(one.offset) !== true) this.enterStored(one)
+      if (this.takenOffsets?.delete(one.offset) !== true) this.enterStored(one)
     }
     this.loadOffset = nextOffset
-    if (this.storedCount === 0) this.adopted = undefined
+    if (this.storedCount === 0) this.takenOffsets = undefined
     if (this.storedCount === 0 || nextOffset < (this.store as LaneStore).endOffset()) return
     // The store had fewer than it said.
     this.owner.lost(this.storedCount, this.storedBytes)

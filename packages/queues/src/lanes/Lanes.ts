@@ -29,6 +29,7 @@ export abstract class Lanes implements LaneOwner {
     this.settings = declaration.settings
   }
 
+  abstract readonly mayLoad: boolean
   abstract wake(): void
 
   expiresAtMs(message: QueueMessage, arrivedAtMs: number): number {

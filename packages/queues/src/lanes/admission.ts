@@ -26,7 +26,7 @@ export const answerRepeat = (
   publisher: Publisher | undefined,
   tag: number
 ): boolean => {
-  const sources = lane.store?.sources?.()
+  const sources = lane.store?.sources()
   if (sourceId === undefined || sources?.isRepeat(sourceId) !== true) return false
   if (sources.isStored(sourceId)) receipts.add(publisher, tag, true)
   else sources.whenStored(sourceId, (error) => publisher?.settled(tag, error === undefined))

@@ -36,7 +36,7 @@ export const peekLanes = async (lanes: ReadonlyArray<Lane>, countMax: number): P
     }
     for (let offset = storedFrom; offset !== undefined && offset < store.committedOffset();) {
       const { found, nextOffset } = await read(store, offset, readBytesMax)
-      const ready = found.filter((one) => !lane.isAdopted(one.offset))
+      const ready = found.filter((one) => !lane.isTaken(one.offset))
       for (const { message, wasGivenOut } of ready) if (isFullWith({ message, isRedelivered: wasGivenOut })) return peeked
       offset = nextOffset > offset ? nextOffset : undefined
     }

@@ -20,8 +20,8 @@ export interface DeliveryLease {
 }
 
 export interface AdoptionLease {
-  /** As `DeliveryLease.allows`. A waiter that is a queue passes its name and its storage, which identify it. */
-  allows(waiter: { readonly name?: string; wake(): void }, storage?: QueueStorage): boolean
+  /** As `DeliveryLease.allows`. The name and the storage identify the queue. */
+  allows(waiter: { readonly name: string; wake(): void }, storage: QueueStorage): boolean
 }
 
 export interface TickWriter {

@@ -215,8 +215,8 @@ export class SettledJournal {
     for (const lane of changed) {
       lane.isChanged = false
       this.add(lane, refused)
-      if (lane.wantsTrim()) this.run(Effect.ignoreCause(lane.trim, { log: "Debug" }))
-      const drop = lane.takeDrop()
+      if (lane.trimmer.wantsTrim()) this.run(Effect.ignoreCause(lane.trimmer.trim, { log: "Debug" }))
+      const drop = lane.trimmer.takeDrop()
       if (drop !== undefined) drops.push(drop)
     }
     for (const lane of this.again.splice(0)) this.changed.add(lane)

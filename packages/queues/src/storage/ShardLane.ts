@@ -1,5 +1,6 @@
 /**
- * The store of a lane: its messages in a shard, and which of them are settled.
+ * The store of a lane, which appends its messages to a shard and records which of them are settled. `LaneReader` reads them back, and
+ * `LaneTrimmer` removes them.
  *
  * Invariants
  * - All messages of a tick make one batch, unless it grows too large. Offsets are known before: nobody else appends to the shard.
@@ -11,50 +12,37 @@
 import type { DestinationSources } from "@effectmq/eventsource/deduplication/DestinationSources"
 import type { SourceTable } from "@effectmq/eventsource/deduplication/SourceTable"
 import type { RecordBatchBuilder } from "@effectmq/schemas/record/RecordBatchBuilder"
-import { RecordCursor } from "@effectmq/schemas/record/RecordCursor"
 import { asLent } from "@effectmq/storage/batches/FrameMemory"
-import type { ReadResult, Shard } from "@effectmq/storage/Shard"
+import type { Shard } from "@effectmq/storage/Shard"
 import { StorageError } from "@effectmq/storage/StorageError"
-import * as Effect from "effect/Effect"
 import type { QueueMessage } from "../messages/QueueMessage.js"
 import type { Entry } from "../delivery/Entry.js"
-import type { LaneStore, LaneStoreOwner, ReadCallback, StoredMessage } from "../LaneStore.js"
-import { MessageReader, MessageWriter } from "./MessageRecord.js"
+import type { LaneStore, LaneStoreOwner, ReadCallback } from "../LaneStore.js"
+import { MessageWriter } from "./MessageRecord.js"
 import type { Publisher } from "../Queue.js"
 import { SettledOffsets } from "../core/SettledOffsets.js"
 import type { TickWriter } from "../scheduling/Turns.js"
 import type { WritePressure } from "../scheduling/WritePressure.js"
 import { Fifo } from "@effectmq/runtime/collections/Fifo"
 import { LaneBatch } from "./LaneBatch.js"
+import { LaneReader, type LaneReaderPorts, type ReadLane } from "./LaneReader.js"
+import { LaneTrimmer, type TrimmedLane } from "./LaneTrimmer.js"
 import { borrowBuilder, finishBorrowed } from "./spareBuilders.js"
-import { encodePart, isLaterPart, joinParts, partCountOf, partsMax } from "./SplitMessage.js"
+import { encodePart, partCountOf } from "./SplitMessage.js"
 
 /** A batch is appended before the tick ends when it has grown to this: whoever reads one message reads its batch. */
 const batchBytesMax = 128 * 1024
 /** A larger message is copied only when the engine has room for it: many queues may be about to store it. */
 const gatheredBytesMax = 64 * 1024
-const readRetryMs = 1000
-/** Settled messages at the beginning that are worth a trim. */
-const trimOffsets = 4096
-/** Bytes of settled bodies that are worth a trim, however few the messages. */
-const trimBytes = 4 * 1024 * 1024
-/** Settled messages behind one that stays that are worth a look at what can go. */
-const dropOffsets = 65_536
-/** The same in bytes of their bodies. */
-const dropBytes = 16 * 1024 * 1024
-/** Where more messages stay, only whole pages of the ledger between them are looked at. */
-const stayingMax = 4096
 
 /** What a lane needs of the world. */
-export interface ShardLanePorts {
+export interface ShardLanePorts extends LaneReaderPorts {
   readonly pressure: WritePressure
   readonly followsCrash?: boolean
   /** To be called once before each `flush`. */
   flushLater(writer: TickWriter): void
   /** Something changed that a restart should know. */
   changed(lane: ShardLane): void
-  run(effect: Effect.Effect<void>): void
-  after(delayMs: number, task: () => void): void
   /** Without it, repeats are stored. `engineName` is that of the lane's shard. */
   readonly sources?: { readonly table: SourceTable; readonly engineName: string } | undefined
 }
@@ -71,7 +59,7 @@ interface Outgoing {
   readonly batch: LaneBatch | undefined
 }
 
-export class ShardLane implements LaneStore, TickWriter {
+export class ShardLane implements LaneStore, TickWriter, ReadLane, TrimmedLane {
   /** Set only while a batch gathers. */
   private builder: RecordBatchBuilder | undefined
   private readonly writer = new MessageWriter()
@@ -83,10 +71,11 @@ export class ShardLane implements LaneStore, TickWriter {
   /** Offsets of split messages that are not committed yet. */
   private readonly splitOffsets: Array<number> = []
   /** No part of a split message lies beyond. */
-  private splitEnd = 0
-  private reads: Array<{ readonly fromOffset: number; readonly bytesMax: number; readonly callback: ReadCallback }> = []
-  private shard: Shard | undefined
-  private destination: DestinationSources | undefined
+  splitEnd = 0
+  /** Absent until the first read. */
+  private reader: LaneReader | undefined
+  shard: Shard | undefined
+  destination: DestinationSources | undefined
   owner: LaneStoreOwner | undefined
   settled = new SettledOffsets()
   unsettledBytes = 0
@@ -101,12 +90,7 @@ export class ShardLane implements LaneStore, TickWriter {
   /** Where messages may lie that are here for want of memory alone: a restart forgets them. */
   passingFrom = 0
   passingTo = 0
-  /** Settled messages behind one that stays, when the shard was last told. */
-  private droppedCount = 0
-  /** Of bodies that were settled since then. */
-  private undroppedBytes = 0
-  /** Of bodies that were settled since the last trim. */
-  private settledBytes = 0
+  readonly trimmer = new LaneTrimmer(this)
 
   constructor(
     readonly name: string,
@@ -128,6 +112,10 @@ export class ShardLane implements LaneStore, TickWriter {
 
   get hasFailures(): boolean {
     return this.failures !== undefined
+  }
+
+  failuresAt(offset: number): number {
+    return this.failures?.get(offset) ?? 0
   }
 
   sources(): DestinationSources | undefined {
@@ -313,7 +301,7 @@ export class ShardLane implements LaneStore, TickWriter {
     if (batch.splitOffset !== undefined) this.endSplit(batch.splitOffset)
     this.waitingBytes -= batch.bytes
     batch.answer(true)
-    if (this.reads.length > 0) this.readAgain()
+    this.reader?.readAgain()
     this.owner?.committed()
     this.touch()
   }
@@ -323,7 +311,7 @@ export class ShardLane implements LaneStore, TickWriter {
     const batches = [...(failed === undefined ? [] : [failed]), ...this.takeUnsent()]
     for (const batch of batches) this.takeBack(batch)
     for (const batch of batches) batch.answer(false)
-    this.readAgain()
+    this.reader?.readAgain()
   }
 
   /** Its queue is deleted: what has gathered is accepted and never written, and no shard is made for it. */
@@ -347,75 +335,15 @@ export class ShardLane implements LaneStore, TickWriter {
     this.owner?.refused(entries, otherCount, otherBytes)
   }
 
-  private readAgain(): void {
-    const reads = this.reads
-    this.reads = []
-    for (const { fromOffset, bytesMax, callback } of reads) this.read(fromOffset, bytesMax, callback)
-  }
-
   read(fromOffset: number, bytesMax: number, callback: ReadCallback): void {
-    const { shard } = this
-    if (shard === undefined || (fromOffset >= this.committedOffset() && fromOffset < this.endOffset())) {
-      this.reads.push({ fromOffset, bytesMax, callback })
-      return
-    }
-    if (fromOffset >= shard.committedOffset()) {
-      this.ports.after(0, () => callback([], fromOffset))
-      return
-    }
-    const start = Math.max(fromOffset, shard.startOffset())
-    const reading = shard.read(start, { bytesMax }).pipe(
-      Effect.flatMap((result) => this.decode(shard, result, start, callback)),
-      Effect.catchTag("OffsetOutOfRange", () => Effect.sync(() => callback([], Math.max(shard.startOffset(), fromOffset + 1)))),
-      Effect.catch((error: StorageError) =>
-        Effect.andThen(
-          Effect.logError("messages of a queue cannot be read; retrying", { shard: this.name, error: error.message }),
-          Effect.sync(() => this.ports.after(readRetryMs, () => this.read(fromOffset, bytesMax, callback)))
-        )
-      )
-    )
-    this.ports.run(reading)
-  }
-
-  /** A split message ends the read. */
-  private decode(shard: Shard, { batches, nextOffset }: ReadResult, fromOffset: number, callback: ReadCallback) {
-    const found: Array<StoredMessage> = []
-    const cursor = new RecordCursor()
-    const reader = new MessageReader()
-    for (const batch of batches) {
-      cursor.reset(batch)
-      while (cursor.next()) {
-        const { offset } = cursor
-        if (offset < fromOffset || this.settled.isSettled(offset)) continue
-        if (isLaterPart(cursor)) {
-          this.settled.settle(offset)
-          continue
-        }
-        const failures = this.failures?.get(offset) ?? 0
-        const wasGivenOut = offset < this.restoredGivenOut
-        const one = { message: reader.read(cursor), offset, arrivedAtMs: cursor.timestampMs, failures, wasGivenOut }
-        if (reader.splitSize === 0) found.push(one)
-        else if (found.length > 0 || offset >= this.committedOffset()) return Effect.sync(() => callback(found, offset))
-        else return this.join(shard, one, reader.splitSize, callback)
-      }
-    }
-    return Effect.sync(() => callback(found, nextOffset))
-  }
-
-  private join(shard: Shard, first: StoredMessage, bodySize: number, callback: ReadCallback) {
-    const { offset } = first
-    return Effect.map(joinParts(shard, offset, first.message, bodySize), (message) => {
-      if (message !== undefined) return callback([{ ...first, message }], offset + partCountOf(bodySize))
-      this.settle(offset, 0)
-      callback([], offset + 1)
-    })
+    this.reader ??= new LaneReader(this, this.ports)
+    this.reader.read(fromOffset, bytesMax, callback)
   }
 
   settle(offset: number, bodySize: number): void {
     this.settled.settle(offset)
     this.unsettledBytes -= bodySize
-    this.settledBytes += bodySize
-    this.undroppedBytes += bodySize
+    this.trimmer.add(bodySize)
     this.failures?.delete(offset)
     this.touch()
   }
@@ -428,8 +356,7 @@ export class ShardLane implements LaneStore, TickWriter {
       from = Math.max(from, to + 1)
     }
     this.unsettledBytes -= bytes
-    this.settledBytes += bytes
-    this.undroppedBytes += bytes
+    this.trimmer.add(bytes)
     this.touch()
   }
 
@@ -456,42 +383,5 @@ export class ShardLane implements LaneStore, TickWriter {
     if (this.isChanged) return
     this.isChanged = true
     this.ports.changed(this)
-  }
-
-  /** Whether enough is settled at the beginning to let go of it. */
-  wantsTrim(): boolean {
-    const count = this.shard === undefined ? 0 : this.settled.lowest - this.shard.startOffset()
-    return count >= trimOffsets || (count > 0 && this.settledBytes >= trimBytes)
-  }
-
-  /** How to let go of what is settled behind a message that stays; undefined while it is too little. Call it once the ledger is stored. */
-  takeDrop(): (() => void) | undefined {
-    const { settled, shard } = this
-    if (settled.aboveCount < this.droppedCount) this.droppedCount = settled.aboveCount
-    if (shard?.drop === undefined) return undefined
-    if (settled.aboveCount < this.droppedCount + dropOffsets && this.undroppedBytes < dropBytes) return undefined
-    this.droppedCount = settled.aboveCount
-    this.undroppedBytes = 0
-    const runs = settled.outstandingCount <= stayingMax ? settled.settledRuns() : settled.wholeRuns()
-    const committed = shard.committedOffset()
-    return () => {
-      this.destination?.flush()
-      for (const [first, to] of runs) {
-        // The message before the run may have its later parts in it.
-        const from = Math.max(first, Math.min(first + partsMax, this.splitEnd))
-        if (from < Math.min(to, committed)) shard.drop?.(from, Math.min(to, committed))
-      }
-    }
-  }
-
-  /** Lets go of what is settled at the beginning. */
-  get trim(): Effect.Effect<void, StorageError> {
-    return Effect.suspend(() => {
-      const { shard } = this
-      const to = Math.min(this.settled.lowest, shard?.committedOffset() ?? 0)
-      if (to === this.settled.lowest) this.settledBytes = 0
-      this.destination?.flush()
-      return shard === undefined || to <= shard.startOffset() ? Effect.void : shard.trim(to)
-    })
   }
 }

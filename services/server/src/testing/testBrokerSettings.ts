@@ -2,7 +2,7 @@
  * Turns the settings of a test broker into options of its parts. It is loaded only if a test gives settings.
  */
 import { isDeepStrictEqual } from "node:util"
-import { amqpOptions } from "@effectmq/amqp/AmqpProtocol"
+import { amqpOptions } from "@effectmq/amqp/server/AmqpSettings"
 import { kafkaOptions } from "@effectmq/kafka/KafkaProtocol"
 import { mqttOptions } from "@effectmq/mqtt/MqttProtocol"
 import { resolve, type Settings } from "@effectmq/schemas/config/Settings"

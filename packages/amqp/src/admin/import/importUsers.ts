@@ -64,7 +64,7 @@ export const putRules = (tenant: string, user: string, rules: ReadonlyArray<Omit
     const keptIds = refused.flatMap(({ effect, id }) => (effect === "deny" ? [id] : []))
     const store = Effect.suspend(() => {
       const image = metadata.image()
-      return changeAccounts(image, ruleSteps(image, tenant, user, valid, keptIds), [sameUserRules(image, tenant, user)])
+      return changeAccounts(ruleSteps(image, tenant, user, valid, keptIds), [sameUserRules(image, tenant, user)])
     })
     return (yield* report.tryPart("permissions", nameIn(user, tenant), readThenWrite(store))) && keptIds.length === 0
   })

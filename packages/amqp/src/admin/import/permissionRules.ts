@@ -2,7 +2,7 @@
  * The permissions of one user on one virtual host as ACL rules. In RabbitMQ nobody may do what no pattern finds, so the rules deny the rest.
  * Where they allow more or less than RabbitMQ did, a note says so.
  */
-import { sharedExchange } from "../../routing/Route.js"
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import type { RabbitPermission, RabbitTopicPermission } from "@effectmq/schemas/admin/RabbitDefinitions"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { literally } from "@effectmq/security/acl/core/KeyRules"

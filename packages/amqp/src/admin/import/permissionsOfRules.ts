@@ -4,7 +4,7 @@
 import type { AmqpPermission, AmqpTopicPermission } from "@effectmq/schemas/admin/AmqpDetails"
 import type { AclRule } from "@effectmq/schemas/metadata/AclRule"
 import { literally } from "@effectmq/security/acl/core/KeyRules"
-import { sharedExchange } from "../../routing/Route.js"
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { expressionOf, findsNothing } from "./permissionRules.js"
 
 const withoutDefaultExchange = (names: string): string => {

@@ -73,7 +73,7 @@ const makeCheck =
       })
       const read = (tenant: string) =>
         // While the virtual host has no home, this node would answer itself, and restore the virtual host for each page.
-        look._tag === "Some" && server.home?.(tenant).is === "there"
+        look._tag === "Some" && server.home(tenant).is === "there"
           ? readTransient<A>(look.value, path, tenant, namesByTenant.get(tenant) ?? [])
           : Effect.succeed(new Map<string, A>())
       // A failure is kept too, so a home that does not answer is asked only once.

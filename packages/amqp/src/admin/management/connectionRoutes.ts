@@ -136,20 +136,17 @@ const reasonOfRequest = Effect.map(HttpServerRequest, ({ headers: { "x-reason": 
   return isUtf8(bytes) ? bytes.toString() : reason
 })
 
-/** Nodes of release 0.6.0 have only the first path, and it needs a role. Nodes before 0.7.1 ignore the body. */
-const close = ({ caller }: ViewRequest, { host, id }: Connected) =>
-  Effect.flatMap(reasonOfRequest, (reason) =>
-    host.call("DELETE", `/${caller.tag === undefined ? "connections" : "amqp-connections"}/${escaped(id)}`, { reason })
-  )
+const close = ({ host, id }: Connected) =>
+  Effect.flatMap(reasonOfRequest, (reason) => host.call("DELETE", `/amqp-connections/${escaped(id)}`, { reason }))
 
 export const connectionRoutes: ViewRoutes = {
   "GET /connections": each((one) => [connectionOf(one)]),
   "GET /vhosts/:vhost/connections": each((one) => [connectionOf(one)]),
   "GET /connections/username/:user": (request) => Effect.flatMap(ofUser(request), (all) => converted(all, connectionOf)),
   "DELETE /connections/username/:user": (request) =>
-    deleted(Effect.flatMap(ofUser(request), (all) => Effect.forEach(all, (one) => unlessMissing(close(request, one))))),
+    deleted(Effect.flatMap(ofUser(request), (all) => Effect.forEach(all, (one) => unlessMissing(close(one))))),
   "GET /connections/:name": (request) => Effect.map(named(request), connectionOf),
-  "DELETE /connections/:name": (request) => deleted(Effect.flatMap(named(request), (one) => close(request, one))),
+  "DELETE /connections/:name": (request) => deleted(Effect.flatMap(named(request), close)),
   "GET /connections/:name/channels": (request) => Effect.map(named(request), channelsOf),
   "GET /channels": each(channelsOf),
   "GET /vhosts/:vhost/channels": each(channelsOf),

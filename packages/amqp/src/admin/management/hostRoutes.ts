@@ -7,7 +7,7 @@ import { streamOfTopic, type Topic } from "@effectmq/schemas/metadata/Topic"
 import { defaultTenant } from "@effectmq/schemas/Ids"
 import * as Effect from "effect/Effect"
 import * as Schema from "effect/Schema"
-import { streamTopicOf } from "../../queue/StreamTopics.js"
+import { streamTopicOf } from "@effectmq/metadata/core/placement/withStreams"
 import { connectedTo, trafficOf } from "./connectionRoutes.js"
 import { queuesPath, queueStats, queueSums, queueTotals } from "./queueRoutes.js"
 import {
@@ -89,7 +89,7 @@ const deleteHost = (request: ViewRequest) =>
     }
     const topic = (yield* host.get<ReadonlyArray<Topic>>("/topics")).find((one) => !goesWithStream(one))
     if (topic !== undefined) return yield* badRequest(`vhost '${host.vhost}' has the topic ${topic.name}: delete that first`)
-    // This deletes everything in one change. The steps below serve an older leader, or thousands of users and streams.
+    // This deletes everything in one change. The steps below serve a tenant with thousands of users and streams.
     const isInUse = yield* Effect.as(request.call("DELETE", pathOf(host)), false).pipe(
       Effect.catchIf(
         ({ error }) => error === "TenantInUse",

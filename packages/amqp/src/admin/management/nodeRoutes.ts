@@ -148,7 +148,7 @@ const nodes = (request: ViewRequest) =>
     })
   )
 
-/** The parts have the names of RabbitMQ's closest categories. A node of an earlier release reports only its total. */
+/** The parts have the names of RabbitMQ's closest categories. */
 const nodeMemory = (request: ViewRequest) =>
   Effect.gen(function* () {
     const node = (yield* cluster(request)).nodes.find(({ name }) => name === request.part("name"))

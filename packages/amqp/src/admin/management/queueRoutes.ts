@@ -30,9 +30,7 @@ const flowByField = { ack: "acknowledged", deliver_get: "delivered", publish: "p
 const sumOf = (queues: ReadonlyArray<AmqpQueueSums>, of: (queue: AmqpQueueSums) => number | undefined): number =>
   queues.reduce((sum, queue) => sum + (of(queue) ?? 0), 0)
 
-/** A node before 0.9.0 reports counts of 0 for a queue that is not available. */
-export const isCounted = ({ available, ready }: AmqpQueueSums & { readonly available?: boolean }): boolean =>
-  ready !== undefined && available !== false
+export const isCounted = ({ ready }: AmqpQueueSums): boolean => ready !== undefined
 
 /** KEDA reads a missing count as 0. So a request that selects queues by name, as its requests do, fails unless all have their counts. */
 const checkCounted = (request: ViewRequest, queues: ReadonlyArray<AmqpQueueDetails>): Answer<void> => {
@@ -52,7 +50,7 @@ export const queueStats = (queues: ReadonlyArray<AmqpQueueSums>) =>
     ])
   )
 
-/** The rates say how fast the counts grow. Queues of nodes of release 0.6.0 do not report that. */
+/** The rates say how fast the counts grow. */
 export const queueTotals = (queues: ReadonlyArray<AmqpQueueSums>) => {
   if (!queues.every(isCounted)) return {}
   const ready = [sumOf(queues, (one) => one.ready), sumOf(queues, (one) => one.growth?.ready ?? 0)] as const
@@ -91,10 +89,8 @@ const summedQueuesMax = 1000
 /** The number of queues of a virtual host, and the sums of their figures as one part, if there are any. */
 export const queueSums = (host: Host): Answer<{ readonly count: number; readonly parts: ReadonlyArray<AmqpQueueSums> }> =>
   Effect.gen(function* () {
-    // A node of an earlier release refuses the parameter, or does not know the route.
-    const range = yield* Effect.option(host.get<AmqpQueueRange>("/amqp/details/queue-range?limit=0&sums=true"))
-    if (range._tag === "Some" && range.value.sums !== undefined && range.value.total > summedQueuesMax)
-      return { count: range.value.total, parts: [range.value.sums] }
+    const { sums, total } = yield* host.get<AmqpQueueRange>("/amqp/details/queue-range?limit=0&sums=true")
+    if (sums !== undefined && total > summedQueuesMax) return { count: total, parts: [sums] }
     const queues = yield* host.all(queuesPath, (queue: AmqpQueueDetails) => queue)
     return { count: queues.length, parts: queues.length === 0 ? [] : [addedUp(queues)] }
   })
@@ -157,7 +153,7 @@ const list = (request: ViewRequest): Answer<object> =>
     const sort = request.query.get("sort")
     const hosts = request.query.has("page") ? yield* request.ofHosts((host) => Effect.succeed([host])) : []
     const isInOrder = sort === null || sort === "vhost" || (sort === "name" && hosts.length === 1)
-    // The page is missing if a virtual host has just been deleted, or is on a node before 0.7.1.
+    // The page is missing if a virtual host has just been deleted.
     const page = hosts.length > 0 && isInOrder ? yield* unlessMissing(pageOf(request, hosts)) : undefined
     const itemsOf = (host: Host) => Effect.map(host.named<AmqpQueueDetails>(queuesPath), Stream.map(queueOf(request, host)))
     return page ?? (yield* request.itemsOfHosts(itemsOf))

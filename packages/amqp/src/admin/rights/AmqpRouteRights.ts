@@ -7,7 +7,8 @@ import { checkNotDenied } from "@effectmq/admin/callers/CallerRights"
 import type { AmqpBindingBody } from "@effectmq/schemas/admin/Amqp"
 import { deniesName, deniesTopic, type Permissions } from "@effectmq/security/Authorizer"
 import * as Effect from "effect/Effect"
-import { mayWriteTopicOf, sharedExchange } from "../../routing/Route.js"
+import { mayWriteTopicOf } from "../../routing/Route.js"
+import { sharedExchange } from "@effectmq/schemas/RoutingKey"
 import { access, refused } from "../AmqpMessagesResource.js"
 
 const isExempt = Effect.map(AdminCaller, (caller) => mayAs(caller, "administrator"))
@@ -24,7 +25,7 @@ export const checkMayBind = ({ destination, destinationKind, routingKey, source 
       return yield* refusal(`write access to ${destinationKind} '${destination}'`)
     if (!rights.read(source)) return yield* refusal(`read access to exchange '${source}'`)
     const isTopic = host.topology.exchange(source)?.declaration.type === "topic"
-    if (isTopic && (!rights.readTopic(source, routingKey) || rights.readKey?.(source, routingKey) === false))
+    if (isTopic && (!rights.readTopic(source, routingKey) || !rights.readKey(source, routingKey)))
       return yield* refusal(`read access to topic '${routingKey}' in exchange '${source}'`)
     return source === sharedExchange ? binder : undefined
   })

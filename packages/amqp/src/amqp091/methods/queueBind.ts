@@ -8,8 +8,8 @@ import type { MethodOf } from "../../codec/Methods.js"
 import type { Binding } from "../../exchanges/Binding.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../Handler.js"
-import { checkNotDefault, cleanName, queueNameOf } from "../names.js"
-import { bindingToMake, checkBinding } from "../../connections/hostRights.js"
+import { cleanName, queueNameOf } from "../names.js"
+import { bindingToMake, checkBinding, checkNotDefault } from "../../connections/hostRights.js"
 
 const bindingOf = (channel: Channel, method: MethodOf<"queue.bind"> | MethodOf<"queue.unbind">): Binding => {
   const source = cleanName(method.exchange)

@@ -9,7 +9,7 @@ import { AmqpError } from "../../codec/ReplyCode.js"
 import type { Channel } from "../Channel.js"
 import type { Handler } from "../Handler.js"
 import { cleanName, queueNameOf } from "../names.js"
-import { replyAddress } from "../publish.js"
+import { replyAddress } from "../../publishing/replies.js"
 import { queueToDeclare, visibleQueue } from "../../connections/hostRights.js"
 import { whenCounted } from "../../queue/knownCounts.js"
 

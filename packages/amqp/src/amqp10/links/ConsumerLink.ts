@@ -139,7 +139,7 @@ export class ConsumerLink extends OutgoingLink implements Consumer, Sender {
     const { session } = this
     if (delivery !== undefined) session.awaitOutcome(deliveryId, delivery, this)
     const { clientId, context, opened } = session.peer
-    const spans = context.pipeline?.spans
+    const spans = context.pipeline.spans
     if (spans?.isOn !== true) return
     const to = { tenant: opened?.tenant ?? "", protocol: "amqp", destination: this.queue.name, clientId } as const
     this.traces ??= new ChannelTraces()

@@ -111,7 +111,7 @@ export class PublisherLink extends IncomingLink implements Publisher {
     const { client, peer } = this.session
     const { counters } = peer.context
     let message = this.messageOf(scanned.scan(bytes, start, end, this.isAddressed))
-    if (scanned.hasSeveralDataSections && peer.context.options.joinsDataSections === true)
+    if (scanned.hasSeveralDataSections)
       message = message.withProperties(withJoinAnnotation(message.properties), message.exchange, message.routingKey)
     const { mayHaveCopies } = scanned
     if (client.rights.learn !== undefined) {
@@ -128,8 +128,7 @@ export class PublisherLink extends IncomingLink implements Publisher {
       this.exchange = undefined
     }
     const exchange = this.checkedExchange()
-    if (mayHaveCopies)
-      checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys?.() === true)
+    if (mayHaveCopies) checkCopies(client, message, exchange.declaration.type === "topic" && client.rights.limitsKeys())
     const isAnswered = tag !== settledTag && transaction === undefined
     const wait =
       isAnswered && !peer.intake.isStopping && this.decided === undefined

@@ -13,7 +13,7 @@ import { type Binding, bindingKey } from "../../exchanges/Binding.js"
 import type { QueueDefinition } from "../../topology/Definition.js"
 import { typeOf } from "../../topology/Equivalence.js"
 import type { HostedQueue } from "../../topology/Topology.js"
-import type { Done } from "../../hosts/VirtualHost.js"
+import type { Done } from "../../hosts/HostPorts.js"
 import { auditPurge } from "../../connections/auditPurge.js"
 import {
   bindingToMake,
@@ -361,7 +361,7 @@ class Managing {
       session.peer.reviewRights()
       this.done({ status: 204 })
     }
-    if (session.peer.opened?.updateSecret === undefined) answer(false)
+    if (session.peer.opened === undefined) answer(false)
     else session.peer.opened.updateSecret(body.value, answer)
   }
 }

@@ -1,5 +1,5 @@
 /**
- * A body of several data sections [AMQP-1.0 3.2.6]. With `amqp.joinDataSections`, other protocols read the joined bytes of the sections.
+ * A body of several data sections [AMQP-1.0 3.2.6]. Other protocols read the joined bytes of the sections.
  */
 import { ByteWriter } from "@effectmq/bytes/ByteWriter"
 import { isDataMark } from "./Sections.js"

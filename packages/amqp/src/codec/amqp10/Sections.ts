@@ -8,8 +8,8 @@
  * Most bodies are one data section or one string or binary value. Then the mark is that section's descriptor and format code, and the
  * message's body is the bare payload, as other protocols read it. Without a mark the body is the body sections, encoded, if there are any.
  *
- * If other protocols are to read several data sections joined, the broker replaces the delivery annotations with `joinAnnotation`. No receiver
- * gets delivery annotations, and release 0.7.0 ignores them.
+ * Other protocols read several data sections joined. To say so, the broker replaces the delivery annotations, which no receiver gets, with
+ * `joinAnnotation`. A stored message may lack that annotation. Other protocols then read its sections encoded.
  */
 import { ByteReader } from "@effectmq/bytes/ByteReader"
 import { BytesError } from "@effectmq/bytes/BytesError"

@@ -44,8 +44,7 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
   private firstSent = 0
   private readonly calls = new Map<number, Answered>()
   private lastCall = 0
-  private takesSourceIds = false
-  private takesRepeats = false
+  /** Whether the server keeps source ids. The answer to the first attach tells, and no publish is sent before it. */
   private releasesSourceIds: boolean | undefined
   private readonly fanOut = new FanOut()
   private releasedCount = 0
@@ -69,11 +68,9 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
     publish.bytes = (isCopy ? 0 : message.sizeBytes) + publishBytes
     this.sent.push(publish)
     this.pressure.add(publish.bytes)
-    if ((publish.isRepeat || message.mayBeRepeat) && this.takesRepeats) this.wire.begin(QueueOperation.repeat)
-    const writer = this.wire.begin(
-      isCopy ? QueueOperation.copy : this.takesSourceIds ? QueueOperation.sourced : QueueOperation.publish
-    )
-    if (this.takesSourceIds) writer.bytes(sourceId === undefined ? ids.bytesOf(publish.number) : Buffer.from(sourceId, "latin1"))
+    if (publish.isRepeat || message.mayBeRepeat) this.wire.begin(QueueOperation.repeat)
+    const writer = this.wire.begin(isCopy ? QueueOperation.copy : QueueOperation.sourced)
+    writer.bytes(sourceId === undefined ? ids.bytesOf(publish.number) : Buffer.from(sourceId, "latin1"))
     writer.varlong(handle)
     if (!isCopy) this.wire.writeMessage(message)
   }
@@ -100,8 +97,6 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
     } else if (notice.is === "answer") {
       if (!this.isGreeted) this.greet()
       if (notice.delivery !== undefined) deliveries.lastId = notice.delivery.id
-      this.takesSourceIds ||= notice.takesSourceIds === true
-      this.takesRepeats ||= notice.takesRepeats === true
       this.releasesSourceIds ??= notice.releasesSourceIds
       this.releaseIdsLater()
       const answered = this.calls.get(notice.call)
@@ -138,8 +133,8 @@ export class LinkSession implements WireHandler<QueueNotice>, DeliverySession {
   closed(reason: string): void {
     this.pressure.alarm = undefined
     this.owner.closed(reason)
-    // A server that keeps no ids, such as one of release 0.7.0, could store a repeat twice.
-    if (this.releasesSourceIds ?? this.takesSourceIds) this.repeatUnanswered()
+    // A server that keeps no ids could store a repeat twice.
+    if (this.releasesSourceIds === true) this.repeatUnanswered()
     else this.receipts(this.firstSent, this.sent.length, QueueReceipt.failed)
     for (const answered of this.calls.values()) answered(undefined)
     this.calls.clear()

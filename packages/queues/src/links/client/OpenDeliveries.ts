@@ -166,13 +166,13 @@ export class OpenDeliveries {
   }
 
   /** Sends the resumption of a new session. `subscribed` are the queues that have consumers. */
-  resume(session: DeliverySession, subscribed: Iterable<Partial<DeliveringQueue>>): void {
+  resume(session: DeliverySession, subscribed: Iterable<Pick<DeliveringQueue, "isResumable" | "resume">>): void {
     this.session = session
     this.lose(({ isLost, queue }) => isLost || queue?.isResumable !== true)
     const deliveries = this.all()
     for (const delivery of deliveries) this.claimsById.set(delivery.id, delivery)
     for (const queue of new Set([...subscribed, ...deliveries.map(({ queue }) => queue)]))
-      if (queue?.isResumable === true) queue.resume?.(session)
+      if (queue?.isResumable === true) queue.resume(session)
     for (const { arrivedAtMs, deliveryCount, failures, holder, id, lane, offset, queue, settlement } of deliveries) {
       const consumer = holder !== undefined && session.consumers.has(holder.number) ? holder.number : 0
       if (holder !== undefined && consumer === 0 && settlement === unsettled) session.formerConsumers.set(holder.number, holder)

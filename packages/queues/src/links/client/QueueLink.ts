@@ -33,14 +33,14 @@ export interface LinkedQueue {
   attach(session: LinkSession): void
   /** The session has ended. A queue that is not among `subscribed` may hear of that some turns later, unless it is attached again by then. */
   detached(): void
-  readonly isAttached?: boolean
-  readonly isResumable?: boolean
+  readonly isAttached: boolean
+  readonly isResumable: boolean
   /** Reports the queue and its consumers in the resumption of a new session. */
-  resume?(session: LinkSession): void
+  resume(session: LinkSession): void
   /** Its turn in the backlog has come. */
-  takeTurn?(): void
+  takeTurn(): void
   /** It has been out of reach for longer than `patienceMs`, or than `movePatienceMs` in a move. */
-  readonly isOverdue?: boolean
+  readonly isOverdue: boolean
   /** Called now and then while it is among `wanting`. */
   review(nowMs: number, waitMsMax?: number): void
   stated(state: LinkedQueueState): void
@@ -171,7 +171,7 @@ export class QueueLink implements SessionOwner {
     this.ports.turns.time.afterTick(() => {
       this.isBacklogDue = false
       const count = Math.max(countMin, Math.min(backgroundPerTurnMax, thresholds.queuesAttachedInBackground - this.wanting.size))
-      for (let left = count; left > 0; left--) this.backlog.shift()?.takeTurn?.()
+      for (let left = count; left > 0; left--) this.backlog.shift()?.takeTurn()
       this.scheduleBacklog()
     })
   }

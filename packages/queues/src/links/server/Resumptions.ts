@@ -9,7 +9,7 @@ import type { Queue } from "../../Queue.js"
 import type { QueueStorage } from "../../QueueStorage.js"
 import type { Time } from "@effectmq/runtime/clock/Time"
 import type { AdoptionLease } from "../../scheduling/Turns.js"
-import { adoptConsumers } from "./adoptConsumers.js"
+import { PendingAdoptions } from "./PendingAdoptions.js"
 import type { ConsumerSession } from "./ServedConsumer.js"
 import { type LinkClaim, type ResumedQueue, ServedLink } from "./ServedLink.js"
 
@@ -31,25 +31,23 @@ export interface ConsumerNodes {
   whenSettled(callback: (isDurable: boolean) => void): void
 }
 
-/** A queue with a placement is resumed by its id, and any other by its tenant and name. */
-const isStoredIn = ({ id, tenant }: ResumedQueue, storage: QueueStorage | undefined): boolean =>
-  tenant === undefined ? id === storage?.queueId : tenant === storage?.tenant
+/** How far the shard group has got in learning the consumers of its earlier owner. The phases follow each other in this order. */
+type Phase =
+  /** No queue has been used yet, or the nodes have not all answered. `resumed` has the origins whose links have resumed so far. */
+  | { readonly is: "unasked" | "asking"; readonly resumed: Set<number> }
+  /** `awaited` has the origins that have promised to resume. */
+  | { readonly is: "awaiting"; readonly resumed: Set<number>; readonly awaited: Set<number> }
+  /** The queues serve. A node that resumes now has lost its deliveries. */
+  | { readonly is: "open" }
 
 export class Resumptions implements AdoptionLease {
-  private state: "unasked" | "asking" | "open" = "unasked"
-  /** The origins whose resumption the queues wait for. Defined once all nodes have answered. */
-  private awaited: Set<number> | undefined
-  private readonly resumedOrigins = new Set<number>()
+  private phase: Phase = { is: "unasked", resumed: new Set() }
+  private readonly pending = new PendingAdoptions({ find: (resumed) => this.find(resumed), released: () => this.wakeWaiters() })
+  /** The queues that are held back. Each asks again in its next turn after it is woken. */
   private readonly waiters = new Set<{ wake(): void }>()
   private readonly linksByName = new Map<string, ServedLink>()
   /** The links that have lost their session, each with a function that stops waiting for it. */
   private readonly absent = new Map<ServedLink, () => void>()
-  /** By the id of the queue, until that is open. */
-  private readonly pendingById = new Map<string, ReadonlyArray<ResumedQueue>>()
-  /** The pending ids of queues without a placement, which may be opened under a new id. */
-  private readonly formerIdsByName = new Map<string, Set<string>>()
-  /** The queues with claims that were not open when the last node had resumed. They take no turn until they have adopted those. */
-  private readonly claimedByName = new Map<string, Set<ResumedQueue>>()
   /** Subscriptions that wait for the adoption, or for the outcome of an absent consumer. */
   private waitingTasks: Array<() => void> = []
   private lastRank = 0
@@ -60,8 +58,8 @@ export class Resumptions implements AdoptionLease {
     private readonly queueOf: (id: string) => Queue | undefined
   ) {}
 
-  allows(waiter: { readonly name?: string; wake(): void }, storage?: QueueStorage): boolean {
-    if (this.state === "open" && (this.claimedByName.size === 0 || !this.isClaimed(waiter.name ?? "", storage))) return true
+  allows(waiter: { readonly name: string; wake(): void }, storage: QueueStorage): boolean {
+    if (this.phase.is === "open" && !this.pending.holds(waiter.name, storage)) return true
     this.waiters.add(waiter)
     this.ask()
     return false
@@ -69,7 +67,7 @@ export class Resumptions implements AdoptionLease {
 
   /** Runs the task once the consumers of the earlier owner are known. */
   whenAdopted(task: () => void): void {
-    if (this.state === "open") return task()
+    if (this.phase.is === "open") return task()
     this.waitingTasks.push(task)
     this.ask()
   }
@@ -110,14 +108,14 @@ export class Resumptions implements AdoptionLease {
     else {
       link.hasResumed = true
       link.expect(queues, claims, lastId)
-      // The queues have gone on without this node, so other consumers may have had its messages.
-      if (this.state === "open") {
+      if (this.phase.is === "open") {
+        // The queues have gone on without this node, so other consumers may have had its messages.
         link.abandon(claims)
         link.demote(consumers, () => this.nextRank())
-      }
-      this.adopt(queues)
+        this.pending.adopt(queues)
+      } else for (const queue of queues) this.pending.postpone(queue)
     }
-    if (this.state !== "open") this.resumedOrigins.add(origin)
+    if (this.phase.is !== "open") this.phase.resumed.add(origin)
     if (queues.length > 0) this.ask()
     this.endAbsence(link)
     this.review()
@@ -134,25 +132,12 @@ export class Resumptions implements AdoptionLease {
   }
 
   opened(id: string): void {
-    if (this.state !== "open" || this.pendingById.size === 0) return
-    const name = this.queueOf(id)?.name ?? ""
-    const ids = [...(this.formerIdsByName.get(name) ?? new Set<string>()).add(id)]
-    const pending = ids.flatMap((one) => this.pendingById.get(one) ?? [])
-    this.formerIdsByName.delete(name)
-    for (const one of ids) this.pendingById.delete(one)
-    this.adopt(pending)
+    if (this.phase.is === "open" && !this.pending.isEmpty) this.pending.opened(id, this.queueOf(id)?.name ?? "")
   }
 
-  /** The user no longer needs a queue that it has resumed. */
+  /** As `PendingAdoptions.forget`. */
   forget(link: ServedLink, id: string, handle: number): void {
-    const pending = this.pendingById.get(id) ?? []
-    const resumed = pending.find((one) => one.link === link && one.handle === handle)
-    if (resumed === undefined) return
-    link.abandon(resumed.claims)
-    const others = pending.filter((one) => one !== resumed)
-    if (others.length > 0) this.pendingById.set(id, others)
-    else this.pendingById.delete(id)
-    this.endHold(resumed)
+    this.pending.forget(link, id, handle)
   }
 
   /** The shard group leaves the node. */
@@ -168,33 +153,13 @@ export class Resumptions implements AdoptionLease {
   private end(name: string, link: ServedLink): void {
     this.linksByName.delete(name)
     link.end()
-    for (const { handle, id } of [...this.pendingById.values()].flat()) this.forget(link, id, handle)
+    this.pending.forgetLink(link)
     this.endAbsence(link)
   }
 
   private endAbsence(link: ServedLink): void {
     this.absent.get(link)?.()
-    if (this.absent.delete(link) && this.state === "open") this.runTasks()
-  }
-
-  private adopt(queues: ReadonlyArray<ResumedQueue>): void {
-    const resumedByQueue = new Map<Queue, ReadonlyArray<ResumedQueue>>()
-    for (const resumed of queues) {
-      const queue = this.state === "open" ? this.find(resumed) : undefined
-      if (queue === undefined) this.postpone(resumed)
-      else resumedByQueue.set(queue, [...(resumedByQueue.get(queue) ?? []), resumed])
-    }
-    for (const [queue, resumed] of resumedByQueue) {
-      for (const one of resumed) this.endHold(one)
-      adoptConsumers(queue, resumed)
-    }
-  }
-
-  private postpone(resumed: ResumedQueue): void {
-    const { id, name, tenant } = resumed
-    this.pendingById.set(id, [...(this.pendingById.get(id) ?? []), resumed])
-    if (tenant !== undefined && this.state === "open")
-      this.formerIdsByName.set(name, (this.formerIdsByName.get(name) ?? new Set<string>()).add(id))
+    if (this.absent.delete(link) && this.phase.is === "open") this.runTasks()
   }
 
   private find({ id, name, tenant }: ResumedQueue): Queue | undefined {
@@ -203,57 +168,32 @@ export class Resumptions implements AdoptionLease {
 
   /** The nodes are asked when a queue is first used, so a group without queues costs nothing. */
   private ask(): void {
-    if (this.state !== "unasked") return
-    this.state = "asking"
+    if (this.phase.is !== "unasked") return
+    const { resumed } = this.phase
+    this.phase = { is: "asking", resumed }
     const done = (origins: ReadonlyArray<number>): void => {
       const awaited = new Set(origins)
-      this.awaited = awaited
+      this.phase = { is: "awaiting", resumed, awaited }
       const stop = this.watch((waitedMs) => {
         if (waitedMs >= absenceMsMax) awaited.clear()
         this.review()
-        if (this.state === "open") stop()
+        if (this.phase.is === "open") stop()
       })
       this.time.afterTick(() => this.review())
     }
-    this.nodes.ask(done, (origin) => this.resumedOrigins.has(origin))
+    this.nodes.ask(done, (origin) => resumed.has(origin))
   }
 
+  /** Opens the queues once every awaited node has resumed or is fenced. */
   private review(): void {
-    const { awaited, nodes, pendingById, resumedOrigins } = this
-    if (awaited === undefined || [...awaited].some((origin) => !resumedOrigins.has(origin) && nodes.isAlive(origin))) return
-    this.awaited = undefined
-    this.state = "open"
-    const pending = [...pendingById.values()].flat()
-    pendingById.clear()
-    this.adopt(pending)
-    this.holdClaimed()
+    const { nodes, pending, phase } = this
+    if (phase.is !== "awaiting" || [...phase.awaited].some((origin) => !phase.resumed.has(origin) && nodes.isAlive(origin)))
+      return
+    this.phase = { is: "open" }
+    pending.adoptAll()
+    // A queue that has been deleted never opens, so a later queue of its name waits only for a limited time.
+    if (pending.holdClaimed()) this.time.after(absenceMsMax, () => pending.releaseAll())
     this.runTasks()
-    this.wakeWaiters()
-  }
-
-  /** A queue that has been deleted never opens, so a later queue of its name waits only for a limited time. */
-  private holdClaimed(): void {
-    const { claimedByName } = this
-    for (const resumed of [...this.pendingById.values()].flat()) {
-      const { claims, name } = resumed
-      if (claims.length > 0) claimedByName.set(name, (claimedByName.get(name) ?? new Set<ResumedQueue>()).add(resumed))
-    }
-    if (claimedByName.size === 0) return
-    this.time.after(absenceMsMax, () => {
-      claimedByName.clear()
-      this.wakeWaiters()
-    })
-  }
-
-  private isClaimed(name: string, storage: QueueStorage | undefined): boolean {
-    return [...(this.claimedByName.get(name) ?? [])].some((resumed) => isStoredIn(resumed, storage))
-  }
-
-  /** A queue that is woken asks again in its next turn. */
-  private endHold(resumed: ResumedQueue): void {
-    const claimed = this.claimedByName.get(resumed.name)
-    if (claimed?.delete(resumed) !== true) return
-    if (claimed.size === 0) this.claimedByName.delete(resumed.name)
     this.wakeWaiters()
   }
 

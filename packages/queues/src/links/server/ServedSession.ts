@@ -72,7 +72,6 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher, Cons
   private lastLetter = 0
   private publishCount = 0
   private receiptCount = 0
-  private repeatsPublishes = false
   private isRepeatNext = false
   /** For the operation `copy`. The user sends none right after `release-ids`, so that request frees it. */
   private lastMessage: QueueMessage | undefined
@@ -125,14 +124,14 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher, Cons
   }
 
   operation(operation: number, reader: ByteReader): void {
-    if (operation === QueueOperation.publish || operation === QueueOperation.sourced || operation === QueueOperation.copy) {
-      const sourceId = operation !== QueueOperation.publish ? sourceIdAt(reader.buffer, reader.skip(sourceIdBytes)) : undefined
+    if (operation === QueueOperation.sourced || operation === QueueOperation.copy) {
+      const sourceId = sourceIdAt(reader.buffer, reader.skip(sourceIdBytes))
       const queue = this.queueOf(reader.varlong())
       const message = operation === QueueOperation.copy ? this.copyOfLast() : (this.lastMessage = this.wire.readMessage())
       message.sourceId = sourceId
       message.mayBeRepeat = this.isRepeatNext
       this.isRepeatNext = false
-      if (!this.isLeaving || !this.repeatsPublishes) queue.publish(message, this, this.publishCount++)
+      if (!this.isLeaving) queue.publish(message, this, this.publishCount++)
     } else if (operation === QueueOperation.settle) this.link.settle(reader.varlong(), reader.varlong())
     else if (operation === QueueOperation.credit)
       this.link.credit(reader.varlong(), reader.varlong(), reader.varlong(), reader.varlong())
@@ -148,8 +147,6 @@ export class ServedSession implements WireHandler<QueueRequest>, Publisher, Cons
         this.lastMessage = undefined
         return this.server.request(this, request)
       case "hello":
-        this.repeatsPublishes = request.repeats === true
-        return this.server.request(this, request)
       case "attach":
       case "prepare":
       case "remove":
